@@ -14,7 +14,7 @@ import { limits } from '../../base/limits.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { levelError } from './level-error.js';
 import { damagedChanges } from './level-files.js';
-import { type LevelChange, type LevelRows, RefusedRows, requireRoomToOpen } from './level-recovery.js';
+import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
 
 type Snapshot = ReturnType<LevelRows['snapshot']>;
 
@@ -200,7 +200,7 @@ export class LevelDb implements LevelReader {
   write(fill: FillBatch): Promise<void> {
     return this.#inTurn(async () => {
       if (this.#trouble === undefined && (await this.#attempt(fill))) return;
-      await this.#mend();
+      await this.#recover();
       if (await this.#attempt(fill)) return;
       this.#pause();
       throw this.#trouble!.error;
@@ -249,15 +249,15 @@ export class LevelDb implements LevelReader {
   #begin(error: CairnError, changes: readonly LevelChange[]): void {
     this.#trouble = { error, rows: new RefusedRows(changes, this.#lastChange), pausedUntil: 0 };
     this.#options.onTrouble?.(error);
-    void this.#mendByItself();
+    void this.#recoverInBackground();
   }
 
-  async #mendByItself(): Promise<void> {
+  async #recoverInBackground(): Promise<void> {
     const trouble = this.#trouble;
     while (this.#trouble === trouble) {
       await sleep(this.#clock, limits.diskRetryMilliseconds);
       if (this.#isClosed) return;
-      await this.#inTurn(() => this.#mend()).catch(() => {});
+      await this.#inTurn(() => this.#recover()).catch(() => {});
     }
   }
 
@@ -266,13 +266,13 @@ export class LevelDb implements LevelReader {
   }
 
   /** Reopens the database after a failed write. If that is impossible, throws that write's error or a newer one. */
-  async #mend(): Promise<void> {
+  async #recover(): Promise<void> {
     const trouble = this.#trouble;
     if (trouble === undefined) return;
     if (trouble.error.code === 'corrupt' || this.#clock.monotonic() < trouble.pausedUntil) throw trouble.error;
     try {
       await this.#options.makeSpace?.();
-      await requireRoomToOpen(this.#directory);
+      await requireSpaceToOpen(this.#directory);
       await this.#quiet();
       await this.#reopen(trouble.rows);
     } catch (error) {

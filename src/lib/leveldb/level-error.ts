@@ -48,7 +48,7 @@ function rootCause(error: unknown): Cause {
 function troubleOf({ message, system }: Cause): ErrorCode {
   if (system !== undefined) return errorCodeOf(system);
   const [, path] = /^IO error: (.*?)(?:: [^:]*)?$/s.exec(message) ?? [];
-  if (path === undefined || isMissed(path)) return 'corrupt';
+  if (path === undefined || isMissing(path)) return 'corrupt';
   const refusal = refusalOfWrite(dirname(path));
   if (refusal !== undefined) return errorCodeOf(refusal);
   return lacksEnd(path) ? 'corrupt' : 'storage';
@@ -58,11 +58,11 @@ function troubleOf({ message, system }: Cause): ErrorCode {
  * Whether a required file is missing, which is corruption. A validly named file that CURRENT does not refer to is
  * instead one that LevelDB failed to create. LevelDB itself reports tables that are missing on open.
  */
-function isMissed(path: string): boolean {
+function isMissing(path: string): boolean {
   if (fs.existsSync(path) && !path.endsWith('/')) return false;
   if (!/\/(\d+\.[a-z]+|MANIFEST-\d+|CURRENT|LOCK|LOG)$/.test(path)) return true;
   const current = join(dirname(path), 'CURRENT');
-  return answerOr(false, () => fs.readFileSync(current, 'latin1') === `${basename(path)}\n`);
+  return tryOr(false, () => fs.readFileSync(current, 'latin1') === `${basename(path)}\n`);
 }
 
 /** Tries to write a file in the directory. Returns the system's error code, or undefined on success. */
@@ -74,18 +74,18 @@ function refusalOfWrite(directory: string): string | undefined {
   } catch (error) {
     return systemCode(error);
   } finally {
-    answerOr(undefined, () => fs.rmSync(trial, { force: true }));
+    tryOr(undefined, () => fs.rmSync(trial, { force: true }));
   }
 }
 
 /** Whether this is a truncated table: LevelDB reads past its end, and reports that as a system error. */
 function lacksEnd(path: string): boolean {
-  return /\.(ldb|sst)$/.test(path) && answerOr(false, () => !fs.readFileSync(path).subarray(-8).equals(tableEnd));
+  return /\.(ldb|sst)$/.test(path) && tryOr(false, () => !fs.readFileSync(path).subarray(-8).equals(tableEnd));
 }
 
-function answerOr<T>(otherwise: T, look: () => T): T {
+function tryOr<T>(otherwise: T, attempt: () => T): T {
   try {
-    return look();
+    return attempt();
   } catch {
     return otherwise;
   }

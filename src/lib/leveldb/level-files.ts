@@ -5,7 +5,7 @@
 
 import { copyFile, readdir, readFile, rm, symlink, truncate } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { unsnap } from './snappy.js';
+import { decompressSnappy } from './snappy.js';
 
 const footerBytes = 48;
 const handlesBytes = 40;
@@ -102,7 +102,9 @@ async function flawOf(
   if (isLog(name)) return logFlaw(await read(), wasClosed);
   if (name !== 'CURRENT') return undefined;
   const [, manifest] = /^(MANIFEST-\d+)\n$/.exec((await read()).toString('latin1')) ?? [];
-  return manifest !== undefined && names.includes(manifest) ? undefined : { what: 'it does not name an existing manifest' };
+  return manifest !== undefined && names.includes(manifest)
+    ? undefined
+    : { what: 'it does not name an existing manifest' };
 }
 
 interface BlockHandle {
@@ -112,7 +114,8 @@ interface BlockHandle {
 
 function tableFlaw(bytes: Buffer): string | undefined {
   const footer = bytes.subarray(Math.max(0, bytes.length - footerBytes));
-  if (footer.length < footerBytes || footer.readBigUInt64LE(handlesBytes) !== tableMagic) return 'its footer is damaged';
+  if (footer.length < footerBytes || footer.readBigUInt64LE(handlesBytes) !== tableMagic)
+    return 'its footer is damaged';
   const handles = new Reader(footer.subarray(0, handlesBytes));
   try {
     for (const handle of [handles.handle(), handles.handle()]) {
@@ -136,7 +139,7 @@ function checkedBlock(bytes: Buffer, { offset, size }: BlockHandle): { readonly 
 
 function blockAt(bytes: Buffer, handle: BlockHandle): Buffer {
   const { block, kind } = checkedBlock(bytes, handle);
-  return kind === 0 ? block : unsnap(block);
+  return kind === 0 ? block : decompressSnappy(block);
 }
 
 /** The values of a block's entries. Keys are prefix-compressed, but only their lengths matter here. */

@@ -20,7 +20,7 @@ export interface LevelChange {
  * Fails with `no_space` if the disk lacks the space to reopen the database, which writes a table from the logs and a
  * new manifest. If it were closed without that space, it could not even serve reads.
  */
-export async function requireRoomToOpen(directory: string): Promise<void> {
+export async function requireSpaceToOpen(directory: string): Promise<void> {
   const names = (await readdir(directory)).filter((name) => /\.log$|^MANIFEST-/.test(name));
   const sizes = await Promise.all(names.map(async (name) => (await stat(join(directory, name))).size));
   const needed = sizes.reduce((sum, size) => sum + size, limits.levelOpeningBytes);
@@ -36,8 +36,9 @@ export class RefusedRows {
   readonly #rows = new Map<string, { readonly key: Uint8Array; readonly change: LevelChange | undefined }>();
   #before: readonly (Uint8Array | undefined)[] | undefined;
 
-  constructor(refused: readonly LevelChange[], answered: LevelChange | undefined) {
-    if (answered !== undefined) this.#rows.set(nameOf(answered.key), { key: answered.key, change: undefined });
+  constructor(refused: readonly LevelChange[], acknowledged: LevelChange | undefined) {
+    if (acknowledged !== undefined)
+      this.#rows.set(nameOf(acknowledged.key), { key: acknowledged.key, change: undefined });
     for (const change of refused) this.#rows.set(nameOf(change.key), { key: change.key, change });
   }
 
@@ -53,8 +54,7 @@ export class RefusedRows {
     if (now.every((value, i) => isSame(value, before[i]))) return;
     const rows = [...this.#rows.values()];
     const isDone = rows.every(({ change }, i) => isSame(now[i], change === undefined ? before[i] : change.value));
-    if (!isDone)
-      throw new CairnError('corrupt', 'the database lost rows when it was reopened after a failed write');
+    if (!isDone) throw new CairnError('corrupt', 'the database lost rows when it was reopened after a failed write');
     const undo = rows.map(({ key }, i) => {
       const value = before[i];
       return value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value };

@@ -1,7 +1,7 @@
 // Decompresses Snappy (see its format_description.txt): the length, then a sequence of literals and back-references.
 
 /** Throws a `RangeError` if the input is damaged. */
-export function unsnap(input: Buffer): Buffer {
+export function decompressSnappy(input: Buffer): Buffer {
   let at = 0;
   const take = (count: number): number => {
     if (at + count > input.length) throw new RangeError('the compressed data is truncated');
@@ -16,7 +16,7 @@ export function unsnap(input: Buffer): Buffer {
   }
   const output = Buffer.alloc(length);
   let filled = 0;
-  const room = (count: number) => {
+  const checkFits = (count: number) => {
     if (filled + count > length) throw new RangeError('the compressed data exceeds its declared length');
   };
   while (at < input.length) {
@@ -25,7 +25,7 @@ export function unsnap(input: Buffer): Buffer {
     if (kind === 0) {
       const short = tag >>> 2;
       const count = 1 + (short < 60 ? short : take(short - 59));
-      room(count);
+      checkFits(count);
       if (at + count > input.length) throw new RangeError('the compressed data is truncated');
       input.copy(output, filled, at, at + count);
       at += count;
@@ -34,7 +34,7 @@ export function unsnap(input: Buffer): Buffer {
     }
     const count = kind === 1 ? 4 + ((tag >>> 2) & 7) : 1 + (tag >>> 2);
     const distance = kind === 1 ? ((tag >>> 5) << 8) + take(1) : take(kind === 2 ? 2 : 4);
-    room(count);
+    checkFits(count);
     if (distance === 0 || distance > filled) throw new RangeError('the compressed data has an invalid back-reference');
     // Byte by byte, since source and destination may overlap.
     for (let end = filled + count; filled < end; filled++) output[filled] = output[filled - distance]!;

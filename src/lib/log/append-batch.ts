@@ -19,7 +19,7 @@ export class PendingAppend {
 
   constructor(
     readonly record: NewRecord,
-    readonly witness: AppendObserver,
+    readonly observer: AppendObserver,
     readonly index: number,
   ) {
     this.length = recordBytes(record.meta.length, record.payload.length);
@@ -31,8 +31,8 @@ export class PendingAppend {
 }
 
 export class BatchEncoder {
-  #gathered = new Uint8Array(0);
-  #view = new DataView(this.#gathered.buffer);
+  #coalesced = new Uint8Array(0);
+  #view = new DataView(this.#coalesced.buffer);
 
   /**
    * Encodes the records for consecutive offsets from the segment's end. Write the result before the next call, which
@@ -40,7 +40,7 @@ export class BatchEncoder {
    */
   encode(batch: readonly PendingAppend[], segment: Segment, saltChecksum: number): Uint8Array[] {
     this.#makeSpace(batch);
-    const gathered = this.#gathered;
+    const coalesced = this.#coalesced;
     const pieces: Uint8Array[] = [];
     let offset = segment.end;
     let at = 0;
@@ -50,31 +50,31 @@ export class BatchEncoder {
       const { payload } = record;
       encodeRecordHead(this.#view, at, record, saltChecksum, offset);
       at += headBytes;
-      if (isGathered(payload)) {
-        gathered.set(payload, at);
+      if (isCoalesced(payload)) {
+        coalesced.set(payload, at);
         at += payload.length;
       } else {
-        pieces.push(gathered.subarray(pieceStart, at), payload);
+        pieces.push(coalesced.subarray(pieceStart, at), payload);
         pieceStart = at;
       }
       const end = at + length - headBytes - payload.length;
-      while (at < end) gathered[at++] = 0;
+      while (at < end) coalesced[at++] = 0;
       offset += length;
     }
-    if (pieceStart < at) pieces.push(gathered.subarray(pieceStart, at));
+    if (pieceStart < at) pieces.push(coalesced.subarray(pieceStart, at));
     return pieces;
   }
 
   #makeSpace(batch: readonly PendingAppend[]): void {
     let bytes = 0;
     for (const { length, record } of batch)
-      bytes += isGathered(record.payload) ? length : length - record.payload.length;
-    if (bytes <= this.#gathered.length) return;
-    this.#gathered = new Uint8Array(Math.min(2 * bytes, Math.max(bytes, limits.groupCommitBytesMax)));
-    this.#view = new DataView(this.#gathered.buffer);
+      bytes += isCoalesced(record.payload) ? length : length - record.payload.length;
+    if (bytes <= this.#coalesced.length) return;
+    this.#coalesced = new Uint8Array(Math.min(2 * bytes, Math.max(bytes, limits.groupCommitBytesMax)));
+    this.#view = new DataView(this.#coalesced.buffer);
   }
 }
 
-function isGathered(payload: Uint8Array): boolean {
+function isCoalesced(payload: Uint8Array): boolean {
   return payload.length <= limits.coalescedPayloadBytesMax;
 }

@@ -47,7 +47,7 @@ export class Appender {
   #queuedBytes = 0;
   #waiting: (() => void)[] = [];
   /** Set while the next group of `#waiting` is scheduled to be admitted. */
-  #lettingIn = false;
+  #isAdmitting = false;
   #running = false;
   #idle: (() => void)[] = [];
   /** Resolves when no sync of the current segment runs. */
@@ -79,13 +79,13 @@ export class Appender {
   }
 
   /** Throws if it refuses the record. Otherwise it notifies the observer later, exactly once. */
-  enqueue(record: NewRecord, witness: AppendObserver, index: number): void {
+  enqueue(record: NewRecord, observer: AppendObserver, index: number): void {
     this.refuseWhenStopped();
     checkNewRecord(record);
     if (this.#queuedBytes >= limits.appendQueueBytesRefused) {
       throw new CairnError('overloaded', `the log's write queue is full (${this.#queuedBytes} bytes)`);
     }
-    const pending = new PendingAppend(record, witness, index);
+    const pending = new PendingAppend(record, observer, index);
     this.#queue.push(pending);
     this.#queuedBytes += pending.length;
     this.#start();
@@ -187,7 +187,7 @@ export class Appender {
 
   async #run(): Promise<void> {
     await this.#commit();
-    this.#letIn();
+    this.#admit();
     this.#running = false;
     if (this.#queue.length > 0) this.#start();
     else for (const resolve of this.#idle.splice(0)) resolve();
@@ -197,14 +197,14 @@ export class Appender {
    * Admits a few waiting callers per turn of the event loop, so that their records are counted before more are
    * admitted.
    */
-  #letIn(): void {
-    if (this.#lettingIn || !this.#hasSpace()) return;
+  #admit(): void {
+    if (this.#isAdmitting || !this.#hasSpace()) return;
     for (const resolve of this.#waiting.splice(0, limits.appendersLetInCountMax)) resolve();
     if (this.#waiting.length === 0) return;
-    this.#lettingIn = true;
+    this.#isAdmitting = true;
     setImmediate(() => {
-      this.#lettingIn = false;
-      this.#letIn();
+      this.#isAdmitting = false;
+      this.#admit();
     });
   }
 
@@ -219,7 +219,7 @@ export class Appender {
       if (this.#deps.durability === 'disk') await this.#mustSucceed(segment.file.sync());
       this.#refuseAfterSyncFailure();
     } catch (error) {
-      for (const { witness, index } of batch) witness.failed(index, error);
+      for (const { observer, index } of batch) observer.failed(index, error);
       if (this.#deps.isSequence) this.#refuseQueued(error);
       return;
     }
@@ -265,12 +265,12 @@ export class Appender {
   #acknowledge(segment: Segment, batch: readonly PendingAppend[], bytes: number): void {
     let offset = segment.end;
     segment.end += bytes;
-    for (const { witness, index, length } of batch) {
+    for (const { observer, index, length } of batch) {
       try {
-        witness.durable(index, { segment: segment.id, offset, length });
+        observer.durable(index, { segment: segment.id, offset, length });
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
-        witness.failed(index, error);
+        observer.failed(index, error);
       }
       offset += length;
     }
@@ -332,7 +332,7 @@ export class Appender {
   #refuseQueued(error: unknown): void {
     const queue = this.#queue.splice(0);
     this.#queuedBytes = 0;
-    for (const { witness, index } of queue) witness.failed(index, error);
+    for (const { observer, index } of queue) observer.failed(index, error);
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 }

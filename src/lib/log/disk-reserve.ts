@@ -27,7 +27,7 @@ export class DiskReserve {
   #heldBytes = 0;
   #isFull = false;
   /** How many times the reserve has been released. */
-  #lendings = 0;
+  #releasesCount = 0;
   #working: Promise<void> = Promise.resolve();
 
   private constructor(deps: DiskReserveDeps) {
@@ -60,13 +60,13 @@ export class DiskReserve {
 
   /** Runs essential work. If it fails with `no_space`, releases the reserve and retries once. */
   async spend<T>(work: () => Promise<T>): Promise<T> {
-    const before = this.#lendings;
+    const before = this.#releasesCount;
     try {
       return await work();
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
       await this.lend();
-      if (this.#lendings === before) throw error;
+      if (this.#releasesCount === before) throw error;
       return work();
     }
   }
@@ -75,7 +75,7 @@ export class DiskReserve {
    * The free space without and with the reserve. Space is scarce if the disk is full or has less free than the
    * reserve's usual size.
    */
-  async room(): Promise<{ readonly freeBytes: number; readonly allBytes: number; readonly isScarce: boolean }> {
+  async freeSpace(): Promise<{ readonly freeBytes: number; readonly allBytes: number; readonly isScarce: boolean }> {
     const { usualBytes, freeBytes } = await this.#space();
     return { freeBytes, allBytes: freeBytes + this.#heldBytes, isScarce: this.#isFull || freeBytes < usualBytes };
   }
@@ -86,7 +86,7 @@ export class DiskReserve {
       const isLent = this.#isFull && this.#heldBytes === 0;
       if (isLent || (await this.#space()).usualBytes === 0) return;
       await this.#resize(0);
-      this.#lendings++;
+      this.#releasesCount++;
       this.#setFull(true);
     });
   }

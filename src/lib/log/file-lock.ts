@@ -32,24 +32,24 @@ function loadAddon(): LockAddon | undefined {
 let loaded: LockAddon | undefined | 'not loaded' = 'not loaded';
 
 /** Implements `FileSystem.lock`. `open` must create the file if it does not exist. */
-export async function lockFile(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
+export async function lockFile(path: string, ownerText: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
   if (loaded === 'not loaded') loaded = loadAddon();
-  return loaded === undefined ? lockForProcess(path, note, open) : attempt(note, open, lockOpenFile(loaded));
+  return loaded === undefined ? lockForProcess(path, ownerText, open) : attempt(ownerText, open, lockOpenFile(loaded));
 }
 
-async function attempt(note: string, open: () => Promise<OpenFile>, tryLock: TryLock): Promise<LockAttempt> {
+async function attempt(ownerText: string, open: () => Promise<OpenFile>, tryLock: TryLock): Promise<LockAttempt> {
   const file = await open();
   try {
     const unlock = await tryLock(file);
     if (unlock !== undefined) {
-      await writeNote(file, note);
+      await writeOwnerText(file, ownerText);
       const release = () =>
-        writeNote(file, '')
+        writeOwnerText(file, '')
           .then(unlock)
           .finally(() => file.close());
       return { release };
     }
-    const heldBy = await readNote(file);
+    const heldBy = await readOwnerText(file);
     await file.close();
     return { heldBy };
   } catch (error) {
@@ -69,23 +69,23 @@ function lockOpenFile({ tryLock }: LockAddon): TryLock {
 }
 
 /** The owner text of each file that this process has locked through LevelDB. */
-const keyRecords = new Map<string, string>();
+const ownerTexts = new Map<string, string>();
 
-async function lockForProcess(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
+async function lockForProcess(path: string, ownerText: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
   const { dev, ino } = statSync(dirname(path));
   const name = `${dev}:${ino}/${basename(path)}`;
-  const heldBy = keyRecords.get(name);
+  const heldBy = ownerTexts.get(name);
   if (heldBy !== undefined) return { heldBy };
-  keyRecords.set(name, note);
+  ownerTexts.set(name, ownerText);
   let lock: LockAttempt | undefined;
   try {
-    lock = await attempt(note, open, lockThroughLevel);
+    lock = await attempt(ownerText, open, lockThroughLevel);
   } finally {
-    if (lock === undefined || 'heldBy' in lock) keyRecords.delete(name);
+    if (lock === undefined || 'heldBy' in lock) ownerTexts.delete(name);
   }
   if ('heldBy' in lock) return lock;
   const { release } = lock;
-  return { release: () => release().finally(() => keyRecords.delete(name)) };
+  return { release: () => release().finally(() => ownerTexts.delete(name)) };
 }
 
 const lockThroughLevel: TryLock = async ({ path }) => {
@@ -111,16 +111,16 @@ const lockThroughLevel: TryLock = async ({ path }) => {
 };
 
 /** Best effort: the text is only informational. It may be missing on a full disk, or stale after a crash. */
-async function writeNote(file: OpenFile, note: string): Promise<void> {
+async function writeOwnerText(file: OpenFile, ownerText: string): Promise<void> {
   try {
     await file.truncate(0);
-    await file.write([new TextEncoder().encode(note)], 0);
+    await file.write([new TextEncoder().encode(ownerText)], 0);
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
   }
 }
 
-async function readNote(file: OpenFile): Promise<string> {
+async function readOwnerText(file: OpenFile): Promise<string> {
   const bytes = new Uint8Array(limits.lockOwnerTextBytesMax);
   return Buffer.from(bytes.buffer, 0, await file.read(bytes, 0)).toString('latin1');
 }

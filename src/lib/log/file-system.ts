@@ -57,5 +57,5 @@ export interface FileSystem {
    * Locks a file exclusively until it is released or the process ends, creating it if needed. Meanwhile the file
    * contains `ownerText`, which other processes get as `heldBy`, and no other code may open it.
    */
-  lock(path: string, note: string): Promise<LockAttempt>;
+  lock(path: string, ownerText: string): Promise<LockAttempt>;
 }

@@ -83,8 +83,8 @@ export class Log {
    * Like `append`, but with an observer instead of a promise, for bulk writes. One of its methods is called later,
    * once, in log order, with `index`. If this call throws, the observer is not called.
    */
-  enqueue(record: NewRecord, witness: AppendObserver, index: number): void {
-    this.#appender.enqueue(record, witness, index);
+  enqueue(record: NewRecord, observer: AppendObserver, index: number): void {
+    this.#appender.enqueue(record, observer, index);
   }
 
   /** Backpressure: await this before `append` or `enqueue`. */

@@ -181,8 +181,8 @@ const fileSystemWith = (modes: { readonly file: number; readonly directory: numb
   syncDirectory,
   space: diskSpaceOf,
 
-  lock: (path, note) =>
-    lockFile(path, note, async () => new NodeFile(path, await openDescriptor(path, 'a+', modes.file))),
+  lock: (path, ownerText) =>
+    lockFile(path, ownerText, async () => new NodeFile(path, await openDescriptor(path, 'a+', modes.file))),
 });
 
 export const nodeFileSystem: FileSystem = fileSystemWith({ file: 0o644, directory: 0o777 });

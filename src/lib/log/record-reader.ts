@@ -19,7 +19,7 @@ import {
 const { blockBytes } = limits;
 
 /** For small records. Callers get copies of the bytes in these buffers. */
-const spares = new BufferPool(limits.pooledRecordBytes * limits.pooledRecordsCountMax);
+const pool = new BufferPool(limits.pooledRecordBytes * limits.pooledRecordsCountMax);
 
 /** A container of records, such as a segment. */
 export interface RecordSource {
@@ -81,11 +81,11 @@ export class RecordReader {
     const length = firstReadBytes(segment, offset, lengthHint);
     if (file.readNow === undefined || saltChecksum === undefined || length > limits.promptReadBytesMax)
       return undefined;
-    const lent = length <= limits.pooledRecordBytes ? spares.take(limits.pooledRecordBytes) : undefined;
+    const lent = length <= limits.pooledRecordBytes ? pool.take(limits.pooledRecordBytes) : undefined;
     const bytes = lent?.subarray(0, length) ?? newBytes(length);
     const header = file.readNow(bytes, offset) === length ? wholeRecord(bytes, saltChecksum, offset) : undefined;
     if (header === undefined) {
-      if (lent !== undefined) spares.give(lent);
+      if (lent !== undefined) pool.give(lent);
       return undefined;
     }
     segment.acquire();
@@ -137,7 +137,7 @@ export class RecordReader {
   /** Idempotent. */
   close(): Promise<void> {
     if (this.#closing === undefined) {
-      if (this.#lent !== undefined) spares.give(this.#lent);
+      if (this.#lent !== undefined) pool.give(this.#lent);
       this.#payload = undefined;
       this.#closing = this.#segment.release();
     }
@@ -171,10 +171,10 @@ async function readHead(
 ): Promise<{ header: RecordHeader; bytes: Uint8Array }> {
   const { saltChecksum } = segment;
   if (saltChecksum === undefined) throw new CairnError('corrupt', `the header of ${segment.file.path} is damaged`);
-  const room = segment.end - offset;
+  const available = segment.end - offset;
   let bytes = await readUpTo(segment, offset, firstReadBytes(segment, offset, lengthHint));
   const header = decodeRecordHeader(bytes, 0);
-  if (header === undefined || recordBytes(header.metaBytes, header.payloadBytes) > room) {
+  if (header === undefined || recordBytes(header.metaBytes, header.payloadBytes) > available) {
     throw new CairnError('corrupt', `no record at ${nameOf(segment, offset)}`);
   }
   const headBytes = recordHeadBytes(header.metaBytes, header.payloadBytes);

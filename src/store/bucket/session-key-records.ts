@@ -11,8 +11,8 @@ import {
   writeMissing,
 } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
-import { RecentNotes } from '../cas/key-records/recent-key-records.js';
-import { noteRecord } from '../cas/rows/blob-records.js';
+import { RecentKeyRecords } from '../cas/key-records/recent-key-records.js';
+import { encodeKeyRecord } from '../cas/rows/blob-records.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
@@ -30,7 +30,7 @@ export interface SessionKeyRecordsDeps {
 
 export class SessionKeyRecords implements KeyRecordStore {
   readonly #deps: SessionKeyRecordsDeps;
-  readonly #recent = new RecentNotes();
+  readonly #recent = new RecentKeyRecords();
 
   constructor(deps: SessionKeyRecordsDeps) {
     this.#deps = deps;
@@ -80,7 +80,7 @@ export class SessionKeyRecords implements KeyRecordStore {
       assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
       await writer.waitForRoom();
       const entry = { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined } as const;
-      await writer.append({ entry, record: noteRecord(key, bytes) });
+      await writer.append({ entry, record: encodeKeyRecord(key, bytes) });
     };
     await allDone(
       keyRecords.map((note) =>
@@ -104,7 +104,7 @@ export class SessionKeyRecords implements KeyRecordStore {
   async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]> {
     const { commitLog, rows } = this.#deps;
     await commitLog.catchUp();
-    const listed = await rows.catalog.list({ after, limit, notesOnly: true });
+    const listed = await rows.catalog.list({ after, limit, keyRecordsOnly: true });
     const bytes = await this.read(listed.map(({ hash }) => hash));
     return listed.map(({ hash }, at) => ({ key: hash, bytes: bytes[at] }));
   }

@@ -270,7 +270,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       }
       this.#deps.want(hash);
       const { catalog } = rows;
-      if (!(collectable ? catalog.hasWhole(hash) : catalog.hasKept(hash))) break;
+      if (!(collectable ? catalog.hasWhole(hash) : catalog.hasStandalone(hash))) break;
       if (heartbeat.isValid) return true;
       await heartbeat.beat();
     }

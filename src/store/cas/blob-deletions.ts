@@ -3,7 +3,7 @@
 import { allDone } from '../../base/async/all-done.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
-import type { Spared } from './exempt-blobs.js';
+import type { Exemptions } from './exempt-blobs.js';
 import type { LargeFileName } from './files/large-files.js';
 import { closeForAll, dropFile, fileOf, type OldFilesDeps } from './files/old-files.js';
 import { isEmptyBlob, isSameRow } from './files/open-blob.js';
@@ -29,17 +29,17 @@ export class BlobDeletions {
   }
 
   /** Returns for each hash whether it existed and was deleted. */
-  delete(hashes: readonly BlobHash[], spared: Spared): Promise<boolean[]> {
-    return allDone<boolean[]>(hashes.map((hash) => this.#delete(hash, spared)));
+  delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {
+    return allDone<boolean[]>(hashes.map((hash) => this.#delete(hash, exemptions)));
   }
 
-  async #delete(hash: BlobHash, { spares, isHeld }: Spared): Promise<boolean> {
+  async #delete(hash: BlobHash, { isExempt, isHeld }: Exemptions): Promise<boolean> {
     if (isEmptyBlob(hash)) return false;
     const { log, catalog } = this.#deps;
     await log.waitForRoom();
     const isAbsent = () => {
       const row = catalog.find(hash);
-      return row === undefined || spares(row);
+      return row === undefined || isExempt(row);
     };
     let deleted = false;
     // `run` waits for a concurrent delete of the blob, so that this call does not return before the tombstone is
@@ -51,7 +51,7 @@ export class BlobDeletions {
   }
 
   /** Returns false if the blob has meanwhile been deleted or has become exempt. */
-  async #deletePresent(hash: BlobHash, isAbsent: () => boolean, isHeld: Spared['isHeld']): Promise<boolean> {
+  async #deletePresent(hash: BlobHash, isAbsent: () => boolean, isHeld: Exemptions['isHeld']): Promise<boolean> {
     const { catalog, files, reserve } = this.#deps;
     let row: BlobRow;
     let name: LargeFileName | undefined;
@@ -64,7 +64,7 @@ export class BlobDeletions {
     } while (!isSameRow(catalog.find(hash), row) || this.#commits.settled(hash) !== undefined);
     // Hide the blob and queue its tombstone without yielding. Otherwise a new record could come between, and the
     // tombstone would delete it.
-    catalog.condemn(hash, row);
+    catalog.hide(hash, row);
     // Checked after hiding the blob, so that no new hold can be taken on it.
     if (isHeld?.(hash)) {
       catalog.restore(hash);
@@ -81,7 +81,7 @@ export class BlobDeletions {
     } catch (error) {
       catalog.restore(hash);
       // If the blob was stored again meanwhile, nothing refers to its old file any more.
-      if (row.large) files.leaveBehind();
+      if (row.large) files.markOrphaned();
       throw error;
     }
     await closed;

@@ -19,8 +19,8 @@ import type { SegmentInfo } from '../../lib/log/segment.js';
 import { segmentHeaderAreaBytes } from '../../lib/log/segment-header.js';
 import {
   decodeBlobRecord,
+  encodeKeyRecord,
   largeBlobRecord,
-  noteRecord,
   type PlacedBlob,
   packedBlobRecord,
   quarantineRecord,
@@ -33,11 +33,11 @@ import type { Catalog } from './rows/catalog.js';
 import type { CommitQueue } from './writes/commit-queue.js';
 
 /** A segment is worth compacting when more than this fraction of it is dead. */
-const deadPartMin = 0.5;
+const deadFractionMin = 0.5;
 /** Copies may use at most this fraction of the free space, which leaves some for other writes. */
-const copiedRoomPartMax = 0.75;
+const copiedFractionMax = 0.75;
 /** The oldest segment is compacted when tombstones exceed this fraction of the bytes of live blob records. */
-const tombstonePartMax = 0.25;
+const tombstoneFractionMax = 0.25;
 
 export interface CompactorDeps {
   readonly log: Log;
@@ -53,7 +53,7 @@ export class Compactor {
   readonly #deps: CompactorDeps;
   /** Segments that are unreadable or have live records beside damage. Skipped until the next start. */
   readonly #damaged = new Set<number>();
-  #looked = 0;
+  #scannedCount = 0;
   #stopped = false;
 
   constructor(deps: CompactorDeps) {
@@ -68,12 +68,12 @@ export class Compactor {
   /** The usual maximum of bytes that compacting one segment copies. That much space should stay free. */
   get copiedBytes(): number {
     const largest = Math.max(0, ...this.#deps.log.segments().map(({ bytes }) => bytes));
-    return Math.ceil(deadPartMin * largest);
+    return Math.ceil(deadFractionMin * largest);
   }
 
   /** Whether writers may be waiting for compaction to free space. */
-  async isRoomScarce(): Promise<boolean> {
-    return this.#deps.quota?.isCrowded === true || (await this.#deps.reserve.room()).isScarce;
+  async isSpaceScarce(): Promise<boolean> {
+    return this.#deps.quota?.isCrowded === true || (await this.#deps.reserve.freeSpace()).isScarce;
   }
 
   /**
@@ -83,16 +83,16 @@ export class Compactor {
   async compactOne(): Promise<number | undefined> {
     const { log, catalog, reserve } = this.#deps;
     if (this.#stopped) return undefined;
-    const { freeBytes, allBytes } = await reserve.room();
-    const segment = this.#choose(await this.isRoomScarce(), copiedRoomPartMax * allBytes);
+    const { freeBytes, allBytes } = await reserve.freeSpace();
+    const segment = this.#choose(await this.isSpaceScarce(), copiedFractionMax * allBytes);
     if (segment === undefined || this.#stopped) return undefined;
     if (!segment.sealed) await log.seal();
-    if (catalog.usage.liveBytes(segment.id) > copiedRoomPartMax * freeBytes) await reserve.lend();
+    if (catalog.usage.liveBytes(segment.id) > copiedFractionMax * freeBytes) await reserve.lend();
     const isSealed = log.segments().some(({ id, sealed }) => id === segment.id && sealed);
     return isSealed && (await this.compact(segment.id)) ? segment.id : undefined;
   }
 
-  #choose(isRoomScarce: boolean, liveBytesMax: number): SegmentInfo | undefined {
+  #choose(isSpaceScarce: boolean, liveBytesMax: number): SegmentInfo | undefined {
     const { log, catalog, gainBytesMin } = this.#deps;
     const { usage } = catalog;
     const segments = log.segments();
@@ -101,15 +101,15 @@ export class Compactor {
     const possible = segments.filter((segment) => !this.#damaged.has(segment.id) && live(segment) <= liveBytesMax);
     const sealed = possible.filter(({ sealed }) => sealed);
     // When space is scarce, small gains count too, and the active segment is a candidate.
-    const worthwhile = isRoomScarce
+    const worthwhile = isSpaceScarce
       ? possible.filter((segment) => segment.bytes - segmentHeaderAreaBytes - live(segment) >= gainBytesMin)
       : sealed;
     const best = worthwhile.reduce<SegmentInfo | undefined>(
       (best, candidate) => (best === undefined || dead(candidate) > dead(best) ? candidate : best),
       undefined,
     );
-    if (best !== undefined && (isRoomScarce || dead(best) > deadPartMin)) return best;
-    const tooManyTombstones = usage.tombstoneBytes > tombstonePartMax * usage.totalBlobBytes;
+    if (best !== undefined && (isSpaceScarce || dead(best) > deadFractionMin)) return best;
+    const tooManyTombstones = usage.tombstoneBytes > tombstoneFractionMax * usage.totalBlobBytes;
     // Tombstones are dropped only from the oldest segment; compacting another one would just move them.
     return tooManyTombstones && sealed[0] === segments[0] ? sealed[0] : undefined;
   }
@@ -147,8 +147,8 @@ export class Compactor {
 
   async #move(record: ScannedRecord, appends: AppendWindow): Promise<void> {
     // A long run of dead records would otherwise block the event loop, since nothing below waits for them.
-    if (++this.#looked % limits.compactionStepRecordsMax === 0) await nextTurn();
-    await appends.room();
+    if (++this.#scannedCount % limits.compactionStepRecordsMax === 0) await nextTurn();
+    await appends.waitForSpace();
     await this.#deps.log.waitForRoom();
     const blob = decodeBlobRecord(record);
     if (blob?.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
@@ -197,7 +197,7 @@ export class Compactor {
       const payload = await reader.read({ start: 0, end: record.payloadBytes });
       const { digest, collectable, note } = blob;
       if (blob.kind === 'large') return largeBlobRecord(digest, { ...blob, unsynced: false }, payload);
-      return note ? noteRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, collectable);
+      return note ? encodeKeyRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, collectable);
     } finally {
       await reader.close();
     }
@@ -224,7 +224,7 @@ class AppendWindow {
     this.#pending.push(append);
   }
 
-  async room(): Promise<void> {
+  async waitForSpace(): Promise<void> {
     if (this.#pending.length >= limits.compactionAppendsMax) await this.settle();
   }
 

@@ -3,7 +3,7 @@
 import type { DeleteOptions } from '../../base/blob-store.js';
 import type { BlobRow } from './rows/blob-table.js';
 
-export interface Spared {
-  readonly spares: (row: BlobRow) => boolean;
+export interface Exemptions {
+  readonly isExempt: (row: BlobRow) => boolean;
   readonly isHeld?: DeleteOptions['isHeld'];
 }

@@ -24,13 +24,13 @@ import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
-import type { Spared } from './exempt-blobs.js';
-import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import type { Exemptions } from './exempt-blobs.js';
+import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
 import { quarantine } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
-import { isHidden, unlessNote } from './rows/table-slot.js';
+import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
 import type { StoreReport } from './store-report.js';
 import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
@@ -57,7 +57,7 @@ export class LocalStore implements BlobStore {
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
   readonly #deps: LocalStoreDeps;
   readonly #writes = new Set<Promise<unknown>>();
-  readonly #places: BlobPlaces;
+  readonly #locator: BlobLocator;
   readonly #committer: Committer;
   #sharesCount = 0;
   #closing: Promise<void> | undefined;
@@ -67,7 +67,7 @@ export class LocalStore implements BlobStore {
     this.#deps = deps;
     this.#commits = new BlobCommits(deps);
     this.#deletions = new BlobDeletions(deps, this.commits);
-    this.#places = {
+    this.#locator = {
       find: (hash) => this.#findBlob(hash),
       openRecord: (at, lengthHint) => log.openRecord(at, lengthHint),
       openRecordNow: (at, lengthHint) => log.openRecordNow(at, lengthHint),
@@ -84,8 +84,8 @@ export class LocalStore implements BlobStore {
     };
     this.keyRecords = new LocalKeyRecords({
       ...{ ...deps, commits: this.commits },
-      places: {
-        ...this.#places,
+      locator: {
+        ...this.#locator,
         find: (key) => {
           this.#refuseWhenClosed();
           return catalog.find(key);
@@ -95,7 +95,7 @@ export class LocalStore implements BlobStore {
         this.#refuseWhenClosed();
         return this.#tracked(write());
       },
-      deleteRows: (keys, spared) => this.#delete(keys, spared),
+      deleteRows: (keys, exemptions) => this.#delete(keys, exemptions),
     });
   }
 
@@ -110,7 +110,7 @@ export class LocalStore implements BlobStore {
 
   #findBlob(hash: BlobHash): BlobRow | undefined {
     this.#refuseWhenClosed();
-    return unlessNote(this.#deps.catalog.find(hash));
+    return unlessKeyRecord(this.#deps.catalog.find(hash));
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
@@ -124,11 +124,11 @@ export class LocalStore implements BlobStore {
   }
 
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    return openBlob(this.#places, hash);
+    return openBlob(this.#locator, hash);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    return readBlobNow(this.#places, hash, () => this.#findBlob(hash), target);
+    return readBlobNow(this.#locator, hash, () => this.#findBlob(hash), target);
   }
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
@@ -172,7 +172,7 @@ export class LocalStore implements BlobStore {
     };
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const write = async () => {
-      if (collectable) await this.#deps.allow('parts');
+      if (collectable) await this.#deps.allow('collectable');
       return new BatchWriter(deps, blobs).run();
     };
     return this.#tracked(this.#checkFreeSpace(bytes, write));
@@ -203,20 +203,20 @@ export class LocalStore implements BlobStore {
   }
 
   delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
-    const spares = ({ note, collectable }: BlobRow) => note === true || (collectableOnly === true && !collectable);
-    return this.#delete(hashes, { spares, isHeld });
+    const isExempt = ({ note, collectable }: BlobRow) => note === true || (collectableOnly === true && !collectable);
+    return this.#delete(hashes, { isExempt, isHeld });
   }
 
   /** Deletes those of the blobs that are standalone and that the quota does not protect. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    const spares = ({ note, collectable }: BlobRow) => note === true || collectable === true;
-    return this.#delete(hashes, { spares, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
+    const isExempt = ({ note, collectable }: BlobRow) => note === true || collectable === true;
+    return this.#delete(hashes, { isExempt, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
   }
 
-  async #delete(hashes: readonly BlobHash[], spared: Spared): Promise<boolean[]> {
+  async #delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
     this.#deps.syncFailure.refuseWrites();
-    return this.#tracked(this.#deletions.delete(hashes, spared));
+    return this.#tracked(this.#deletions.delete(hashes, exemptions));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
@@ -245,11 +245,11 @@ export class LocalStore implements BlobStore {
   /** Reads a whole blob and verifies its hash. Bypasses the open-file cache. */
   verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     const { openFiles } = this.#deps;
-    const apart: BlobPlaces['openFiles'] = {
+    const apart: BlobLocator['openFiles'] = {
       find: () => undefined,
       add: (file, row, _isCurrent, damaged) => openFiles.add(file, row, false, damaged),
     };
-    return verifyBlob({ ...this.#places, openFiles: apart }, hash, onRead);
+    return verifyBlob({ ...this.#locator, openFiles: apart }, hash, onRead);
   }
 
   /** The total size of all blobs and key records. */
@@ -260,7 +260,7 @@ export class LocalStore implements BlobStore {
 
   /** Whether the blob exists, damaged or not. */
   has(hash: BlobHash): boolean {
-    return isEmptyBlob(hash) || unlessNote(this.#deps.catalog.find(hash)) !== undefined;
+    return isEmptyBlob(hash) || unlessKeyRecord(this.#deps.catalog.find(hash)) !== undefined;
   }
 
   /** The bytes of the log that no row points to. */

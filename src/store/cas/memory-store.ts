@@ -93,8 +93,9 @@ export class MemoryStore implements BlobStore {
 
   async delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    const mayGo = (hash: BlobHash) => (!collectableOnly || this.#find(hash)?.collectable === true) && !isHeld?.(hash);
-    return hashes.map((hash) => mayGo(hash) && this.#blobs.delete(hashHex(hash)));
+    const isEligible = (hash: BlobHash) =>
+      (!collectableOnly || this.#find(hash)?.collectable === true) && !isHeld?.(hash);
+    return hashes.map((hash) => isEligible(hash) && this.#blobs.delete(hashHex(hash)));
   }
 
   async list({ after, limit, collectableOnly }: ListOptions): Promise<Digest[]> {

@@ -56,20 +56,20 @@ export class MeteredStore extends ForwardingStore {
   async #metered<T>(
     name: StoreOperation['name'],
     run: () => Promise<T>,
-    outcomeOf: (answer: T) => Outcome = () => nothing,
+    outcomeOf: (result: T) => Outcome = () => nothing,
   ): Promise<T> {
     const { clock, observe } = this.#deps;
     const start = clock.monotonic();
-    let answer: T;
+    let result: T;
     try {
-      answer = await run();
+      result = await run();
     } catch (error) {
       observe({ ...nothing, name, milliseconds: clock.monotonic() - start, outcome: errorCode(error) });
       throw error;
     }
     const milliseconds = clock.monotonic() - start;
-    observe({ name, milliseconds, ...outcomeOf(answer) });
-    return answer;
+    observe({ name, milliseconds, ...outcomeOf(result) });
+    return result;
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
@@ -123,10 +123,10 @@ export class MeteredStore extends ForwardingStore {
     return this.#metered(
       'write_many',
       () => super.writeMany(blobs, options),
-      (answers) => ({
+      (results) => ({
         ...nothing,
-        outcome: answers.find((answer) => answer instanceof CairnError)?.code ?? 'ok',
-        bytes: answers.reduce((sum, answer) => (answer instanceof CairnError ? sum : sum + answer.digest.size), 0),
+        outcome: results.find((result) => result instanceof CairnError)?.code ?? 'ok',
+        bytes: results.reduce((sum, result) => (result instanceof CairnError ? sum : sum + result.digest.size), 0),
       }),
     );
   }

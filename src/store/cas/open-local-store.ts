@@ -135,10 +135,10 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     if (syncFailure.isSet) return;
     await files.syncRemovals();
     // If there may be orphaned files, do not mark the shutdown as clean, so that the next start removes them.
-    const path = tablePath(directory, files.hasLeftovers ? 'none' : 'clean');
+    const path = tablePath(directory, files.hasOrphans ? 'none' : 'clean');
     const save = () => catalog.saveMemory((source) => saveTable(fs, path, source));
     const isSaved = isIndexed && (await unlessFull(save));
-    if (isSaved && !files.hasLeftovers) await fs.remove(tablePath(directory, 'none'));
+    if (isSaved && !files.hasOrphans) await fs.remove(tablePath(directory, 'none'));
   };
   /** Runs work that only speeds up the next start, tolerating a full disk. Returns whether it succeeded. */
   const unlessFull = async (work: () => Promise<unknown>): Promise<boolean> => {

@@ -119,9 +119,13 @@ async function loadKnown(deps: RecoveryDeps): Promise<Known> {
     const code = errorCode(error);
     if (code !== 'corrupt' && code !== 'no_space') throw error;
     // On a full disk, deleting the old index frees space for a new one.
-    deps.report('warn', `the index ${code === 'corrupt' ? 'is damaged' : 'cannot be opened on a full disk'}; rebuilding it`, {
-      err: error,
-    });
+    deps.report(
+      'warn',
+      `the index ${code === 'corrupt' ? 'is damaged' : 'cannot be opened on a full disk'}; rebuilding it`,
+      {
+        err: error,
+      },
+    );
     return startOver(deps);
   }
   await index.close();
@@ -225,12 +229,12 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
   const lagging = new LaggingFiles();
   let log: Log | undefined;
   let replayed = 0;
-  let toldUpTo: LogPosition = known.from ?? logStart;
+  let appliedTo: LogPosition = known.from ?? logStart;
   const catalog = new Catalog({
     ...known,
     saveChangesMin: deps.tableSaveChangesMin,
     log: {
-      end: () => log?.end ?? toldUpTo,
+      end: () => log?.end ?? appliedTo,
       // Before the log is open, the index only gets changes from sealed segments, which are durable already.
       makeDurable: async () => {
         const opened = log;
@@ -287,7 +291,7 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
       // would skip them.
       const isUnsure = segment === lastSegment || inMemory.size > 0;
       if (catalog.changedCount < limits.indexLagRowsMax || isUnsure) return take(record);
-      toldUpTo = { segment, offset };
+      appliedTo = { segment, offset };
       return keepUp().then(() => take(record));
     });
     if (indexedTo !== undefined && isBefore(log.end, indexedTo)) {
@@ -336,7 +340,9 @@ async function dropLostFiles(
       await files.sync(name);
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
-      report('warn', 'a blob stored with memory durability was lost in an unclean shutdown', { blob: formatHash(digest.hash) });
+      report('warn', 'a blob stored with memory durability was lost in an unclean shutdown', {
+        blob: formatHash(digest.hash),
+      });
       // No tombstone records the loss, so an older checkpoint must not be used again.
       await removeTable(deps);
       catalog.drop(digest.hash);

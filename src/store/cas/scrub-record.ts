@@ -10,11 +10,11 @@ import { crc32Text } from '../../base/node/crc32.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 
-export const scrubPartCount = 256;
+export const scrubRangeCount = 256;
 
 /** The progress of an unfinished range. */
-export interface PartUnderWay {
-  readonly part: number;
+export interface RangeInProgress {
+  readonly range: number;
   /** When the check began, in Unix milliseconds. */
   readonly began: number;
   /** The last blob checked, if any. */
@@ -25,28 +25,28 @@ export interface PartUnderWay {
 
 export interface ScrubRecord {
   /** When each range's last complete check began, in Unix milliseconds; 0 if there was none. */
-  readonly lookedAt: readonly number[];
+  readonly checkedAt: readonly number[];
   /** The number of unreadable blobs that check found in each range. */
   readonly unreadable: readonly number[];
-  readonly underWay: PartUnderWay | undefined;
+  readonly inProgress: RangeInProgress | undefined;
 }
 
-const nothing = Array.from({ length: scrubPartCount }, () => 0);
-export const emptyScrubRecord: ScrubRecord = { lookedAt: nothing, unreadable: nothing, underWay: undefined };
+const nothing = Array.from({ length: scrubRangeCount }, () => 0);
+export const emptyScrubRecord: ScrubRecord = { checkedAt: nothing, unreadable: nothing, inProgress: undefined };
 
 /** The last hash before this range; undefined for the first range. */
-export function beforePart(part: number): BlobHash | undefined {
-  return part === 0 ? undefined : parseHash((part - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
+export function hashBeforeRange(range: number): BlobHash | undefined {
+  return range === 0 ? undefined : parseHash((range - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
 }
 
 /** Persistent storage for the record. */
-export interface ScrubRecordPlace {
+export interface ScrubRecordStorage {
   /** Undefined if there is no record. Throws `corrupt` if it is damaged. */
   read(): Promise<ScrubRecord | undefined>;
   write(record: ScrubRecord): Promise<void>;
 }
 
-export function scrubFile(fs: FileSystem, directory: string): ScrubRecordPlace {
+export function scrubFile(fs: FileSystem, directory: string): ScrubRecordStorage {
   const path = join(directory, 'scrub');
   return {
     async read() {
@@ -63,22 +63,22 @@ export function scrubFile(fs: FileSystem, directory: string): ScrubRecordPlace {
   };
 }
 
-function encode({ lookedAt, unreadable, underWay }: ScrubRecord): string {
-  const after = underWay?.after && hashHex(underWay.after);
-  const line = JSON.stringify({ version: 1, lookedAt, unreadable, underWay: underWay && { ...underWay, after } });
+/** The stored property names are frozen: `lookedAt` is `checkedAt`, `underWay` is `inProgress`, and `part` is `range`. */
+function encode({ checkedAt, unreadable, inProgress: at }: ScrubRecord): string {
+  const after = at?.after && hashHex(at.after);
+  const underWay = at && { part: at.range, began: at.began, after, unreadable: at.unreadable };
+  const line = JSON.stringify({ version: 1, lookedAt: checkedAt, unreadable, underWay });
   return `${line}\n${checksumOf(line)}\n`;
 }
 
 function decode(text: string, path: string): ScrubRecord {
   const [line = '', checksum, end] = text.split('\n');
   if (checksum !== checksumOf(line) || end !== '') throw new CairnError('corrupt', `${path} is damaged`);
-  const { version, lookedAt, unreadable, underWay } = JSON.parse(line);
-  if (version !== 1) throw new CairnError('corrupt', `${path} is of version ${version}`);
-  return {
-    lookedAt,
-    unreadable,
-    underWay: underWay && { ...underWay, after: underWay.after && parseHash(underWay.after) },
-  };
+  const { version, lookedAt: checkedAt, unreadable, underWay: at } = JSON.parse(line);
+  if (version !== 1) throw new CairnError('corrupt', `${path} has the unknown version ${version}`);
+  const after = at?.after && parseHash(at.after);
+  const inProgress = at && { range: at.part, began: at.began, after, unreadable: at.unreadable };
+  return { checkedAt, unreadable, inProgress };
 }
 
 function checksumOf(line: string): string {

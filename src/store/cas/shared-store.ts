@@ -31,13 +31,13 @@ import { diskIsFull } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { SegmentFiles } from '../../lib/log/segment-files.js';
 import { openSharedLargeFile } from './files/large-files.js';
-import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
 import { TemporaryFiles } from './files/temporary-files.js';
 import { SharedKeyRecords } from './key-records/shared-key-records.js';
 import type { MainThreadStore, SharedChange, SharedDeps } from './main-thread-store.js';
 import type { BlobRow } from './rows/blob-table.js';
-import { hiddenFlags, isHidden, unlessNote } from './rows/table-slot.js';
+import { hiddenFlags, isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { TableView } from './rows/table-view.js';
 import { dropSpooled, type Spooled } from './writes/spool.js';
 import { type Committer, writeSource } from './writes/write-source.js';
@@ -56,12 +56,12 @@ export class SharedStore implements BlobStore {
   readonly #segments: SegmentFiles;
   readonly #openFiles: OpenLargeFiles;
   readonly #temporary: TemporaryFiles;
-  readonly #places: BlobPlaces;
+  readonly #locator: BlobLocator;
   readonly #committer: Committer;
   readonly #smallCommits: BatchedWrites;
-  readonly #smallParts: BatchedWrites;
+  readonly #smallCollectableCommits: BatchedWrites;
   readonly keyRecords: KeyRecordStore;
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #inFlight = new Set<Promise<unknown>>();
   #isFull: boolean;
   #closing: Promise<void> | undefined;
 
@@ -76,10 +76,10 @@ export class SharedStore implements BlobStore {
       if (this.#isFull) throw diskIsFull();
     };
     this.#temporary = new TemporaryFiles(fs, random, shared.directory, refuseWhenFull, shared.temporaryPrefix);
-    this.#places = {
+    this.#locator = {
       find: (hash) => {
         const row = this.#row(hash);
-        return row instanceof Promise ? row.then(unlessNote) : unlessNote(row);
+        return row instanceof Promise ? row.then(unlessKeyRecord) : unlessKeyRecord(row);
       },
       openRecord: (at, lengthHint) => this.#segments.openRecord(at, lengthHint),
       openRecordNow: (at, lengthHint) => this.#segments.openRecordNow(at, lengthHint),
@@ -89,10 +89,10 @@ export class SharedStore implements BlobStore {
       // The reader must get its error even if the report to the main thread fails.
       damaged: (hash, row, error) => owner.damaged(hash, row, String(error)).catch(() => {}),
     };
-    const notePlaces = { ...this.#places, find: (key: BlobHash) => this.#row(key) };
-    this.keyRecords = new SharedKeyRecords({ places: notePlaces, owner, clock });
+    const keyRecordLocator = { ...this.#locator, find: (key: BlobHash) => this.#row(key) };
+    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, owner, clock });
     this.#smallCommits = new BatchedWrites((blobs) => owner.commitMany(blobs, {}));
-    this.#smallParts = new BatchedWrites((blobs) => owner.commitMany(blobs, { collectable: true }));
+    this.#smallCollectableCommits = new BatchedWrites((blobs) => owner.commitMany(blobs, { collectable: true }));
     this.#committer = {
       durability: shared.durability,
       commit: (spooled, options) => this.#commit(spooled, options),
@@ -167,16 +167,16 @@ export class SharedStore implements BlobStore {
   }
 
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    return openBlob(this.#places, hash);
+    return openBlob(this.#locator, hash);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     const find = () => {
       this.#refuseWhenClosed();
       const row = this.#view.find(hash);
-      return row === 'unknown' ? undefined : unlessNote(row);
+      return row === 'unknown' ? undefined : unlessKeyRecord(row);
     };
-    return readBlobNow(this.#places, hash, find, target);
+    return readBlobNow(this.#locator, hash, find, target);
   }
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
@@ -196,7 +196,7 @@ export class SharedStore implements BlobStore {
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.#committer.existed(emptyDigest);
-      const smallCommits = collectable ? this.#smallParts : this.#smallCommits;
+      const smallCommits = collectable ? this.#smallCollectableCommits : this.#smallCommits;
       if (spooled.kind === 'packed') return await smallCommits.write({ digest, bytes: spooled.bytes });
       await spooled.file.close();
     } catch (error) {
@@ -212,9 +212,9 @@ export class SharedStore implements BlobStore {
     refuseMoreReplicas(1, options);
     const refused = blobs.map((blob) => refusalOf(blob, options.signal));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    const answers = good.length === 0 ? [] : await this.#tracked(this.#deps.owner.commitMany(good, options));
+    const results = good.length === 0 ? [] : await this.#tracked(this.#deps.owner.commitMany(good, options));
     let next = 0;
-    return refused.map((refusal) => refusal ?? answers[next++]!);
+    return refused.map((refusal) => refusal ?? results[next++]!);
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
@@ -233,11 +233,11 @@ export class SharedStore implements BlobStore {
   }
 
   async #tracked<T>(writing: Promise<T>): Promise<T> {
-    this.#underWay.add(writing);
+    this.#inFlight.add(writing);
     try {
       return await writing;
     } finally {
-      this.#underWay.delete(writing);
+      this.#inFlight.delete(writing);
     }
   }
 
@@ -248,7 +248,7 @@ export class SharedStore implements BlobStore {
   }
 
   async #close(): Promise<void> {
-    await Promise.allSettled([...this.#underWay]);
+    await Promise.allSettled([...this.#inFlight]);
     await this.#openFiles.close();
     this.#segments.close();
   }

@@ -33,11 +33,11 @@ export interface StoreFile {
 const fileName = 'CAIRN';
 const lockName = 'LOCK';
 /** The text of `LOCK`: its holder's process id, or nothing if no process uses the directory. */
-const lockNote = /^(?:(\d{1,10})\n)?$/;
+const lockText = /^(?:(\d{1,10})\n)?$/;
 const firstLine = 'CAIRN blob store';
 const formatVersion = 1;
 const noBits = '00000000';
-const incompatibleBits = { parts: 1, keyRecords: 2 } as const;
+const incompatibleBits = { collectable: 1, keyRecords: 2 } as const;
 /** Kinds of records that the first version did not know. */
 export type NewerRecords = keyof typeof incompatibleBits;
 
@@ -83,13 +83,13 @@ export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
 export async function lockStore({ fs, directory }: Pick<StoreFileDeps, 'fs' | 'directory'>): Promise<FileLock> {
   const lock = await fs.lock(join(directory, lockName), `${process.pid}\n`);
   if (!('heldBy' in lock)) return lock;
-  const pid = lockNote.exec(lock.heldBy)?.[1];
+  const pid = lockText.exec(lock.heldBy)?.[1];
   const holder = pid === undefined ? 'another process' : `another process (${pid} according to its LOCK file)`;
   throw new CairnError('failed_precondition', `the data directory ${directory} is in use by ${holder}`);
 }
 
 /** Names that file systems and desktops create by themselves. A directory with nothing else counts as empty. */
-const furniture = new Set([
+const systemEntries = new Set([
   'lost+found',
   '.snapshot',
   '.snapshots',
@@ -106,7 +106,7 @@ const furniture = new Set([
 async function refuseForeign(deps: StoreFileDeps): Promise<void> {
   const { fs, directory } = deps;
   for (const name of await fs.list(directory)) {
-    if (furniture.has(name) || (await isBegun(fs, directory, name))) continue;
+    if (systemEntries.has(name) || (await isBegun(fs, directory, name))) continue;
     // Another process may have made the store just now.
     if ((await readStoreId(deps)) !== undefined) return;
     throw new CairnError(
@@ -118,7 +118,7 @@ async function refuseForeign(deps: StoreFileDeps): Promise<void> {
 
 async function isBegun(fs: FileSystem, directory: string, name: string): Promise<boolean> {
   if (name === `${fileName}.new`) return true;
-  if (name === lockName) return lockNote.test((await readText(fs, join(directory, name))) ?? name);
+  if (name === lockName) return lockText.test((await readText(fs, join(directory, name))) ?? name);
   // Version 0.1 made the first accounts before the store.
   return name === 'meta' && (await fs.list(join(directory, name))).includes('CURRENT');
 }
@@ -195,7 +195,7 @@ function parseStoreText(text: string, path: string): string {
     return value;
   };
   if (Number(field('format', '\\d{1,9}')) > formatVersion) throw newer();
-  const known = incompatibleBits.parts | incompatibleBits.keyRecords;
+  const known = incompatibleBits.collectable | incompatibleBits.keyRecords;
   if ((Number.parseInt(field('incompatible', '[0-9a-f]{8}'), 16) & ~known) !== 0) throw newer();
   // A store always writes, so a directory that it may only read is of no use.
   if (field('read-only', '[0-9a-f]{8}') !== noBits) throw newer();

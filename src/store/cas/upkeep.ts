@@ -71,7 +71,7 @@ export class Upkeep {
         segment = await compactor.compactOne();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
         // Keep compacting while space is scarce, since writes may be refused until there is more.
-      } while (segment !== undefined && (await compactor.isRoomScarce()));
+      } while (segment !== undefined && (await compactor.isSpaceScarce()));
     } catch (error) {
       failed(error);
     }

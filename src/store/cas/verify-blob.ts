@@ -7,7 +7,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
-import { type BlobPlaces, isSameRow, openBlob } from './files/open-blob.js';
+import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
 import type { BlobRow } from './rows/blob-table.js';
 
 export type BlobCondition = 'whole' | 'damaged' | 'absent';
@@ -16,11 +16,11 @@ export type BlobCondition = 'whole' | 'damaged' | 'absent';
 export type OnRead = (bytes: number) => Promise<void> | void;
 
 /** Throws `storage` on an I/O error; the blob may still be intact. */
-export async function verifyBlob(places: BlobPlaces, hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
+export async function verifyBlob(locator: BlobLocator, hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
   let suspect: BlobRow | undefined;
   for (;;) {
-    const row = await places.find(hash);
-    const actual = await hashOf(places, hash, onRead).catch((error: unknown) => {
+    const row = await locator.find(hash);
+    const actual = await hashOf(locator, hash, onRead).catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
       return 'damaged' as const;
     });
@@ -28,18 +28,18 @@ export async function verifyBlob(places: BlobPlaces, hash: BlobHash, onRead: OnR
     if (actual === undefined) return 'absent';
     if (hashesEqual(actual, hash)) return 'whole';
     // If the row has changed, the bytes may be those of another copy.
-    if (row === undefined || !isSameRow(await places.find(hash), row)) continue;
+    if (row === undefined || !isSameRow(await locator.find(hash), row)) continue;
     if (isSameRow(suspect, row)) {
       const error = new CairnError('corrupt', `the bytes of ${formatHash(hash)} hash to ${formatHash(actual)}`);
-      await places.damaged(hash, row, error);
+      await locator.damaged(hash, row, error);
       return 'damaged';
     }
     suspect = row;
   }
 }
 
-async function hashOf(places: BlobPlaces, hash: BlobHash, onRead: OnRead): Promise<BlobHash | undefined> {
-  const handle = await openBlob(places, hash);
+async function hashOf(locator: BlobLocator, hash: BlobHash, onRead: OnRead): Promise<BlobHash | undefined> {
+  const handle = await openBlob(locator, hash);
   if (handle === undefined) return undefined;
   const hasher = createHasher();
   let isRead = false;

@@ -48,7 +48,7 @@ async function restarted(db: LevelDb): Promise<string> {
 const faults: readonly LevelFault[] = ['torn', 'whole', 'background'];
 
 describe.each(faults)('a write that fails, %s,', (fault) => {
-  it('is made after all when it fails once, and nothing that follows is lost', async () => {
+  it('succeeds on retry after one failure, and loses no later write', async () => {
     const makeSpace = vi.fn(async () => {});
     const db = await open({ makeSpace });
     await put(db, 'a', '1');
@@ -59,7 +59,7 @@ describe.each(faults)('a write that fails, %s,', (fault) => {
     expect(await restarted(db)).toBe('a=1 b=2 c=3');
   });
 
-  it('leaves nothing when it is refused, and the next that can be is made', async () => {
+  it('leaves no trace when it is refused, and the next write succeeds', async () => {
     const db = await open();
     await put(db, 'a', '1');
     disk.inject = () => fault;
@@ -75,7 +75,7 @@ describe.each(faults)('a write that fails, %s,', (fault) => {
 });
 
 describe('a database whose write has failed', () => {
-  it('is well again by itself, and says so', async () => {
+  it('recovers by itself and reports it', async () => {
     const onTrouble = vi.fn();
     const db = await open({ onTrouble });
     disk.inject = () => 'torn';
@@ -87,7 +87,7 @@ describe('a database whose write has failed', () => {
     await db.close();
   });
 
-  it('is read again once there is room, when it was closed and could not be opened', async () => {
+  it('serves reads again once there is space, after a failed reopen', async () => {
     const db = await open();
     await put(db, 'a', '1');
     disk.inject = () => 'torn';
@@ -101,7 +101,7 @@ describe('a database whose write has failed', () => {
     expect(await restarted(db)).toBe('a=1 c=3');
   });
 
-  it('waits for those who read in several steps', async () => {
+  it('waits for open cursors and snapshots before it reopens', async () => {
     const db = await open();
     await db.write((set) => {
       for (const key of 'abc') set(Buffer.from(key), Buffer.from('1'));
@@ -118,7 +118,7 @@ describe('a database whose write has failed', () => {
     await db.close();
   });
 
-  it('takes nothing more when it has lost what was answered', async () => {
+  it('refuses writes after losing an acknowledged one', async () => {
     const db = await open();
     await put(db, 'a', '1');
     await put(db, 'a', '2');
@@ -133,7 +133,7 @@ describe('a database whose write has failed', () => {
   });
 });
 
-itRandom('holds what was answered and nothing else, whatever fails', 2, async (random) => {
+itRandom('holds exactly the acknowledged writes, whatever fails', 2, async (random) => {
   const oracle = new Map<string, string>();
   const expected = () =>
     [...oracle]

@@ -22,16 +22,16 @@ function systemError(code: string): Error {
   return Object.assign(new Error(`${code}: in some words`), { code, syscall: 'open' });
 }
 
-describe('an error of LevelDB', () => {
+describe('a LevelDB error', () => {
   it.each([
-    // What glibc, musl and macOS call EIO, EMFILE and EACCES, and words that none of them has.
+    // The texts of glibc, musl and macOS for EIO, EMFILE and EACCES, and an unknown one.
     'Input/output error',
     'I/O error',
     'Too many open files',
     'No file descriptors available',
     'Permission denied',
     'Zugriff verweigert',
-  ])('that says "%s" is trouble of the machine, not damage', (words) => {
+  ])('with the text "%s" is a system error, not corruption', (words) => {
     expect(codeOf(new Error(`IO error: ${directory}/000012.log: ${words}`))).toBe('storage');
     expect(codeOf(new Error(`IO error: ${directory}/MANIFEST-000002: ${words}`))).toBe('storage');
     expect(fs.readdirSync(directory)).toEqual([]);
@@ -41,14 +41,14 @@ describe('an error of LevelDB', () => {
     { system: 'ENOSPC', code: 'no_space' },
     { system: 'EDQUOT', code: 'no_space' },
     { system: 'EIO', code: 'storage' },
-  ])('is $code where the disk answers a write with $system', ({ system, code }) => {
+  ])('is $code if a trial write fails with $system', ({ system, code }) => {
     vi.spyOn(fs, 'writeFileSync').mockImplementation(() => {
       throw systemError(system);
     });
     expect(codeOf(new Error(`IO error: ${directory}/000012.ldb: whatever words`))).toBe(code);
   });
 
-  it('is damage where a file is missing or wrong', async () => {
+  it('is corruption if a file is missing or invalid', async () => {
     const open = async () => {
       const db = new Level(directory);
       await db.open().finally(() => db.close());
@@ -71,6 +71,6 @@ it.each([
   { system: 'ENOSPC', code: 'no_space' },
   { system: 'EMFILE', code: 'overloaded' },
   { system: 'EROFS', code: 'storage' },
-])('an error that Node has met beside LevelDB goes by its code: $system is $code', ({ system, code }) => {
+])('a Node system error maps by its code: $system is $code', ({ system, code }) => {
   expect(codeOf(systemError(system))).toBe(code);
 });

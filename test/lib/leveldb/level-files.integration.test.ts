@@ -1,4 +1,4 @@
-// Against databases that LevelDB itself has written, with tables and logs of several blocks.
+// Runs on databases written by LevelDB itself, with tables and logs of several blocks.
 
 import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -18,7 +18,7 @@ async function fill(directory: string, rounds: number): Promise<void> {
   for (let round = 0; round < rounds; round++) {
     await db.write((set) => {
       for (let i = 0; i < 200; i++) {
-        // Some of it can be compressed.
+        // Partly compressible.
         const value = random.chance(0.5) ? Buffer.alloc(200, `${i} `) : random.bytes(200);
         set(Buffer.from(`key ${random.below(5000)}`), value);
       }
@@ -30,19 +30,19 @@ async function fill(directory: string, rounds: number): Promise<void> {
 beforeAll(async () => {
   root = await mkdtemp(join(tmpdir(), 'cairn-level-files-'));
   sound = join(root, 'sound');
-  // The second opening makes a table of what the first has left in a log.
+  // Reopening converts the log into a table.
   await fill(sound, 5);
   await fill(sound, 3);
 });
 afterAll(() => rm(root, { recursive: true }));
 
-it('finds nothing wrong with what LevelDB has written', async () => {
+it('accepts the files that LevelDB has written', async () => {
   const names = (await readdir(sound)).map((name) => name.replace(/\d+/, ''));
   expect(names).toEqual(expect.arrayContaining(['.ldb', '.log', 'MANIFEST-', 'CURRENT']));
   for (const wasClosed of [true, false]) expect(await checkLevelFiles(sound, wasClosed)).toEqual([]);
 });
 
-itRandom('finds any byte that has changed', 50, async (random) => {
+itRandom('detects any changed byte', 50, async (random) => {
   const names = (await readdir(sound)).filter((name) => !/^LO/.test(name));
   const path = join(sound, random.pick(names));
   const bytes = await readFile(path);
@@ -59,7 +59,7 @@ itRandom('finds any byte that has changed', 50, async (random) => {
   ).toEqual([path]);
 });
 
-it('takes a change that was torn for no damage, and one in front of others for damage', async () => {
+it('tolerates a torn last write, but reports damage before later writes', async () => {
   const killed = join(root, 'killed');
   await cp(sound, killed, { recursive: true });
   const log = join(killed, (await readdir(killed)).find((name) => name.endsWith('.log'))!);
@@ -74,7 +74,7 @@ it('takes a change that was torn for no damage, and one in front of others for d
   expect(await damagedChanges(killed)).toEqual(flaw);
 });
 
-it('refuses a database whose changes are damaged, until they are cut off', async () => {
+it('refuses a database with a damaged log until the log is truncated', async () => {
   const damaged = join(root, 'damaged');
   const write = (db: LevelDb, number: number) => db.write((set) => set(Buffer.from('key'), Buffer.of(number)));
   const open = () => LevelDb.open(damaged, 'the rows');

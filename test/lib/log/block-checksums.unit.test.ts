@@ -12,7 +12,7 @@ const random = seededRandom(1);
 const sizes = [0, 1, blockBytes - 1, blockBytes, blockBytes + 1, 5 * blockBytes, 40 * blockBytes + 123];
 
 describe('block checksums', () => {
-  it.each(sizes)('of %i bytes are the CRC-32 of each block, however the bytes come in', (size) => {
+  it.each(sizes)('of %i bytes are the CRC-32 of each block, however the input is split', (size) => {
     const bytes = random.bytes(size);
     const want: number[] = [];
     for (let at = 0; at < size; at += blockBytes) want.push(crc32(bytes.subarray(at, at + blockBytes)));
@@ -25,7 +25,7 @@ describe('block checksums', () => {
     expect(checksumTable(bytes)).toEqual(table);
   });
 
-  it('find one changed bit anywhere', () => {
+  it('detect one flipped bit anywhere', () => {
     const bytes = random.bytes(3 * blockBytes + 100);
     const table = checksumTable(bytes);
     verifyBlocks(bytes, table, 'bytes');
@@ -41,7 +41,7 @@ describe('block checksums', () => {
     }
   });
 
-  it('find bytes that are missing at the end of a block', () => {
+  it('detect bytes missing from the end of a block', () => {
     const bytes = random.bytes(2 * blockBytes);
     expect(() => verifyBlocks(bytes.subarray(0, blockBytes), checksumTable(bytes), 'bytes', bytes.length)).toThrow(
       corrupt,

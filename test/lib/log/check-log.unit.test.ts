@@ -26,13 +26,13 @@ async function check(fs: FaultFileSystem, wasClosed = true) {
 
 const all = Array.from({ length: 12 }, (_, id) => id);
 
-it('reads every record of a log that is whole', async () => {
+it('reads every record of an intact log', async () => {
   const fs = await filled();
   expect(fs.paths().length).toBeGreaterThan(2);
   expect(await check(fs)).toEqual({ flaws: [], whole: all });
 });
 
-it('takes the end of the last segment for torn only where the log was not closed', async () => {
+it('tolerates a torn tail only if the log was not closed', async () => {
   const fs = await filled();
   const last = fs.paths().findLast((path) => path.endsWith('.log'))!;
   const file = (await fs.open(last, 'write'))!;
@@ -42,7 +42,7 @@ it('takes the end of the last segment for torn only where the log was not closed
   expect((await check(fs, true)).flaws).toEqual([expect.objectContaining({ path: last, isLoss: true })]);
 });
 
-itRandom('finds any byte that has changed, and loses at most the record that it belongs to', 20, async (random) => {
+itRandom('detects any changed byte, and loses at most its record', 20, async (random) => {
   const fs = await filled();
   const path = random.pick(fs.paths().filter((each) => each.endsWith('.log')));
   let at = 0;

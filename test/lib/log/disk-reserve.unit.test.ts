@@ -20,7 +20,7 @@ beforeEach(async () => {
 
 const open = () => DiskReserve.open({ fs, directory: '/data', random: systemRandom, onFull });
 
-/** Takes all but so many bytes. */
+/** Fills the disk except for this many bytes. */
 async function fill(left: number): Promise<void> {
   await fs.remove('/filler');
   const file = await fs.create('/filler');
@@ -29,7 +29,7 @@ async function fill(left: number): Promise<void> {
 }
 
 describe('DiskReserve', () => {
-  it('holds a part of the disk, and gives it up for what cannot wait', async () => {
+  it('reserves a fraction of the disk, and releases it for essential work', async () => {
     const reserve = await open();
     expect(fs.freeBytes).toBe(capacity - usual);
     await fill(0);
@@ -44,7 +44,7 @@ describe('DiskReserve', () => {
     expect(() => reserve.refuseWhenFull()).toThrow(expect.objectContaining({ code: 'no_space' }));
   });
 
-  it('tries what fails no oftener than it can help', async () => {
+  it('retries failed work only if releasing the reserve freed space', async () => {
     const reserve = await open();
     const fail = vi.fn((code: 'no_space' | 'storage') => Promise.reject(new CairnError(code, 'no')));
     expect(await reserve.spend(() => fail('storage')).catch(errorCode)).toBe('storage');
@@ -55,7 +55,7 @@ describe('DiskReserve', () => {
     expect(fail).toHaveBeenCalledTimes(4);
   });
 
-  it('is held again only when that leaves some room', async () => {
+  it('is restored only if that leaves a margin', async () => {
     const reserve = await open();
     await fill(0);
     await reserve.lend();
@@ -70,7 +70,7 @@ describe('DiskReserve', () => {
     expect(onFull).toHaveBeenLastCalledWith(false);
   });
 
-  it('grows where there is plenty, and gives back all', async () => {
+  it('grows when there is plenty of space, and releases all of it', async () => {
     const reserve = await open();
     await reserve.refill(200_000);
     expect(fs.freeBytes).toBe(capacity - usual - 200_000);
@@ -78,7 +78,7 @@ describe('DiskReserve', () => {
     expect(fs.freeBytes).toBe(capacity);
   });
 
-  it('tells the next process that the disk is full, and keeps what is left for it', async () => {
+  it('shows the next process that the disk is full, and keeps the free space for it', async () => {
     const reserve = await open();
     await fill(0);
     await reserve.lend();
@@ -90,7 +90,7 @@ describe('DiskReserve', () => {
     expect(fs.freeBytes).toBe(usual);
   });
 
-  it('has nothing to give on a disk that was full before', async () => {
+  it('has nothing to release on a disk that was already full', async () => {
     await fill(0);
     const reserve = await open();
     expect(reserve.isFull).toBe(false);
@@ -98,7 +98,7 @@ describe('DiskReserve', () => {
     expect(reserve.isFull).toBe(true);
   });
 
-  it('holds nothing where the file system tells no size', async () => {
+  it('reserves nothing if the file system reports no size', async () => {
     fs.capacityBytes = Number.POSITIVE_INFINITY;
     const reserve = await open();
     await reserve.refill();

@@ -1,4 +1,4 @@
-// Locks of this process, which has the add-on, against those of processes that have it, and of others that do not. dist/ must be built.
+// Tests this process's locks against processes with and without the add-on. dist/ must be built.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -36,7 +36,7 @@ const script = `
     process.send('heldBy' in attempt ? attempt.heldBy : 'locked');
   });`;
 
-/** A process that has the add-on or not; its answer to each call is who holds the lock. */
+/** A process with or without the add-on. It responds to each call with the lock's holder. */
 function startProcess(addon: 'with' | 'without') {
   const child = spawn(process.execPath, ['-e', script, path, addon], {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
@@ -46,7 +46,7 @@ function startProcess(addon: 'with' | 'without') {
     async tryLock(): Promise<unknown> {
       child.send('lock');
       const ended = once(child, 'exit').then(([code]) => Promise.reject(new Error(`the process ended with ${code}`)));
-      // Most are killed when they have answered.
+      // Most are killed after they respond.
       ended.catch(() => {});
       return (await Promise.race([once(child, 'message'), ended]))[0];
     },
@@ -64,7 +64,7 @@ async function locked(): Promise<Extract<LockAttempt, { release: unknown }>> {
 }
 
 describe('a lock', () => {
-  it('is held by one, who is named until it is released', async () => {
+  it('has one holder, which is named until it is released', async () => {
     const held = await locked();
     expect(await nodeFileSystem.lock(path, 'another')).toEqual({ heldBy: 'the test' });
     await held.release();
@@ -73,14 +73,14 @@ describe('a lock', () => {
   });
 
   it.each(['with', 'without'] as const)(
-    'keeps out, and is kept out by, processes %s the add-on, until they end',
+    'excludes, and is excluded by, processes %s the add-on until they exit',
     async (addon) => {
       const held = await locked();
       const child = startProcess(addon);
       expect(await child.tryLock()).toBe('the test');
       await held.release();
       expect(await child.tryLock()).toBe('locked');
-      // Another attempt of the holder's own does not cost it the lock.
+      // A second attempt by the holder does not lose the lock.
       expect(await child.tryLock()).toBe('a child');
       expect(await nodeFileSystem.lock(path, 'the test')).toEqual({ heldBy: 'a child' });
       expect(await startProcess('without').tryLock()).toBe('a child');

@@ -1,4 +1,4 @@
-// What the tests of the log share: a log in a directory of a fake file system, and records that say who they are.
+// Shared by the log tests: a log on a fake file system, and self-identifying records.
 
 import type { Durability } from '../../../src/base/blob-store.js';
 import { systemClock } from '../../../src/base/clock.js';
@@ -30,7 +30,7 @@ export async function openLog(
   return { log, visited };
 }
 
-/** A record whose meta is its number and whose payload can be told from all others. */
+/** A record whose meta is its number and whose payload is unique. */
 export function numbered(id: number, payloadBytes = 100): NewRecord {
   const meta = new Uint8Array(4);
   new DataView(meta.buffer).setUint32(0, id, true);
@@ -56,7 +56,7 @@ export async function append(log: Log, record: NewRecord): Promise<RecordPlace> 
   return at!;
 }
 
-/** The whole payload of the record at a place, through a reader of its own. */
+/** Reads the whole payload of the record at a location. */
 export async function readPayload(log: Log, place: RecordPlace): Promise<Uint8Array> {
   const reader = await log.openRecord(place, place.length);
   try {

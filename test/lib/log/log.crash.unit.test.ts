@@ -1,4 +1,4 @@
-// The machine stops in every operation of a scripted life of a log, and starts again with every choice of what survived.
+// Crashes the machine at every operation of a scripted workload, and recovers with every choice of surviving writes.
 
 import { describe, expect } from 'vitest';
 import type { Durability } from '../../../src/base/blob-store.js';
@@ -10,17 +10,17 @@ import { itRandom } from '../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
 import { append, idOf, idsOf, numbered, openLog, payloadOf, readPayload } from './harness.js';
 
-/** What the world outside knows of a log. */
+/** The model: what the log's callers know. */
 class Ledger {
   /** Payload length of every record ever handed to the log; the index is its number. */
   readonly sizes: number[] = [];
   readonly rejected = new Set<number>();
   readonly acked = new Map<number, RecordPlace>();
-  /** What must be there after a crash. */
+  /** The records that must survive a crash. */
   readonly durable = new Map<number, RecordPlace>();
   readonly removing = new Set<number>();
   readonly removed = new Set<number>();
-  /** What an index over the log has kept, durably. */
+  /** The durable state of an index over the log. */
   known: LogPosition | undefined;
 
   next(payloadBytes: number): number {
@@ -48,7 +48,7 @@ async function appendTo(
     });
   } catch (error) {
     if (!(error instanceof CairnError && error.code === 'no_space')) throw error;
-    // On a machine that has stopped meanwhile nobody was told.
+    // If the machine has crashed meanwhile, no caller got the acknowledgement.
     if (!fs.crashed) ledger.rejected.add(id);
   }
 }
@@ -83,7 +83,7 @@ async function syncAll(log: Log, ledger: Ledger): Promise<void> {
   ledger.known = end;
 }
 
-/** Opens what a crash left, checks it against the ledger, and writes on. */
+/** Recovers after a crash, checks the log against the ledger, and appends more. */
 async function check(fs: FaultFileSystem, ledger: Ledger, label: string): Promise<void> {
   const onDamage = () => expect.fail(`${label}: a crash leaves no damage`);
   const { log, visited } = await openLog(fs, { segmentBytesTarget: 20_000, seed: 77, onDamage });
@@ -117,7 +117,7 @@ async function checkVisited(log: Log, ledger: Ledger, record: ScannedRecord, lab
   expect(Buffer.compare(payload, payloadOf(id, ledger.sizes[id]!)), what).toBe(0);
 }
 
-/** Lives until operation `stopAt`; undefined when the life was over before. */
+/** Runs the workload until operation `stopAt`; undefined if it ended earlier. */
 async function liveUntil(stopAt: number, seed: number, mode: Durability, diskFullChance: number) {
   const fs = new FaultFileSystem(seed);
   const dice = seededRandom(seed + 1);
@@ -143,7 +143,7 @@ function isCrash(error: unknown): boolean {
 function crashTests(mode: Durability, diskFull: number): void {
   let stops = 0;
   itRandom(
-    'at any operation keeps every acknowledged record and makes up none',
+    'at any operation keeps every acknowledged record and invents none',
     1,
     async (random) => {
       const lifeSeed = random.seed;

@@ -6,7 +6,7 @@ import type { RecordPlace } from '../../../src/lib/log/record.js';
 import { FaultFileSystem, type Operation } from '../../support/fault-file-system.js';
 import { append, idsOf, numbered, openLog, payloadOf, readPayload, segmentPath } from './harness.js';
 
-/** Files whose next write reaches the disk as a whole and fails all the same. */
+/** Files whose next write reaches the disk but still reports failure. */
 class DeceitfulFileSystem extends FaultFileSystem {
   failsNextWrite = false;
   failsCuts = false;
@@ -29,7 +29,7 @@ class DeceitfulFileSystem extends FaultFileSystem {
   }
 }
 
-/** One sync fails and takes the bytes with it; whoever asks again, or asked at the same time, is told that all is well. */
+/** One sync fails and drops the dirty bytes; concurrent and later syncs report success. */
 class SyncFailsOnce extends FaultFileSystem {
   failsNext = false;
 
@@ -47,18 +47,18 @@ class SyncFailsOnce extends FaultFileSystem {
   }
 }
 
-/** Files whose syncs take a while. */
+/** Files with slow syncs. */
 class CountsSyncs extends FaultFileSystem {
-  atOnceMax = 0;
-  #atOnce = 0;
+  concurrencyMax = 0;
+  #concurrency = 0;
 
   override async create(path: string): Promise<OpenFile> {
     const file = await super.create(path);
     const sync = async () => {
-      this.atOnceMax = Math.max(this.atOnceMax, ++this.#atOnce);
+      this.concurrencyMax = Math.max(this.concurrencyMax, ++this.#concurrency);
       await setImmediate();
       await file.sync();
-      this.#atOnce--;
+      this.#concurrency--;
     };
     return { ...file, sync };
   }
@@ -69,14 +69,14 @@ const failing = (wanted: Operation['name'], fault: 'io_error' | 'no_space') => (
 
 describe('a failed write', () => {
   it.each([{ cut: 'works' }, { cut: 'fails' }])(
-    'leaves no record behind, not even whole ones behind a shorter record, when the cut $cut',
+    'leaves no record, not even intact ones after a shorter record, when the truncation $cut',
     async ({ cut }) => {
       const fs = new DeceitfulFileSystem();
       fs.failsCuts = cut === 'fails';
       const { log } = await openLog(fs);
       await append(log, numbered(1));
       fs.failsNextWrite = true;
-      // 2 is longer than 5 will be; 3 and 4 lie whole behind it, and could be found again.
+      // Record 2 is longer than 5 will be, so 3 and 4 stay intact after it and could be replayed.
       const rejected = await Promise.allSettled([
         append(log, numbered(2, 3000)),
         append(log, numbered(3, 0)),
@@ -103,32 +103,32 @@ describe('a failed write', () => {
     },
   );
 
-  it('is told to the witness of each record it befell, as a success is, in order', async () => {
+  it('is reported to the observer of each record in order, like a success', async () => {
     const fs = new DeceitfulFileSystem();
     const { log } = await openLog(fs);
     await append(log, numbered(0));
-    const told: string[] = [];
-    const witness = (name: string) => ({
-      durable: (index: number, { segment }: RecordPlace) => void told.push(`${name} ${index} in ${segment}`),
-      failed: (index: number, error: unknown) => void told.push(`${name} ${index} ${errorCode(error)}`),
+    const events: string[] = [];
+    const observer = (name: string) => ({
+      durable: (index: number, { segment }: RecordPlace) => void events.push(`${name} ${index} in ${segment}`),
+      failed: (index: number, error: unknown) => void events.push(`${name} ${index} ${errorCode(error)}`),
     });
     fs.failsNextWrite = true;
-    log.enqueue(numbered(1, 9000), witness('first'), 7);
-    log.enqueue(numbered(2), witness('first'), 8);
+    log.enqueue(numbered(1, 9000), observer('first'), 7);
+    log.enqueue(numbered(2), observer('first'), 8);
     await expect(append(log, numbered(3))).rejects.toMatchObject({ code: 'no_space' });
-    log.enqueue(numbered(4), witness('second'), 0);
-    log.enqueue(numbered(5, 9000), witness('second'), 1);
+    log.enqueue(numbered(4), observer('second'), 0);
+    log.enqueue(numbered(5, 9000), observer('second'), 1);
     await append(log, numbered(6));
-    expect(told).toEqual(['first 7 no_space', 'first 8 no_space', 'second 0 in 1', 'second 1 in 1']);
+    expect(events).toEqual(['first 7 no_space', 'first 8 no_space', 'second 0 in 1', 'second 1 in 1']);
     await log.close();
-    expect(() => log.enqueue(numbered(7), witness('third'), 0)).toThrow(
+    expect(() => log.enqueue(numbered(7), observer('third'), 0)).toThrow(
       expect.objectContaining({ code: 'unavailable' }),
     );
-    expect(told).toHaveLength(4);
+    expect(events).toHaveLength(4);
     expect(idsOf((await openLog(fs)).visited)).toEqual([0, 4, 5, 6]);
   });
 
-  it('stays forgotten when the segment that knew the end is removed', async () => {
+  it('is not replayed after the segment that recorded the end is removed', async () => {
     const fs = new DeceitfulFileSystem();
     fs.failsCuts = true;
     const { log } = await openLog(fs);
@@ -143,7 +143,7 @@ describe('a failed write', () => {
     expect(idsOf(after.visited)).toEqual([1, 4]);
   });
 
-  it('stays forgotten when the process dies before the cut is durable, and the next one removes that segment', async () => {
+  it('is not replayed if the process dies before the truncation is durable, and the next removes that segment', async () => {
     const fs = new DeceitfulFileSystem();
     fs.failsCuts = true;
     const { log } = await openLog(fs);
@@ -177,7 +177,7 @@ describe('a failed write', () => {
     }
   });
 
-  it('of the header of a new segment rejects, and the next append tries again', async () => {
+  it('of a segment header rejects, and the next append retries', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     await append(log, numbered(1));
@@ -194,7 +194,7 @@ describe('a failed write', () => {
     }
   });
 
-  it('is taken back by a sync of its own turn, beside none that was asked for', async () => {
+  it('is undone by a sync that overlaps no other', async () => {
     const fs = new CountsSyncs();
     const { log } = await openLog(fs, { durability: 'memory' });
     await append(log, numbered(1));
@@ -203,7 +203,7 @@ describe('a failed write', () => {
     const synced = Array.from({ length: 20 }, () => log.sync());
     await expect(rejected).rejects.toMatchObject({ code: 'no_space' });
     await Promise.all(synced);
-    expect(fs.atOnceMax).toBe(1);
+    expect(fs.concurrencyMax).toBe(1);
     await log.close();
   });
 
@@ -223,10 +223,10 @@ describe('a failed write', () => {
 });
 
 describe('a failed sync', () => {
-  it('refuses every later append, and says so once; reads go on', async () => {
+  it('refuses every later append and is reported once; reads continue', async () => {
     const fs = new FaultFileSystem();
-    const told: CairnError[] = [];
-    const { log } = await openLog(fs, { onSyncFailure: (error) => told.push(error) });
+    const events: CairnError[] = [];
+    const { log } = await openLog(fs, { onSyncFailure: (error) => events.push(error) });
     const place = await append(log, numbered(1));
     const { end } = log;
     fs.inject = failing('sync', 'io_error');
@@ -237,14 +237,14 @@ describe('a failed sync', () => {
     await expect(log.remove(1)).rejects.toMatchObject({ code: 'storage' });
     await log.waitForRoom();
     expect(log.end).toEqual(end);
-    expect(told.map(({ code }) => code)).toEqual(['storage']);
+    expect(events.map(({ code }) => code)).toEqual(['storage']);
     expect(await readPayload(log, place)).toEqual(payloadOf(1, 100));
     await log.close();
     const { visited } = await openLog(fs.crash(3));
     expect(idsOf(visited)[0]).toBe(1);
   });
 
-  it('fails those that were asked for beside it, too, and seals no segment', async () => {
+  it('also fails concurrent syncs, and seals no segment', async () => {
     const fs = new SyncFailsOnce();
     const { log } = await openLog(fs, { durability: 'memory' });
     await append(log, numbered(1));
@@ -262,7 +262,7 @@ describe('a failed sync', () => {
   });
 
   it.each(['sync', 'syncDirectory'] as const)(
-    'refuses every later append also when a segment was about to begin (%s)',
+    'refuses every later append if it happens while creating a segment (%s)',
     async (name) => {
       const fs = new FaultFileSystem();
       const { log } = await openLog(fs);
@@ -273,12 +273,12 @@ describe('a failed sync', () => {
     },
   );
 
-  it('leaves no header behind that could come back and seal a segment that has grown since', async () => {
+  it('leaves no header that could reappear and seal a segment that has grown since', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     await append(log, numbered(1));
     log.roll();
-    // The new segment's file is whole and durable, its name is not, and neither is the name's removal.
+    // The new segment's contents are durable, but neither its directory entry nor that entry's removal is.
     fs.inject = failing('syncDirectory', 'io_error');
     await expect(append(log, numbered(2))).rejects.toMatchObject({ code: 'storage' });
     fs.inject = () => undefined;
@@ -290,7 +290,7 @@ describe('a failed sync', () => {
     }
   });
 
-  it("refuses every later append in 'memory' mode, too, and those that wait", async () => {
+  it("refuses queued and later appends in 'memory' mode too", async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs, { durability: 'memory' });
     await append(log, numbered(1));
@@ -323,7 +323,7 @@ describe('a failed sync', () => {
 });
 
 describe('a segment that cannot be closed', () => {
-  it('is removed, and who must know of it is told', async () => {
+  it('is still removed, and the removal is reported', async () => {
     const fs = new FaultFileSystem();
     const removed: number[] = [];
     const { log } = await openLog(fs, { onRemoved: (segment) => removed.push(segment) });
@@ -347,8 +347,8 @@ describe('a segment that cannot be closed', () => {
   });
 });
 
-describe('a system without a descriptor to spare', () => {
-  it('refuses an append that begins a segment, and none after it', async () => {
+describe('a system that is out of descriptors', () => {
+  it('refuses the append that starts a segment, but not later ones', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     const { syncDirectory } = fs;
@@ -363,8 +363,8 @@ describe('a system without a descriptor to spare', () => {
   });
 });
 
-describe('a caller who cannot take in what became durable', () => {
-  it('is told by its own append, and holds up no other', async () => {
+describe('an onDurable callback that throws', () => {
+  it('fails its own append and no other', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     const first = append(log, numbered(1));

@@ -11,7 +11,7 @@ const { blockBytes } = limits;
 const code = (code: string) => expect.objectContaining({ code });
 
 describe('appending', () => {
-  it('replays what was appended, in order, at its places', async () => {
+  it('replays the appended records in order, at their locations', async () => {
     const fs = new FaultFileSystem();
     const { log, visited } = await openLog(fs);
     expect(visited).toEqual([]);
@@ -30,31 +30,32 @@ describe('appending', () => {
     expect(again.log.end).toEqual({ segment: 1, offset: places.at(-1)!.offset + places.at(-1)!.length });
   });
 
-  it('acknowledges in order of call, each record before its promise, with the end moved when all were told', async () => {
+  it('acknowledges in call order, calls back before resolving, and moves the end after the last callback', async () => {
     const { log } = await openLog(new FaultFileSystem());
-    const told: string[] = [];
+    const events: string[] = [];
     const ends: number[] = [];
     const appends = Array.from({ length: 3000 }, (_, id) =>
       log
         .append(numbered(id, id % 50), ({ offset, length }) => {
-          told.push(`told ${id}`);
+          events.push(`acked ${id}`);
           ends.push(offset + length);
           expect(log.end.offset).toBeLessThan(offset + length);
         })
         .then(() => {
-          told.push(`resolved ${id}`);
+          events.push(`resolved ${id}`);
           expect(log.end.offset).toBeGreaterThanOrEqual(ends[id]!);
         }),
     );
     await Promise.all(appends);
-    const only = (kind: string) => told.filter((line) => line.startsWith(kind)).map((line) => line.slice(kind.length));
+    const only = (kind: string) =>
+      events.filter((line) => line.startsWith(kind)).map((line) => line.slice(kind.length));
     const inOrder = appends.map((_, id) => ` ${id}`);
-    expect(only('told')).toEqual(inOrder);
+    expect(only('acked')).toEqual(inOrder);
     expect(only('resolved')).toEqual(inOrder);
-    expect(told.indexOf('resolved 0')).toBeGreaterThan(told.indexOf('told 0'));
+    expect(events.indexOf('resolved 0')).toBeGreaterThan(events.indexOf('acked 0'));
   });
 
-  it('commits what comes in together with one write and one sync', async () => {
+  it('commits concurrent appends with one write and one sync', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     await append(log, numbered(0));
@@ -88,17 +89,17 @@ describe('appending', () => {
     expect(log.segments()).toHaveLength(2);
   });
 
-  it('makes callers wait for room, and refuses those who did not, far beyond', async () => {
+  it('applies backpressure, and refuses callers that ignore it far beyond the limit', async () => {
     const { log } = await openLog(new FaultFileSystem());
     const payload = new Uint8Array(32 * 2 ** 20);
     const record = { type: 1, version: 1, meta: new Uint8Array(0), payload };
     const appends = [append(log, record), append(log, record)];
-    let room = false;
+    let available = false;
     const waiting = log.waitForRoom().then(() => {
-      room = true;
+      available = true;
     });
     await Promise.resolve();
-    expect(room).toBe(false);
+    expect(available).toBe(false);
     await waiting;
     while (appends.length < 12) appends.push(append(log, record));
     const results = await Promise.allSettled(appends);
@@ -109,7 +110,7 @@ describe('appending', () => {
     await append(log, numbered(1));
   });
 
-  it('refuses none of those who waited, however many there are', async () => {
+  it('refuses no caller that waited, however many there are', async () => {
     const fs = new FaultFileSystem();
     const { create } = fs;
     let open = () => {};
@@ -136,15 +137,15 @@ describe('appending', () => {
     const { log } = await openLog(new FaultFileSystem());
     const meta = new Uint8Array(limits.recordMetaBytesMax + 1);
     await expect(append(log, { ...numbered(1), meta })).rejects.toEqual(code('too_large'));
-    const underWay = append(log, numbered(2));
+    const inFlight = append(log, numbered(2));
     await Promise.all([log.close(), log.close()]);
-    await underWay;
+    await inFlight;
     await expect(append(log, numbered(3))).rejects.toEqual(code('unavailable'));
   });
 });
 
 describe('segments', () => {
-  it('roll at their target and when asked, and the next header seals the one before', async () => {
+  it('roll at their target size and on request, and the next header seals the previous one', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs, { segmentBytesTarget: 8192 });
     for (let id = 0; id < 10; id++) await append(log, numbered(id, 1500));
@@ -160,7 +161,7 @@ describe('segments', () => {
       { id: 5, sealed: false },
     ]);
     await log.close();
-    // Garbage behind a sealed end is not looked at.
+    // Garbage after a sealed end is ignored.
     const file = await fs.open(segmentPath(1), 'write');
     await file!.write([new Uint8Array(500).fill(7)], segments[0]!.bytes);
     const again = await openLog(fs);
@@ -169,7 +170,7 @@ describe('segments', () => {
     expect(await again.log.scan(1, () => {})).toEqual({ records: 3, damagedBytes: 0, damagedStretches: 0 });
   });
 
-  it('go on after a clean close when the end is known, and only then', async () => {
+  it('continue after a clean close only if the end is known', async () => {
     const fs = new FaultFileSystem();
     const first = await openLog(fs);
     await append(first.log, numbered(1));
@@ -190,7 +191,7 @@ describe('segments', () => {
     expect(idsOf((await openLog(fs)).visited)).toEqual([1, 2, 3, 4]);
   });
 
-  it('replay from a position: what is at it and behind, also when its segment is gone', async () => {
+  it('replay from a position, even if its segment is gone', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs, { segmentBytesTarget: 8192 });
     const places: RecordPlace[] = [];
@@ -209,7 +210,7 @@ describe('segments', () => {
     expect(idsOf((await openLog(fs, { from: places[5] })).visited)).toEqual(left);
   });
 
-  it('refuse a position that the log does not reach', async () => {
+  it('refuse a position past the end of the log', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     await append(log, numbered(1));
@@ -243,7 +244,7 @@ describe('segments', () => {
   it.each([
     { durability: 'disk' as const, want: 'damage, and what was durable behind it is kept' },
     { durability: 'memory' as const, want: 'a torn end' },
-  ])('take damage one group commit before the end, in $durability durability, for $want', async ({ durability }) => {
+  ])('treat damage one group commit before the end, in $durability durability, as $want', async ({ durability }) => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs, { durability, segmentBytesTarget: 1 << 30 });
     const places: RecordPlace[] = [];
@@ -258,13 +259,13 @@ describe('segments', () => {
     const onDamage = (stretch: DamagedStretch) => void damaged.push(stretch);
     const { log: reopened, visited } = await openLog(fs, { onDamage });
     const all = places.map((_, id) => id);
-    // A payload is not looked at where all was durable: who reads it learns of the damage.
+    // Payloads in the durable range are not verified here; their readers detect the damage.
     expect(idsOf(visited)).toEqual(durability === 'disk' ? all.filter((id) => id !== 2) : [0]);
     expect(damaged).toHaveLength(durability === 'disk' ? 1 : 0);
     await reopened.close();
   });
 
-  it('change with the durability, since a header speaks for its whole segment', async () => {
+  it('roll when the durability changes, since a header applies to its whole segment', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs, { durability: 'disk' });
     await append(log, numbered(0));
@@ -274,7 +275,7 @@ describe('segments', () => {
     await next.close();
   });
 
-  it('are removed for good, and readers that hold one keep reading', async () => {
+  it('are removed durably, and open readers keep reading', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     const place = await append(log, numbered(1, 3 * blockBytes));
@@ -294,7 +295,7 @@ describe('segments', () => {
     expect(idsOf((await openLog(fs.crash(1))).visited)).toEqual([2]);
   });
 
-  it('that a crash left without a whole header are swept away', async () => {
+  it('that a crash left without a valid header are removed', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     await append(log, numbered(1));
@@ -316,7 +317,7 @@ describe('segments', () => {
 });
 
 describe('a reader', () => {
-  it('gives any range of the payload, whatever the first read brought', async () => {
+  it('returns any range of the payload, whatever the size of the first read', async () => {
     const random = seededRandom(1);
     const { log } = await openLog(new FaultFileSystem());
     for (const size of [1, 100, blockBytes, 2 * blockBytes + 77, 5 * blockBytes]) {
@@ -360,7 +361,7 @@ describe('a reader', () => {
     expect(reads).toBe(1);
   });
 
-  it('finds damage: in the head when it opens, in a block when it reads it, and nowhere else', async () => {
+  it('detects damage in the head on open, and in a block only when reading it', async () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs);
     const place = await append(log, numbered(1, 3 * blockBytes));

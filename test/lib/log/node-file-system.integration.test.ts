@@ -37,7 +37,7 @@ describe('files', () => {
     await file.close();
   });
 
-  it('are written and read whole although the system does less at a time', async () => {
+  it('are written and read completely despite short system calls', async () => {
     const { read, writev } = fs;
     vi.spyOn(fs, 'writev').mockImplementation(((fd: number, pieces: Uint8Array[], at: number, done: () => void) =>
       writev(fd, [pieces[0]!.subarray(0, 700)], at, done)) as typeof fs.writev);
@@ -82,7 +82,7 @@ describe('files', () => {
     { errno: 'ENOSPC', code: 'no_space' },
     { errno: 'EDQUOT', code: 'no_space' },
     { errno: 'EIO', code: 'storage' },
-  ])('fail with $code for $errno, the cause kept', async ({ errno, code }) => {
+  ])('fail with $code for $errno, and keep the cause', async ({ errno, code }) => {
     const file = await nodeFileSystem.create(join(directory, 'a'));
     const cause = Object.assign(new Error(errno), { code: errno });
     vi.spyOn(fs, 'writev').mockImplementation(((...args: unknown[]) =>
@@ -93,7 +93,7 @@ describe('files', () => {
 });
 
 describe('directories', () => {
-  it('are made with their parents, and removed with all in them', async () => {
+  it('are created with their parents, and removed recursively', async () => {
     const deep = join(directory, 'a/b/c');
     const synced = vi.spyOn(fs, 'fsync');
     await nodeFileSystem.makeDirectory(deep);
@@ -108,7 +108,7 @@ describe('directories', () => {
 });
 
 describe('a process that has no descriptor left', () => {
-  it.each(['EMFILE', 'ENFILE'])('is told so, since that passes (%s)', async (code) => {
+  it.each(['EMFILE', 'ENFILE'])('gets a transient error (%s)', async (code) => {
     vi.spyOn(fs, 'open').mockImplementation(((
       _path: string,
       _flags: string,

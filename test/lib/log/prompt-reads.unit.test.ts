@@ -3,7 +3,7 @@ import { limits } from '../../../src/base/limits.js';
 import { PromptReads } from '../../../src/lib/log/prompt-reads.js';
 
 const { promptReadBytesMax, promptReadCreditMillisecondsMax: credit } = limits;
-/** Of a read of no bytes. */
+/** The credit for a read of zero bytes. */
 const worth = limits.promptReadWorthMicroseconds / 1000;
 const copying = promptReadBytesMax / limits.promptReadCopiedBytesPerMicrosecond / 1000;
 const {
@@ -12,7 +12,7 @@ const {
   promptReadPauseMillisecondsMax: pauseMax,
 } = limits;
 
-/** Reads that take as long as the test says; `now` is what the clock shows. */
+/** Reads with scripted durations; `now` is the clock's time. */
 function setUp() {
   const clock = { now: 0, waited: 0, monotonic: () => clock.now };
   const reads = new PromptReads(clock, () => clock.waited);
@@ -31,19 +31,19 @@ function setUp() {
   return { clock, take, earnAll, handOver };
 }
 
-it('are made as long as they pay beside the copying, and of few bytes', () => {
+it('run synchronously while they are small and pay off', () => {
   const { take } = setUp();
   for (let i = 0; i < 5; i++) expect(take(worth / 4)).toBe(0);
   expect(take(worth + copying, promptReadBytesMax)).toBe(promptReadBytesMax);
   expect(take(worth, promptReadBytesMax + 1)).toBeUndefined();
-  // What the others have earned.
+  // The credit from the earlier reads.
   expect(take(4 * worth)).toBe(0);
   expect(take(worth)).toBe(0);
   expect(take(3 * worth)).toBe(0);
   expect(take(worth)).toBeUndefined();
 });
 
-it('pause when they did not, twice as long each time in a row', () => {
+it('pause with exponential backoff when they do not pay off', () => {
   const { clock, take } = setUp();
   for (let pause = pauseMin; pause < 3 * pauseMax; pause *= 2) {
     expect(take(2 * worth)).toBe(0);
@@ -54,21 +54,21 @@ it('pause when they did not, twice as long each time in a row', () => {
   }
 });
 
-it('earn so much that a process put to sleep does not matter, and no more', () => {
+it('earn enough credit to absorb a suspended process, and no more', () => {
   const { clock, take, earnAll } = setUp();
   for (const _ of [1, 2, 3]) {
     take(2 * worth);
     clock.now += pauseMax;
   }
   earnAll();
-  // However long it sleeps.
+  // However long the suspension lasts.
   for (let charged = 0; charged <= credit; charged += charge) expect(take(100 * charge)).toBe(0);
   expect(take(0)).toBeUndefined();
   clock.now += pauseMin;
   expect(take(0)).toBe(0);
 });
 
-it('are not charged what the thread waited for a processor, but what it waited for the disk', () => {
+it('are charged for disk time but not for run queue delay', () => {
   const { clock, take } = setUp();
   for (let i = 0; i < 100; i++) {
     clock.waited += charge;
@@ -78,12 +78,12 @@ it('are not charged what the thread waited for a processor, but what it waited f
   expect(take(0)).toBeUndefined();
 });
 
-it('go on where handing them over takes as long', () => {
+it('continue if a hand-over to the pool is just as slow', () => {
   const { take, handOver } = setUp();
   for (let i = 0; i < 100; i++) handOver(10 * worth);
   for (let i = 0; i < 100; i++) expect(take(9 * worth)).toBe(0);
   for (let i = 0; i < 100; i++) handOver(worth / 10);
-  // What the others have earned does not last.
+  // The credit from the earlier reads runs out.
   for (let i = 0; i < 100; i++) take(9 * worth);
   expect(take(0)).toBeUndefined();
 });

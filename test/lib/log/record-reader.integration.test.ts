@@ -1,4 +1,4 @@
-// Records that are read in one turn of the event loop, from files that are always ready for that.
+// Synchronous record reads, from files that always allow them.
 
 import fs from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -38,8 +38,8 @@ const readyFileSystem: FileSystem = {
 const open = () => openLog(readyFileSystem, { directory });
 const whole = (bytes: number) => ({ start: 0, end: bytes });
 
-describe('a record opened at once', () => {
-  it.each([0, 1, 100, 4096, limits.pooledRecordBytes, limits.packedBlobBytesMax])('gives %i bytes', async (bytes) => {
+describe('a record opened synchronously', () => {
+  it.each([0, 1, 100, 4096, limits.pooledRecordBytes, limits.packedBlobBytesMax])('returns %i bytes', async (bytes) => {
     const { log } = await open();
     await append(log, numbered(7, 333));
     const place = await append(log, numbered(1, bytes));
@@ -55,7 +55,7 @@ describe('a record opened at once', () => {
     ]);
     await reader.close();
     await reader.close();
-    // What was read is the caller's, whatever the memory is used for next.
+    // The caller owns the result, even after the buffer is reused.
     for (const id of [2, 3]) {
       const next = await append(log, numbered(id, bytes));
       await log.openRecordNow(next, next.length)?.close();
@@ -65,7 +65,7 @@ describe('a record opened at once', () => {
     await log.close();
   });
 
-  it('is none where the whole does not come with one read, or is damaged', async () => {
+  it('is undefined if it needs more than one read, or is damaged', async () => {
     const { log } = await open();
     const large = await append(log, numbered(1, limits.promptReadBytesMax));
     const place = await append(log, numbered(2, 5000));

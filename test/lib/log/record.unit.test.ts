@@ -34,7 +34,7 @@ function headOf(record: NewRecord, salt: Uint8Array, offset: number): Uint8Array
 }
 
 describe('the head of a record', () => {
-  itRandom('comes back as it was, and is valid at its place', 1, ({ seed }) => {
+  itRandom('round-trips, and is valid at its offset', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyRecord, anySalt, anyOffset, (record, salt, offset) => {
         const head = headOf(record, salt, offset);
@@ -52,7 +52,7 @@ describe('the head of a record', () => {
     );
   });
 
-  itRandom('is valid at no other offset, in no other segment and with no other bit', 1, ({ seed }) => {
+  itRandom('is invalid at another offset, in another segment, or with a flipped bit', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyRecord, anySalt, anyOffset, fc.nat(), (record, salt, offset, n) => {
         const head = headOf(record, salt, offset);
@@ -68,16 +68,16 @@ describe('the head of a record', () => {
     );
   });
 
-  it('has a known shape', () => {
+  it('has a known encoding', () => {
     const record = { type: 3, version: 7, meta: Uint8Array.of(1, 2, 3), payload: Uint8Array.of(9) };
     const head = headOf(record, new Uint8Array(16), 4096);
-    // Computed with another CRC-32.
+    // Computed with an independent CRC-32 implementation.
     expect(Buffer.from(head).toString('hex')).toBe('ec027eeb1eca030703000000010000000102032957deab');
     expect(head).toHaveLength(23);
     expect(recordBytes(3, 1)).toBe(24);
   });
 
-  itRandom('is not seen in arbitrary bytes', 1, ({ seed }) => {
+  itRandom('is not found in random bytes', 1, ({ seed }) => {
     fc.assert(
       fc.property(bytes(200), fc.nat(220), anyOffset, (noise, at, offset) => {
         const header = decodeRecordHeader(noise, at);

@@ -25,7 +25,7 @@ async function sealedSegment(fs: FaultFileSystem, sizes: readonly number[]): Pro
 }
 
 describe('a scan of a sealed segment', () => {
-  it('skips damage to the next valid record, reports it, and goes on', async () => {
+  it('reports damage and resumes at the next valid record', async () => {
     const fs = new FaultFileSystem();
     const places = await sealedSegment(fs, [100, 2000, 300, 70_000, 0, 10]);
     const stretches: DamagedStretch[] = [];
@@ -42,7 +42,7 @@ describe('a scan of a sealed segment', () => {
     expect(report).toEqual({ records: 3, damagedBytes, damagedStretches: 3 });
   });
 
-  it('counts neighbours that are damaged together as one stretch', async () => {
+  it('counts adjacent damaged records as one stretch', async () => {
     const fs = new FaultFileSystem();
     const places = await sealedSegment(fs, [100, 100, 100, 100]);
     fs.damage(segmentPath(1), (bytes) => bytes.fill(0, places[1]!.offset + 10, places[2]!.offset + 50));
@@ -50,7 +50,7 @@ describe('a scan of a sealed segment', () => {
     expect(await log.scan(1, () => {})).toMatchObject({ records: 2, damagedStretches: 1 });
   });
 
-  it('takes a damaged payload for a record: only its reader looks at it', async () => {
+  it('does not verify payloads, which is left to readers', async () => {
     const fs = new FaultFileSystem();
     const places = await sealedSegment(fs, [100, 5000, 100]);
     fs.damage(segmentPath(1), (bytes) => bytes.fill(0, places[1]!.offset + 1000, places[1]!.offset + 2000));
@@ -73,7 +73,7 @@ describe('a scan of a sealed segment', () => {
     });
   });
 
-  it('survives the loss of both headers and of the end of the file, and never stops the open', async () => {
+  it('survives the loss of both headers and of the end of the file, and never fails the open', async () => {
     const fs = new FaultFileSystem();
     const places = await sealedSegment(fs, [100, 100, 100]);
     fs.damage(segmentPath(1), (bytes) => {
@@ -96,7 +96,7 @@ describe('a scan of a sealed segment', () => {
   });
 
   itRandom(
-    'of random damage visits no record that was not there, in order, and all that were not touched',
+    'with random damage visits all untouched records in order, and invents none',
     60,
     async (random) => {
       const fs = new FaultFileSystem();
@@ -121,7 +121,7 @@ describe('a scan of a sealed segment', () => {
 });
 
 describe('a payload that holds a log', () => {
-  it('is never taken for records, neither behind damage nor at a torn tail', async () => {
+  it('is never replayed as records, neither after damage nor at a torn tail', async () => {
     const other = new FaultFileSystem();
     await sealedSegment(other, Array(50).fill(100));
     const file = (await other.open(segmentPath(1), 'read'))!;

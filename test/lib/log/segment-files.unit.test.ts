@@ -1,4 +1,4 @@
-// Segments that another thread writes, read by this one.
+// Reads segments that another thread writes.
 
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -20,7 +20,7 @@ class SlowToOpen extends FaultFileSystem {
   }
 }
 
-/** One record in each of so many segments. */
+/** Writes this many segments with one record each. */
 async function written(fs: FaultFileSystem, count: number): Promise<RecordPlace[]> {
   const { log } = await openLog(fs);
   const places: RecordPlace[] = [];
@@ -33,7 +33,7 @@ async function written(fs: FaultFileSystem, count: number): Promise<RecordPlace[
 }
 
 describe('SegmentFiles', () => {
-  it('opens each segment once for readers that come together, however many there are', async () => {
+  it('opens each segment once for any number of concurrent readers', async () => {
     const fs = new SlowToOpen();
     const count = 2 * limits.sharedSegmentsCountMax;
     const places = await written(fs, count);
@@ -47,7 +47,7 @@ describe('SegmentFiles', () => {
     expect(fs.openPaths()).toEqual([]);
   });
 
-  it('lets a reader finish that opened a segment as it was forgotten', async () => {
+  it('lets a reader finish if its segment is forgotten while opening', async () => {
     const fs = new SlowToOpen();
     const [place] = await written(fs, 1);
     const files = new SegmentFiles(fs, directory);
@@ -60,7 +60,7 @@ describe('SegmentFiles', () => {
     expect(fs.openPaths()).toEqual([]);
   });
 
-  it('says that a segment is gone, and looks again', async () => {
+  it('reports a missing segment, and does not cache the miss', async () => {
     const fs = new FaultFileSystem();
     const [place] = await written(fs, 1);
     const files = new SegmentFiles(fs, directory);

@@ -28,7 +28,7 @@ const example: SegmentHeader = {
 };
 
 describe('a segment header', () => {
-  itRandom('comes back as it was', 1, ({ seed }) => {
+  itRandom('round-trips', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyHeader, (header) => {
         const area = encodeSegmentHeader(header);
@@ -39,7 +39,7 @@ describe('a segment header', () => {
     );
   });
 
-  itRandom('survives damage to one of its copies, and is not made up from two damaged ones', 1, ({ seed }) => {
+  itRandom('survives damage to one copy, and is undefined if both are damaged', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyHeader, fc.nat(63), fc.nat(63), (header, first, second) => {
         const area = encodeSegmentHeader(header);
@@ -52,7 +52,7 @@ describe('a segment header', () => {
     );
   });
 
-  it('is read from as much of the area as there is', () => {
+  it('is decoded from a truncated header area', () => {
     const area = encodeSegmentHeader(example);
     expect(decodeSegmentHeader(area.subarray(0, 63))).toBeUndefined();
     expect(decodeSegmentHeader(area.subarray(0, 64))).toEqual(example);
@@ -61,14 +61,14 @@ describe('a segment header', () => {
   it.each([
     { name: 'version', at: 8 },
     { name: 'flags', at: 10 },
-  ])('of an unknown $name is refused, not taken for damage', ({ at }) => {
+  ])('with an unknown $name is refused, not treated as damage', ({ at }) => {
     const area = encodeSegmentHeader(example);
     area[at] = 9;
     new DataView(area.buffer).setUint32(60, crc32(area.subarray(0, 60)), true);
     expect(() => decodeSegmentHeader(area)).toThrow(expect.objectContaining({ code: 'failed_precondition' }));
   });
 
-  itRandom('is not seen in arbitrary bytes', 1, ({ seed }) => {
+  itRandom('is not found in random bytes', 1, ({ seed }) => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 5000 }), (noise) => {
         expect(decodeSegmentHeader(noise)).toBeUndefined();

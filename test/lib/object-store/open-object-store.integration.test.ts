@@ -4,7 +4,7 @@ import { systemRandom } from '../../../src/base/random.js';
 import { openObjectStore } from '../../../src/lib/object-store/open-object-store.js';
 import { startScriptedServer } from '../../support/scripted-server.js';
 
-it('opens what an address and the environment say, with keys that must be there', async () => {
+it('opens the store that the URL and the environment specify, and requires credentials', async () => {
   const server = await startScriptedServer(() => ({ body: 'hello' }));
   const around = { homeDirectory: '/', readTextFile: async () => undefined, clock: systemClock, random: systemRandom };
   const open = (variables: Readonly<Record<string, string>>) =>

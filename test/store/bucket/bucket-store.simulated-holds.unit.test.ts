@@ -1,4 +1,5 @@
-// Parts that clients hold at one node of a bucket while another collects, and that the simulation would notice if they were lost.
+// Simulates clients that hold collectable blobs on one node while another runs GC. Planted bugs show that it would
+// detect a loss.
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
@@ -7,7 +8,7 @@ import type { SeededRandom } from '../../support/random.js';
 import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
 import { SimulatedNames } from '../../support/simulated-names.js';
 
-/** Clients that hold and name parts, and others who collect them. */
+/** Clients that hold and reference collectable blobs, and collectors that delete them. */
 async function nameParts(random: SeededRandom, isCalm: boolean, bug?: PlantedBug): Promise<SimulatedNames> {
   const bucket = new SimulatedBucket(random, bug);
   try {
@@ -23,22 +24,22 @@ async function nameParts(random: SeededRandom, isCalm: boolean, bug?: PlantedBug
   }
 }
 
-itRandom('keeps parts that clients of any node hold or have named, and no others', 2, async (random) => {
+itRandom('retains exactly the collectable blobs that are held or referenced on any node', 2, async (random) => {
   const { brokenHoldsCount, deletedCount } = await nameParts(random, true);
   expect(brokenHoldsCount).toBe(0);
   expect(deletedCount).toBeGreaterThan(0);
-  // Holds end when their node is taken for dead, but names stay.
+  // Holds end when their node's session expires, but references stay.
   await nameParts(random, false);
 });
 
 describe('a planted bug is found', () => {
-  it('clients of other nodes hold nothing', async () => {
+  it('the holds on other nodes are ignored', async () => {
     const isBroken = async (random: SeededRandom) =>
       (await nameParts(random, true, 'clients of other nodes hold nothing')).brokenHoldsCount > 0 || undefined;
     expect(await findPlantedBug(1, isBroken)).toBe(true);
   });
 
-  it('roots are stored in any epoch', async () => {
+  it('roots are committed without checking the epoch', async () => {
     const live = async (random: SeededRandom) => void (await nameParts(random, false, 'roots are stored in any epoch'));
     expect(String(await findPlantedBug(5, live))).toMatch(/is gone/);
   });

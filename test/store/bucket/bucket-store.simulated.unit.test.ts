@@ -1,4 +1,5 @@
-// What must hold while the nodes of a bucket come and go, and that the simulation would notice if it did not.
+// Simulates bucket nodes that join and fail, and checks the invariants. Planted bugs show that it would detect a
+// violation.
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
@@ -19,7 +20,7 @@ async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
   }
 }
 
-itRandom('tells one story on all nodes, and loses nothing', 5, (random) => live(random));
+itRandom('stays consistent across nodes, and loses nothing', 5, (random) => live(random));
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([

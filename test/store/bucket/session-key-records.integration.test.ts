@@ -1,4 +1,4 @@
-// Notes of a bucket are there for all its servers, and are no blobs.
+// A bucket's key records are visible on all its servers, and are not blobs.
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
@@ -19,15 +19,15 @@ beforeAll(async () => {
 });
 afterAll(() => nodes.close());
 
-it('are the last ones written on every server, also when their objects were packed', async () => {
+it('have their last written value on every server, even after packing', async () => {
   const [one, two] = [await nodes.start({ maintenanceIntervalMilliseconds: 10 }), await nodes.start()];
-  const told: number[] = [];
-  two.keyRecords.onWritten = ({ size }) => told.push(size);
+  const events: number[] = [];
+  two.keyRecords.onWritten = ({ size }) => events.push(size);
   await one.keyRecords.write([note('a', 'first'), note('b', 'b')]);
   expect(await read(two, 'a', 'b', 'c')).toEqual(['first', 'b', undefined]);
   await two.keyRecords.write([note('a', 'second')]);
   await one.keyRecords.keep([note('a', 'third'), note('c', 'c')]);
-  await expect.poll(() => told).toEqual([5, 1, 6, 1]);
+  await expect.poll(() => events).toEqual([5, 1, 6, 1]);
   for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.keyRecords.write([note('often', `${i}`)]);
   await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
   const last = `${limits.bucketPackObjectsCountMin - 1}`;
@@ -61,9 +61,9 @@ it('are fetched from the bucket together', async () => {
   await apart.close();
 });
 
-it('are nothing to whoever asks for a blob', async () => {
+it('are invisible to blob operations', async () => {
   const store = await nodes.start();
-  await store.keyRecords.write([note('no blob', 'a note')]);
+  await store.keyRecords.write([note('no blob', 'a value')]);
   const key = keyOf('no blob');
   expect(await store.stat([key])).toEqual([undefined]);
   expect(await store.open(key)).toBeUndefined();
@@ -71,5 +71,5 @@ it('are nothing to whoever asks for a blob', async () => {
   expect(await store.list({ limit: 10 })).toEqual([]);
   const other = Buffer.from('other bytes');
   await expect(store.write(other, { expect: { hash: key } })).rejects.toMatchObject({ code: 'digest_mismatch' });
-  expect(await read(store, 'no blob')).toEqual(['a note']);
+  expect(await read(store, 'no blob')).toEqual(['a value']);
 });

@@ -1,4 +1,4 @@
-// Compaction gives space back and changes nothing else: what is there stays, what was deleted stays deleted.
+// Compaction reclaims space and changes nothing else: live blobs stay, and deleted ones stay deleted.
 
 import { readdir, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -12,7 +12,7 @@ import { emptyDisk } from '../../fault/machine.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
-/** Runs what was put off when it is told to. */
+/** A clock whose timers run on demand. */
 class StoppedClock implements Clock {
   readonly now = systemClock.now;
   readonly monotonic = systemClock.monotonic;
@@ -25,7 +25,7 @@ class StoppedClock implements Clock {
     };
   }
 
-  /** One round of maintenance; resolves when the next one is put off. */
+  /** Runs one round of maintenance; resolves when the next is scheduled. */
   async round(): Promise<void> {
     for (const callback of this.#waiting.splice(0)) callback();
     while (this.#waiting.length === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -56,7 +56,7 @@ async function expectKeptAlone(store: LocalStore): Promise<void> {
 }
 
 describe('Compactor', () => {
-  it('gives back the space of dead records, and the log alone still tells the same', () =>
+  it('reclaims the space of dead records, and a replay of the log gives the same blobs', () =>
     withDirectory(async (directory) => {
       const clock = new StoppedClock();
       const options = { clock, segmentBytesTarget: 256 * 1024 };
@@ -79,7 +79,7 @@ describe('Compactor', () => {
       await store.close();
     }));
 
-  it('keeps a tombstone as long as an older segment holds what it kills', () =>
+  it('keeps a tombstone while an older segment holds its blob', () =>
     withDirectory(async (directory) => {
       const clock = new StoppedClock();
       const options = { clock, segmentBytesTarget: 64 * 1024 };
@@ -103,7 +103,7 @@ describe('Compactor', () => {
       await store.close();
     }));
 
-  it('lets tombstones go when nothing is left that they could kill', () =>
+  it('drops tombstones once no segment holds their blobs', () =>
     withDirectory(async (directory) => {
       const clock = new StoppedClock();
       const store = await openStoreIn(directory, { clock, segmentBytesTarget: 64 * 1024 });
@@ -113,7 +113,7 @@ describe('Compactor', () => {
         await store.delete(hashes.slice(0, few.length));
         for (let i = 0; i < 40; i++) await clock.round();
       }
-      // What remains: the segment in use, and tombstones of the last round at most.
+      // Only the active segment remains, and at most the last round's tombstones.
       expect(await logBytes(directory)).toBeLessThan(4 * 64 * 1024);
       expect((await store.usage()).blobs).toBe(0);
       await store.close();
@@ -141,7 +141,7 @@ describe('Compactor', () => {
     const segment = (id: number) => `/data/log/${id.toString(16).padStart(16, '0')}.log`;
     const idOf = (path: string) => Number.parseInt(basename(path), 16);
 
-    it('does not move the others round and round for the sake of their tombstones', async () => {
+    it('does not compact the others endlessly because of their tombstones', async () => {
       const clock = new StoppedClock();
       const { fs, index } = emptyDisk(1);
       const store = await openStoreIn('/data', { fs, index: index.home(), clock, segmentBytesTarget: 64 * 1024 });
@@ -158,7 +158,7 @@ describe('Compactor', () => {
       await store.close();
     });
 
-    it('goes on with the others when one cannot be read at all', async () => {
+    it('continues with the others if one is unreadable', async () => {
       const clock = new StoppedClock();
       const { fs, index } = emptyDisk(1);
       const store = await openStoreIn('/data', { fs, index: index.home(), clock, segmentBytesTarget: 64 * 1024 });

@@ -1,4 +1,4 @@
-// What is particular to the store on disk; what it shares with all stores is in the conformance suite.
+// Behavior specific to the local store. The conformance suite covers what all stores share.
 
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -48,7 +48,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 }
 
 describe('LocalStore', () => {
-  it('forgets nothing and brings nothing back when its index is deleted', () =>
+  it('neither loses nor resurrects blobs when its index is deleted', () =>
     withDirectory(async (directory) => {
       const all = [...blobs(200, small), ...blobs(5, large)];
       let store = await openStoreIn(directory);
@@ -91,7 +91,7 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('refuses a second process, and says which directory', () =>
+  it('refuses a second process, and names the directory', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const second = openStoreIn(directory);
@@ -101,7 +101,7 @@ describe('LocalStore', () => {
       await (await openStoreIn(directory)).close();
     }));
 
-  it('counts what it loses as soon as that is out of sight, and nothing else', () =>
+  it('counts a deletion as soon as the blob is hidden, and nothing else', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const [first, second] = await writeAll(store, blobs(2, small));
@@ -117,13 +117,13 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('reads a small blob at once, unless it is damaged', () =>
+  it('reads a small blob synchronously, unless it is damaged', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const bytes = blobs(1, small)[0]!;
       const { digest } = await store.write(bytes);
       const target = new Uint8Array(small);
-      // Where the disk was slow, nothing is read at once for a while.
+      // After a slow read, synchronous reads pause for a while.
       await expect.poll(() => store.readNow(digest.hash, target)).toBe(small);
       expect(Buffer.compare(target, bytes)).toBe(0);
       const [segment] = await readdir(join(directory, 'log'));
@@ -136,7 +136,7 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('serves no damaged byte of a large blob, whichever range is asked', () =>
+  it('serves no damaged byte of a large blob, for any range', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const bytes = blobs(1, 5 * limits.blockBytes + 1)[0]!;
@@ -158,7 +158,7 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('keeps a deleted large blob readable for who holds it, then frees its file', () =>
+  it('keeps a deleted large blob readable through open handles, then frees its file', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const bytes = blobs(1, large)[0]!;
@@ -178,15 +178,15 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('starts beside files of others among its large ones, and leaves them alone', () =>
+  it('ignores foreign files among its large files at startup', () =>
     withDirectory(async (directory) => {
       const bytes = blobs(1, large)[0]!;
       let store = await openStoreIn(directory);
       await store.write(bytes);
       await store.close();
       const strays = ['.DS_Store', 'backup'];
-      for (const stray of strays) await writeFile(join(directory, 'large', stray), 'of somebody else');
-      // As after a stop that was not clean.
+      for (const stray of strays) await writeFile(join(directory, 'large', stray), 'a foreign file');
+      // Simulates an unclean shutdown.
       await rm(join(directory, 'table.clean'));
       store = await openStoreIn(directory);
       await expectAll(store, [bytes]);
@@ -194,7 +194,7 @@ describe('LocalStore', () => {
       expect((await readdir(join(directory, 'large'))).filter((name) => name.length > 2).sort()).toEqual(strays);
     }));
 
-  it('answers a stalled writer when another stores its blob', () =>
+  it('completes a stalled write when another writer stores its blob', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const bytes = blobs(1, large)[0]!;
@@ -210,7 +210,7 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('leaves nothing in temp, whatever ends a write', () =>
+  it('leaves nothing in temp, however a write ends', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
       const bytes = blobs(1, large)[0]!;
@@ -234,7 +234,7 @@ describe('LocalStore', () => {
       await store.close();
     }));
 
-  it('keeps in memory durability what a clean stop has seen', () =>
+  it('keeps all blobs across a clean shutdown in memory durability', () =>
     withDirectory(async (directory) => {
       const all = [...blobs(20, small), ...blobs(3, large)];
       let store = await openStoreIn(directory, { durability: 'memory' });

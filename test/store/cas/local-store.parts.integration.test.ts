@@ -1,4 +1,4 @@
-// Which blobs are parts is told by the log, and so by all that is derived from it.
+// The log records which blobs are collectable, so everything derived from it agrees.
 
 import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -35,7 +35,7 @@ it.each([
   { lost: 'the table', names: ['table.clean'] },
   { lost: 'the index', names: ['index'] },
   { lost: 'both', names: ['index', 'table.clean'] },
-])('knows its parts after a start without $lost', ({ names }) =>
+])('knows the collectable blobs after a start without $lost', ({ names }) =>
   withDirectory(async (directory) => {
     let store = await openStoreIn(directory);
     const [parts, kept] = [await writeAll(store, 20, true), await writeAll(store, 20)];
@@ -48,7 +48,7 @@ it.each([
   }),
 );
 
-it('knows them when rows are not in memory, and when their records were moved', () =>
+it('knows them when their rows are not in memory, and after compaction', () =>
   withDirectory(async (directory) => {
     const clock = new ManualClock();
     const options = { clock, segmentBytesTarget: 8192, indexMemoryBytes: 0, maintenanceIntervalMilliseconds: 1000 };
@@ -70,7 +70,7 @@ it('knows them when rows are not in memory, and when their records were moved', 
     await store.close();
   }));
 
-it('is closed to programs that do not know parts from the first of them on', () =>
+it('locks out older versions from the first collectable blob on', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     const bits = async () => /incompatible \d+/.exec(await readFile(join(directory, 'CAIRN'), 'utf8'))?.[0];
@@ -81,7 +81,7 @@ it('is closed to programs that do not know parts from the first of them on', () 
     await store.close();
   }));
 
-it.each([small, large])('keeps a damaged standalone blob of %i bytes standalone when a part replaces it', (size) =>
+it.each([small, large])('keeps a damaged blob of %i bytes standalone when a collectable write replaces it', (size) =>
   withDirectory(async (directory) => {
     const bytes = random.bytes(size);
     let store = await openStoreIn(directory);

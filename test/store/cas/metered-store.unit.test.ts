@@ -1,4 +1,4 @@
-// What MeteredStore reports of each operation. That it changes nothing is for the conformance suite.
+// Tests what `MeteredStore` reports. The conformance suite checks that it changes no behavior.
 
 import { describe, expect, it } from 'vitest';
 import type { BlobStore } from '../../../src/base/blob-store.js';
@@ -8,7 +8,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { MeteredStore, type StoreOperation } from '../../../src/store/cas/metered-store.js';
 
-/** Each look at the clock is 5 ms after the one before. */
+/** A clock that advances by 5 ms with each reading. */
 function steppingClock(): Clock {
   let now = 0;
   const step = () => {
@@ -55,7 +55,7 @@ describe('MeteredStore', () => {
     ]);
   });
 
-  it('reports what was read at once, and not what has to be opened', () => {
+  it('reports a synchronous read only if it succeeds', () => {
     const store = Object.assign(new MemoryStore(), {
       readNow: ([first]: Uint8Array) => (first === hash[0] ? 100 : undefined),
     });
@@ -78,7 +78,7 @@ describe('MeteredStore', () => {
     ]);
   });
 
-  it('reports the code of what failed, and lets the error out', async () => {
+  it('reports the error code of a failure, and rethrows', async () => {
     const { subject, seen } = metered();
     const wrong = digestBlob(new Uint8Array(3));
     await expect(subject.write(bytes, { expect: wrong })).rejects.toMatchObject({ code: 'digest_mismatch' });
@@ -97,7 +97,7 @@ describe('MeteredStore', () => {
     ]);
   });
 
-  it('reports what throws before it answers a promise', async () => {
+  it('reports an operation that throws synchronously', async () => {
     const broken = new MemoryStore();
     broken.list = () => {
       throw new CairnError('storage', 'broken');

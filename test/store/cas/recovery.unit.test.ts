@@ -1,4 +1,4 @@
-// What a store bears when it is opened: damage in one of the things it keeps does not take the others with it.
+// Recovery tolerates damage: one damaged structure does not take the others with it.
 
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, hashesEqual, hashHex } from '../../../src/base/digest.js';
@@ -18,7 +18,7 @@ function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<Loc
   return openStoreIn('/data', { fs: disk.fs, index: disk.index.home(), ...options });
 }
 
-/** The index, in which one row cannot be read any more, until it is thrown away. */
+/** An index with one unreadable row, until it is destroyed. */
 function damaged(home: IndexHome, row: BlobHash): IndexHome & { destroyed: boolean } {
   const refuse = (hash: BlobHash) => {
     if (hashesEqual(hash, row)) throw new CairnError('corrupt', 'the index holds a damaged value');
@@ -53,8 +53,8 @@ function damaged(home: IndexHome, row: BlobHash): IndexHome & { destroyed: boole
   return whole;
 }
 
-describe('a store that was not stopped', () => {
-  it('makes its index anew when a row that the log has news of is damaged', async () => {
+describe('a store after an unclean shutdown', () => {
+  it('rebuilds its index if replay needs a damaged row', async () => {
     const disk = emptyDisk(1);
     const random = seededRandom(1);
     const first = await open(disk);
@@ -75,7 +75,7 @@ describe('a store that was not stopped', () => {
     expect(crashed.fs.openPaths()).toEqual([]);
   });
 
-  it('keeps both files of a blob whose record does not say which is its own', async () => {
+  it('keeps both files of a blob whose record is damaged', async () => {
     const disk = emptyDisk(1);
     const bytes = seededRandom(2).bytes(large);
     const first = await open(disk);
@@ -103,7 +103,7 @@ describe('a store that was not stopped', () => {
     await third.close();
   });
 
-  it('holds nothing open of a large blob that memory durability has lost', async () => {
+  it('leaks no open file for a large blob that was lost in memory durability', async () => {
     const disk = emptyDisk(1);
     const first = await open(disk, { durability: 'memory' });
     const { digest } = await first.write(seededRandom(2).bytes(large));
@@ -120,7 +120,7 @@ describe('a store that was not stopped', () => {
     expect(disk.fs.openPaths()).toEqual([]);
   });
 
-  it('looks again at files that memory durability may have lost, when its first start was cut short', async () => {
+  it('verifies unsynced files again if the first recovery was interrupted', async () => {
     const disk = emptyDisk(1);
     const random = seededRandom(5);
     const first = await open(disk, { durability: 'memory' });

@@ -2,18 +2,18 @@ import { expect, it } from 'vitest';
 import { crc32Text } from '../../../src/base/node/crc32.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { replaceFile } from '../../../src/lib/log/replace-file.js';
-import { beforePart, emptyScrubRecord, scrubFile, scrubPartCount } from '../../../src/store/cas/scrub-record.js';
+import { emptyScrubRecord, hashBeforeRange, scrubFile, scrubRangeCount } from '../../../src/store/cas/scrub-record.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
 
 const { hash } = digestBlob(Buffer.from('hello'));
 const full = {
-  lookedAt: Array.from({ length: scrubPartCount }, (_, part) => 1_800_000_000_000 + part),
-  unreadable: Array.from({ length: scrubPartCount }, () => 4_000_000_000),
-  underWay: { part: 255, began: 1_800_000_000_000, after: hash, unreadable: 3 },
+  checkedAt: Array.from({ length: scrubRangeCount }, (_, range) => 1_800_000_000_000 + range),
+  unreadable: Array.from({ length: scrubRangeCount }, () => 4_000_000_000),
+  inProgress: { range: 255, began: 1_800_000_000_000, after: hash, unreadable: 3 },
 };
 
-it.each([emptyScrubRecord, full, { ...full, underWay: { ...full.underWay, after: undefined } }])(
-  'is read as it was written (%#)',
+it.each([emptyScrubRecord, full, { ...full, inProgress: { ...full.inProgress, after: undefined } }])(
+  'round-trips (%#)',
   async (record) => {
     const fs = new FaultFileSystem(1);
     await fs.makeDirectory('/data');
@@ -32,18 +32,18 @@ it('reads and writes the property names that releases have stored', async () => 
   await replaceFile(fs, '/data/scrub', stored);
   const file = scrubFile(fs, '/data');
   const record = await file.read();
-  expect(record).toEqual({ lookedAt: [5], unreadable: [0], underWay: { part: 7, began: 9, unreadable: 2 } });
+  expect(record).toEqual({ checkedAt: [5], unreadable: [0], inProgress: { range: 7, began: 9, unreadable: 2 } });
   await file.write(record!);
   const written = Buffer.alloc(stored.length);
   await (await fs.open('/data/scrub', 'read'))!.read(written, 0);
   expect(written).toEqual(stored);
 });
 
-it('is not believed when any of its bytes has changed', async () => {
+it('is refused if any byte has changed', async () => {
   const fs = new FaultFileSystem(1);
   await fs.makeDirectory('/data');
   const place = scrubFile(fs, '/data');
-  await place.write({ ...emptyScrubRecord, underWay: full.underWay });
+  await place.write({ ...emptyScrubRecord, inProgress: full.inProgress });
   const flip = (at: number) =>
     fs.damage('/data/scrub', (bytes) => {
       bytes[at]! ^= 1;
@@ -56,8 +56,8 @@ it('is not believed when any of its bytes has changed', async () => {
   }
 });
 
-it('knows where each part begins', () => {
-  expect(beforePart(0)).toBeUndefined();
-  expect(Buffer.from(beforePart(1)!).toString('hex')).toBe(`00${'f'.repeat(62)}`);
-  expect(beforePart(255)![0]).toBe(254);
+it('finds the hash before each range', () => {
+  expect(hashBeforeRange(0)).toBeUndefined();
+  expect(Buffer.from(hashBeforeRange(1)!).toString('hex')).toBe(`00${'f'.repeat(62)}`);
+  expect(hashBeforeRange(255)![0]).toBe(254);
 });

@@ -48,7 +48,7 @@ function storeText(change: (lines: Record<string, string>) => void = () => {}): 
 }
 
 describe('the store file', () => {
-  test('is made on first use and keeps its id', async () => {
+  test('is created on first use and keeps its id', async () => {
     const first = await open();
     expect(first.id).toMatch(/^[0-9a-f]{32}$/);
     await first.release();
@@ -62,7 +62,7 @@ describe('the store file', () => {
     expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(text);
   });
 
-  test('is held by one at a time, who is named', async () => {
+  test('admits one process at a time, and names the holder', async () => {
     const held = await open();
     const refused = await open().catch((error: unknown) => error);
     expect(errorCode(refused)).toBe('failed_precondition');
@@ -84,9 +84,9 @@ describe('the store file', () => {
     expect(await codeOf(open)).toBe('no error');
   });
 
-  test('tells programs that do not know parts or notes to leave the directory alone, before there are any', async () => {
+  test('locks out older versions before the first collectable blob or key record', async () => {
     const file = await open();
-    await Promise.all([file.allow('parts'), file.allow('keyRecords'), file.allow('parts')]);
+    await Promise.all([file.allow('collectable'), file.allow('keyRecords'), file.allow('collectable')]);
     const text = storeText((lines) => {
       lines.store = file.id;
       lines.incompatible = '00000003';
@@ -94,7 +94,7 @@ describe('the store file', () => {
     expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(text);
     await file.release();
     const again = await open();
-    await again.allow('parts');
+    await again.allow('collectable');
     await again.release();
     expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(text);
   });
@@ -102,8 +102,8 @@ describe('the store file', () => {
   const texts: { name: string; text: string; want: string }[] = [
     { name: 'as written', text: storeText(), want: 'no error' },
     { name: 'an unknown compatible bit', text: storeText((l) => (l.compatible = '00000001')), want: 'no error' },
-    { name: 'records of parts', text: storeText((l) => (l.incompatible = '00000001')), want: 'no error' },
-    { name: 'records of notes', text: storeText((l) => (l.incompatible = '00000002')), want: 'no error' },
+    { name: 'collectable blobs', text: storeText((l) => (l.incompatible = '00000001')), want: 'no error' },
+    { name: 'key records', text: storeText((l) => (l.incompatible = '00000002')), want: 'no error' },
     { name: 'an unknown line', text: storeText((l) => (l.color = 'grey')), want: 'no error' },
     {
       name: 'an unknown read-only bit',
@@ -116,7 +116,7 @@ describe('the store file', () => {
       want: 'failed_precondition',
     },
     { name: 'a newer format', text: storeText((l) => (l.format = '2')), want: 'failed_precondition' },
-    { name: 'nothing', text: '', want: 'corrupt' },
+    { name: 'no text', text: '', want: 'corrupt' },
     { name: 'another checksum', text: storeText().replace(/crc .{8}/, 'crc 00000000'), want: 'corrupt' },
     {
       name: 'another first line',
@@ -129,14 +129,14 @@ describe('the store file', () => {
     },
     { name: 'no store id', text: storeText((l) => Reflect.deleteProperty(l, 'store')), want: 'corrupt' },
     { name: 'a format that is no number', text: storeText((l) => (l.format = 'one')), want: 'corrupt' },
-    { name: 'bits that are none', text: storeText((l) => (l.incompatible = 'x')), want: 'corrupt' },
-    { name: 'more text than any has', text: storeText((l) => (l.long = 'x'.repeat(5000))), want: 'corrupt' },
+    { name: 'invalid feature bits', text: storeText((l) => (l.incompatible = 'x')), want: 'corrupt' },
+    { name: 'too much text', text: storeText((l) => (l.long = 'x'.repeat(5000))), want: 'corrupt' },
   ];
   test.each(texts)('with $name: $want', async ({ text, want }) => {
     await (await open()).release();
     await writeFile(join(directory, 'CAIRN'), text, 'latin1');
     expect(await codeOf(open)).toBe(want);
-    // A refusal gives the lock back.
+    // A refusal releases the lock.
     await writeFile(join(directory, 'CAIRN'), storeText());
     expect(await codeOf(open)).toBe('no error');
   });
@@ -145,15 +145,15 @@ describe('the store file', () => {
   const directories: { name: string; files: Record<string, string>; want: string }[] = [
     { name: 'is empty', files: {}, want: 'no error' },
     { name: 'is a fresh disk', files: { 'lost+found/': '', '.Trashes/': '', '.DS_Store': 'x' }, want: 'no error' },
-    { name: 'a first start was broken off in', files: { LOCK: '123\n', 'CAIRN.new': 'CAI' }, want: 'no error' },
-    { name: 'has accounts alone', files: { 'meta/CURRENT': 'MANIFEST-000002\n' }, want: 'no error' },
-    { name: 'holds a note', files: { 'note.txt': 'buy milk' }, want: 'failed_precondition' },
-    { name: 'has folders as ours', files: { 'temp/novel': 'x', 'log/': '', table: 'y' }, want: 'failed_precondition' },
-    { name: "has somebody else's LOCK", files: { LOCK: 'locked by me' }, want: 'failed_precondition' },
+    { name: 'is left from an interrupted first start', files: { LOCK: '123\n', 'CAIRN.new': 'CAI' }, want: 'no error' },
+    { name: 'has only accounts', files: { 'meta/CURRENT': 'MANIFEST-000002\n' }, want: 'no error' },
+    { name: 'holds a foreign file', files: { 'todo.txt': 'buy milk' }, want: 'failed_precondition' },
+    { name: 'has foreign folders with the same names as a store', files: { 'temp/novel': 'x', 'log/': '', table: 'y' }, want: 'failed_precondition' },
+    { name: "has a foreign LOCK", files: { LOCK: 'locked by me' }, want: 'failed_precondition' },
     { name: 'has a folder LOCK', files: { 'LOCK/': '' }, want: 'failed_precondition' },
     { name: 'has a folder CAIRN', files: { 'CAIRN/photo': 'stones' }, want: 'failed_precondition' },
-    { name: 'has a CAIRN that is none of ours', files: { CAIRN: 'stones', LOCK: 'mine' }, want: 'corrupt' },
-    { name: "has somebody else's meta", files: { 'meta/data': 'x' }, want: 'failed_precondition' },
+    { name: 'has a foreign CAIRN', files: { CAIRN: 'stones', LOCK: 'mine' }, want: 'corrupt' },
+    { name: "has a foreign meta", files: { 'meta/data': 'x' }, want: 'failed_precondition' },
   ];
   test.each(directories)('a directory that $name: $want', async ({ files, want }) => {
     await mkdir(directory, { recursive: true });
@@ -175,7 +175,7 @@ describe('the store file', () => {
 
   test('a refusal names the directory', async () => {
     await mkdir(directory, { recursive: true });
-    await writeFile(join(directory, 'note.txt'), '');
+    await writeFile(join(directory, 'todo.txt'), '');
     await expect(open()).rejects.toThrow(directory);
   });
 
@@ -190,7 +190,7 @@ describe('the store file', () => {
   });
 
   itRandom(
-    'after a crash at any operation the next start has a store, and what was answered stays',
+    'after a crash at any operation the next start has a store, with any id that was returned',
     1,
     async ({ seed }) => {
       for (let operation = 1; ; operation++) {
@@ -198,7 +198,7 @@ describe('the store file', () => {
         fs.inject = ({ number }) => (number === operation ? 'crash' : undefined);
         const random = seededRandom(seed);
         const opened = await openStoreFile({ fs, directory: '/data', random }).catch(() => undefined);
-        await opened?.allow('parts').catch(() => {});
+        await opened?.allow('collectable').catch(() => {});
         fs.stop();
         for (let variant = 0; variant < 8; variant++) {
           const next = await openStoreFile({ fs: fs.crash(seed + variant), directory: '/data', random });

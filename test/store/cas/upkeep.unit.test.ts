@@ -5,7 +5,7 @@ import type { Catalog } from '../../../src/store/cas/rows/catalog.js';
 import { Upkeep } from '../../../src/store/cas/upkeep.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-it('begins no round when it was stopped, however far the index lags', async () => {
+it('starts no round after it is stopped, however far the index lags', async () => {
   let rounds = 0;
   const catalog: Pick<Catalog, 'onLag' | 'keepUp' | 'shouldSave'> = {
     onLag: () => {},
@@ -17,7 +17,7 @@ it('begins no round when it was stopped, however far the index lags', async () =
   const upkeep = new Upkeep({
     catalog: catalog as Catalog,
     compactor: compactor as Compactor,
-    reserve: { refill: async () => {}, room: async () => ({}) } as unknown as DiskReserve,
+    reserve: { refill: async () => {}, freeSpace: async () => ({}) } as unknown as DiskReserve,
     save: async () => true,
     clock,
     intervalMilliseconds: 1000,

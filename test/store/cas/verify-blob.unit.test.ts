@@ -17,7 +17,7 @@ const open = (disk = emptyDisk(1)) => openStoreIn('/data', { fs: disk.fs, index:
 it.each([
   { name: 'small', bytes: small, ranges: [{ start: 0, end: 5000 }] },
   { name: 'large', bytes: large, ranges: [{ start: large.length - blockBytes / 2, end: large.length }] },
-])('finds out whether a $name blob is whole, and which of its bytes are not', async ({ bytes, ranges }) => {
+])('verifies a $name blob, and finds its damaged ranges', async ({ bytes, ranges }) => {
   const disk = emptyDisk(1);
   const store = await open(disk);
   const { digest } = await store.write(bytes);
@@ -42,13 +42,13 @@ it.each([
   await store.close();
 });
 
-it('finds bytes that were wrong before their checksums were made', async () => {
+it('detects bytes that were corrupted before they were checksummed', async () => {
   const disk = emptyDisk(1);
   const store = await open(disk);
   const digest: Digest = digestBlob(small);
   const wrong = small.slice();
   wrong[7]! ^= 1;
-  // The owner of a store that is shared takes the digests of its threads for right.
+  // The main thread trusts the digests that workers send.
   await store.share(() => {}).owner.commitMany([{ digest, bytes: wrong }]);
   expect(await store.stat([digest.hash])).toEqual([{ size: small.length }]);
   expect(await store.verify(digest.hash, () => {})).toBe('damaged');
@@ -62,7 +62,7 @@ it('finds bytes that were wrong before their checksums were made', async () => {
   await again.close();
 });
 
-it('stops when it is told to, and lets go of the blob', async () => {
+it('stops on request, and closes the blob', async () => {
   const store = await open();
   const { digest } = await store.write(large);
   const stop = () => Promise.reject(new Error('stop'));

@@ -8,7 +8,7 @@ export interface AccessKeys {
   readonly secretAccessKey: string;
   readonly sessionToken?: string | undefined;
   /** The expiry in Unix milliseconds; undefined if unknown. */
-  readonly endsAt?: number | undefined;
+  readonly expiresAt?: number | undefined;
 }
 
 export class RenewedKeys {
@@ -26,7 +26,7 @@ export class RenewedKeys {
   /** Returns unexpired credentials. Shortly before they expire, renews them in the background. */
   async current(): Promise<AccessKeys> {
     const keys = this.#keys;
-    const left = (keys?.endsAt ?? Number.POSITIVE_INFINITY) - this.#clock.now();
+    const left = (keys?.expiresAt ?? Number.POSITIVE_INFINITY) - this.#clock.now();
     if (keys === undefined || left <= 0) return this.#renew();
     const mayTry = this.#clock.monotonic() - this.#searchedAt >= limits.objectKeysRetryMilliseconds;
     if (left < limits.objectKeysRenewedMilliseconds && mayTry) this.#renew().catch(() => {});

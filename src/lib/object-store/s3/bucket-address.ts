@@ -13,7 +13,7 @@ export interface BucketAddress {
   readonly path: string;
   readonly region: string;
   /** Whether the endpoint is Amazon S3. */
-  readonly isAmazons: boolean;
+  readonly isAmazon: boolean;
 }
 
 const parameters = ['endpoint', 'region', 'style'];
@@ -46,8 +46,8 @@ export function bucketAddress(url: string, { variables, profile }: AwsSettings):
     );
   }
   const origin = parseEndpoint(endpoint ?? `https://s3.${region}.amazonaws.com`);
-  const isAmazons = /\.amazonaws\.com(\.cn)?$/.test(origin.hostname);
-  const style = given.get('style') ?? (isAmazons && !bucket.includes('.') ? 'virtual' : 'path');
+  const isAmazon = /\.amazonaws\.com(\.cn)?$/.test(origin.hostname);
+  const style = given.get('style') ?? (isAmazon && !bucket.includes('.') ? 'virtual' : 'path');
   if (style !== 'path' && style !== 'virtual') throw refuse('style must be path or virtual');
   if (style === 'virtual') {
     const host = `${bucket}.${origin.hostname}`;
@@ -61,7 +61,7 @@ export function bucketAddress(url: string, { variables, profile }: AwsSettings):
     origin,
     path: style === 'virtual' ? '/' : `/${bucket}/`,
     region: region ?? 'us-east-1',
-    isAmazons,
+    isAmazon,
   };
 }
 

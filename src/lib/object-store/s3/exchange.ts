@@ -25,12 +25,12 @@ export interface HttpRequest {
   readonly body: HttpBody;
   /** Longer responses fail with `too_large`. */
   readonly responseBytesMax: number;
-  readonly silenceMillisecondsMax: number;
+  readonly idleTimeoutMilliseconds: number;
   /** Its reason becomes the error. */
   readonly signal: AbortSignal;
 }
 
-export interface HttpAnswer {
+export interface S3Response {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Uint8Array;
@@ -46,8 +46,8 @@ export function sizeOf(body: HttpBody): number {
 }
 
 /** Resolves with the whole response, whatever its status. Errors from the body's source are rethrown unchanged. */
-export async function exchange(call: HttpRequest): Promise<HttpAnswer> {
-  const { origin, agent, method, path, headers, signal, silenceMillisecondsMax: timeout } = call;
+export async function exchange(call: HttpRequest): Promise<S3Response> {
+  const { origin, agent, method, path, headers, signal, idleTimeoutMilliseconds: timeout } = call;
   signal.throwIfAborted();
   const send = origin.protocol === 'https:' ? tlsRequest : request;
   // Strip the brackets from an IPv6 address, or it would be resolved as a host name.
@@ -58,16 +58,16 @@ export async function exchange(call: HttpRequest): Promise<HttpAnswer> {
     return await new Promise((resolve, reject) => {
       const fail = (cause: Error) => {
         // The server may have closed an idle connection just as it was reused.
-        const isRepeatedAtOnce = sent.reusedSocket && 'code' in cause && cause.code === 'ECONNRESET';
-        reject(new FailedAttempt(cause.message, { cause, isRepeatedAtOnce }));
+        const skipsBackoff = sent.reusedSocket && 'code' in cause && cause.code === 'ECONNRESET';
+        reject(new FailedAttempt(cause.message, { cause, skipsBackoff }));
       };
       abandon = () => reject(signal.reason);
       signal.addEventListener('abort', abandon);
       sent.on('timeout', () => reject(new FailedAttempt(`the connection was idle for ${timeout} ms`)));
       sent.on('error', fail);
-      sent.on('response', (answer) => {
-        answer.on('error', fail);
-        readAnswer(answer, call).then(resolve, reject);
+      sent.on('response', (response) => {
+        response.on('error', fail);
+        readResponse(response, call).then(resolve, reject);
       });
       sendBody(sent, call.body).catch(reject);
     });
@@ -107,11 +107,11 @@ function drained(sent: ClientRequest): Promise<void> {
   });
 }
 
-function readAnswer(
-  answer: IncomingMessage,
+function readResponse(
+  response: IncomingMessage,
   { method, responseBytesMax }: Pick<HttpRequest, 'method' | 'responseBytesMax'>,
-): Promise<HttpAnswer> {
-  const { statusCode: status = 0, headers } = answer;
+): Promise<S3Response> {
+  const { statusCode: status = 0, headers } = response;
   return new Promise((resolve, reject) => {
     const pieces: Uint8Array[] = [];
     let size = 0;
@@ -120,12 +120,12 @@ function readAnswer(
         reject(new CairnError('too_large', `the response exceeds ${responseBytesMax} bytes`));
     };
     if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
-    answer.on('data', (piece: Uint8Array) => {
+    response.on('data', (piece: Uint8Array) => {
       pieces.push(piece);
       size += piece.length;
       checkSize(size);
     });
-    answer.on('end', () => {
+    response.on('end', () => {
       const endIsKnown = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
       if (size > 0 && !endIsKnown) reject(new FailedAttempt('the response has no length, so it may be truncated'));
       else resolve({ status, headers, body: new Uint8Array(concatBytes(pieces)) });

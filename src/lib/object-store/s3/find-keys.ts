@@ -39,7 +39,7 @@ async function readIdentity(
   tokenFile: string,
   { readTextFile }: Surroundings,
   { variables, profile }: AwsSettings,
-  { region, isAmazons }: BucketAddress,
+  { region, isAmazon }: BucketAddress,
 ): Promise<WebIdentity> {
   const roleArn = variables.AWS_ROLE_ARN ?? profile.get('role_arn');
   if (roleArn === undefined) throw new CairnError('invalid_argument', 'AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN');
@@ -49,7 +49,7 @@ async function readIdentity(
     variables.AWS_ENDPOINT_URL_STS ??
     variables.AWS_ENDPOINT_URL ??
     profile.get('endpoint_url') ??
-    (isAmazons ? `https://sts.${region}.amazonaws.com` : undefined);
+    (isAmazon ? `https://sts.${region}.amazonaws.com` : undefined);
   if (endpoint === undefined) {
     throw new CairnError(
       'invalid_argument',

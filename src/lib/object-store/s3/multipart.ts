@@ -3,7 +3,7 @@
 
 import { limits } from '../../../base/limits.js';
 import type { ReadPart } from '../object-store.js';
-import type { HttpAnswer } from './exchange.js';
+import type { S3Response } from './exchange.js';
 import { isRefusal } from './refusal.js';
 import { readXml, requireEtag, requireText } from './responses.js';
 import type { S3Calls } from './s3-calls.js';
@@ -18,7 +18,7 @@ export interface LargeObject {
 export async function putInParts(calls: S3Calls, object: LargeObject, signal: AbortSignal | undefined): Promise<void> {
   const { name, sizeBytes } = object;
   const begin = { method: 'POST', name, query: { uploads: '' } } as const;
-  const uploadId = await calls.call(begin, (answer) => requireText(readXml(answer), 'UploadId'), signal);
+  const uploadId = await calls.call(begin, (response) => requireText(readXml(response), 'UploadId'), signal);
   try {
     const etags = await sendParts(calls, object, uploadId, signal);
     const parts = etags.map(
@@ -26,7 +26,7 @@ export async function putInParts(calls: S3Calls, object: LargeObject, signal: Ab
     );
     const body = [Buffer.from(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`)];
     const end = { method: 'POST', name, query: { uploadId }, body } as const;
-    await calls.call(end, (answer) => requireText(readXml(answer), 'ETag'), signal);
+    await calls.call(end, (response) => requireText(readXml(response), 'ETag'), signal);
   } catch (error) {
     // An earlier attempt to complete the upload may have succeeded, with its response lost.
     if (isRefusal(error, 'NoSuchUpload') && (await hasSize(calls, name, sizeBytes))) return;
@@ -109,8 +109,8 @@ interface UploadsPage {
   readonly next: Readonly<Record<string, string>> | undefined;
 }
 
-function readUploads(answer: HttpAnswer): UploadsPage {
-  const page = readXml(answer);
+function readUploads(response: S3Response): UploadsPage {
+  const page = readXml(response);
   return {
     uploads: childrenNamed(page, 'Upload').map((upload) => ({
       name: requireText(upload, 'Key'),

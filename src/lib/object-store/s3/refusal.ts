@@ -3,7 +3,7 @@
 import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { FailedAttempt } from './attempts.js';
-import type { HttpAnswer } from './exchange.js';
+import type { S3Response } from './exchange.js';
 import { childrenNamed, parseXml, textOf, type XmlElement } from './xml.js';
 
 export interface Refusal {
@@ -36,7 +36,7 @@ export function isRefusal(error: unknown, reason: string): boolean {
 const codes: Readonly<Record<number, ErrorCode>> = { 501: 'unimplemented', 507: 'no_space' };
 
 /** S3 error codes that are retried whatever their HTTP status. */
-const passing = new Set([
+const transientCodes = new Set([
   'BadDigest',
   'ConditionalRequestConflict',
   'IDPCommunicationError',
@@ -53,7 +53,7 @@ const passing = new Set([
 ]);
 
 /** Undefined for a successful response. Some servers send a success status early and then put an error in the body. */
-export function refusalIn({ status, headers, body }: HttpAnswer, isObject: boolean): Refusal | undefined {
+export function refusalIn({ status, headers, body }: S3Response, isObject: boolean): Refusal | undefined {
   if (status < 300 && isObject) return undefined;
   const error = findError(body);
   if (status < 300 && error === undefined) return undefined;
@@ -67,13 +67,14 @@ export function refusalIn({ status, headers, body }: HttpAnswer, isObject: boole
 }
 
 /** A `FailedAttempt` for a transient error, otherwise a `RefusedCall`. */
-export function refusalError(refusal: Refusal, { headers }: HttpAnswer): FailedAttempt | RefusedCall {
+export function refusalError(refusal: Refusal, { headers }: S3Response): FailedAttempt | RefusedCall {
   const { status, reason } = refusal;
-  const isPassing = passing.has(reason) || status === 408 || status === 429 || (status >= 500 && !(status in codes));
+  const isTransient =
+    transientCodes.has(reason) || status === 408 || status === 429 || (status >= 500 && !(status in codes));
   const message = describeRefusal(refusal);
-  if (!isPassing) return new RefusedCall(refusal, message);
+  if (!isTransient) return new RefusedCall(refusal, message);
   const seconds = Number(headers['retry-after']);
-  return new FailedAttempt(message, { restMilliseconds: seconds > 0 ? 1000 * seconds : 0 });
+  return new FailedAttempt(message, { retryAfterMilliseconds: seconds > 0 ? 1000 * seconds : 0 });
 }
 
 /** One line, without the response's other fields, which may echo parts of the request. */

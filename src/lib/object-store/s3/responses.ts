@@ -3,10 +3,10 @@
 
 import type { ByteRange } from '../../../base/range.js';
 import { FailedAttempt } from './attempts.js';
-import type { HttpAnswer } from './exchange.js';
+import type { S3Response } from './exchange.js';
 import { childrenNamed, parseXml, textOf, type XmlElement } from './xml.js';
 
-export function readXml({ body }: HttpAnswer): XmlElement {
+export function readXml({ body }: S3Response): XmlElement {
   try {
     return parseXml(new TextDecoder().decode(body));
   } catch (cause) {
@@ -21,13 +21,13 @@ export function requireText(element: XmlElement, name: string): string {
 }
 
 /** The ETag confirms that the server has stored the bytes. */
-export function requireEtag({ headers }: HttpAnswer): string {
+export function requireEtag({ headers }: S3Response): string {
   if (!headers.etag) throw new FailedAttempt('the response has no ETag');
   return headers.etag;
 }
 
 /** The bytes of a range, as far as the object has them. */
-export function bytesOfRange({ status, headers, body }: HttpAnswer, { start, end }: ByteRange): Uint8Array {
+export function bytesOfRange({ status, headers, body }: S3Response, { start, end }: ByteRange): Uint8Array {
   // A server without range support returns the whole object.
   if (status !== 206) return body.slice(start, end);
   const [, first, last, size] = /^bytes (\d+)-(\d+)\/(\d+|\*)$/.exec(headers['content-range'] ?? '') ?? [];
@@ -39,7 +39,8 @@ export function bytesOfRange({ status, headers, body }: HttpAnswer, { start, end
 }
 
 /** A batch delete lists its failures inside a successful response. */
-export function requireAllDeleted(answer: HttpAnswer): void {
-  const [error] = childrenNamed(readXml(answer), 'Error');
-  if (error !== undefined) throw new FailedAttempt(`deleting ${textOf(error, 'Key')} failed: ${textOf(error, 'Message')}`);
+export function requireAllDeleted(response: S3Response): void {
+  const [error] = childrenNamed(readXml(response), 'Error');
+  if (error !== undefined)
+    throw new FailedAttempt(`deleting ${textOf(error, 'Key')} failed: ${textOf(error, 'Message')}`);
 }

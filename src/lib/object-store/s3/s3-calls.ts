@@ -9,9 +9,9 @@ import { formatTime, parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { RenewedKeys } from './access-keys.js';
-import { type AttemptDeps, FailedAttempt, repeatAttempts } from './attempts.js';
+import { type AttemptDeps, FailedAttempt, withRetries } from './attempts.js';
 import type { BucketAddress } from './bucket-address.js';
-import { exchange, type HttpAnswer, type HttpBody, openAgent, sizeOf } from './exchange.js';
+import { exchange, type HttpBody, openAgent, type S3Response, sizeOf } from './exchange.js';
 import { RefusedCall, refusalError, refusalIn } from './refusal.js';
 
 export interface S3Deps extends AttemptDeps {
@@ -27,7 +27,7 @@ export interface S3Request {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly body?: HttpBody | undefined;
   /** The maximum expected response size, which extends the timeout. */
-  readonly answerBytes?: number | undefined;
+  readonly responseBytes?: number | undefined;
   /** Whether this uploads a large object or a part of one. Such requests use a separate connection pool. */
   readonly isPart?: boolean | undefined;
 }
@@ -36,7 +36,7 @@ export class S3Calls {
   readonly #deps: S3Deps;
   readonly #agent: Agent;
   readonly #partAgent: Agent;
-  readonly #underWay = new Set<AbortController>();
+  readonly #inFlight = new Set<AbortController>();
   #isClosed = false;
   /** The server's clock minus the local one, in milliseconds. */
   #clockOffset = 0;
@@ -57,30 +57,30 @@ export class S3Calls {
    * Returns the result of `accept` for a successful response; if it throws a `FailedAttempt`, the request is retried.
    * Fails with a `RefusedCall` on a permanent error, or with `unavailable` if no attempt succeeds in time.
    */
-  async call<T>(request: S3Request, accept: (answer: HttpAnswer) => T, signal?: AbortSignal): Promise<T> {
+  async call<T>(request: S3Request, accept: (response: S3Response) => T, signal?: AbortSignal): Promise<T> {
     refuseWhenCanceled(signal);
     if (this.#isClosed) throw this.#closed();
-    if (this.#underWay.size >= limits.objectCallsCountMax) {
+    if (this.#inFlight.size >= limits.objectCallsCountMax) {
       throw new CairnError('overloaded', `${this.#place}: too many requests are in flight`);
     }
     const ending = new AbortController();
     const cancel = () => ending.abort(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
     signal?.addEventListener('abort', cancel);
-    this.#underWay.add(ending);
-    const { body = [], answerBytes = 0 } = request;
-    const stopTimer = this.#deps.clock.after(millisecondsFor(sizeOf(body) + answerBytes), () =>
+    this.#inFlight.add(ending);
+    const { body = [], responseBytes = 0 } = request;
+    const stopTimer = this.#deps.clock.after(millisecondsFor(sizeOf(body) + responseBytes), () =>
       ending.abort(new FailedAttempt('the request timed out')),
     );
     try {
       const hash = await this.#hashBody(body);
-      const attempt = (silence: number) => this.#attempt(request, hash, accept, silence, ending.signal);
+      const attempt = (idleTimeout: number) => this.#attempt(request, hash, accept, idleTimeout, ending.signal);
       // Exclude the response size, which is only an upper bound: a small read would retry a dead server for minutes.
-      return await repeatAttempts(this.#deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
+      return await withRetries(this.#deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
     } catch (error) {
       throw this.#withPlace(error, request);
     } finally {
       stopTimer();
-      this.#underWay.delete(ending);
+      this.#inFlight.delete(ending);
       signal?.removeEventListener('abort', cancel);
     }
   }
@@ -88,7 +88,7 @@ export class S3Calls {
   /** Fails the calls in flight with `unavailable`. */
   close(): void {
     this.#isClosed = true;
-    for (const ending of this.#underWay) ending.abort(this.#closed());
+    for (const ending of this.#inFlight) ending.abort(this.#closed());
     this.#agent.destroy();
     this.#partAgent.destroy();
   }
@@ -96,8 +96,8 @@ export class S3Calls {
   async #attempt<T>(
     request: S3Request,
     hash: string,
-    accept: (answer: HttpAnswer) => T,
-    silenceMillisecondsMax: number,
+    accept: (response: S3Response) => T,
+    idleTimeoutMilliseconds: number,
     signal: AbortSignal,
   ): Promise<T> {
     const { address, keys, clock } = this.#deps;
@@ -122,7 +122,7 @@ export class S3Calls {
       { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) },
     );
     const isObject = method === 'GET' && request.query === undefined;
-    const answer = await exchange({
+    const response = await exchange({
       agent: request.isPart ? this.#partAgent : this.#agent,
       origin: address.origin,
       method,
@@ -130,21 +130,21 @@ export class S3Calls {
       headers: headers as Record<string, string>,
       body,
       responseBytesMax: isObject ? limits.objectReadBytesMax : limits.objectResponseBytesMax,
-      silenceMillisecondsMax,
+      idleTimeoutMilliseconds,
       signal,
     });
-    const refusal = refusalIn(answer, isObject);
-    if (refusal === undefined) return accept(answer);
-    const error = refusalError(refusal, answer);
-    const isMended =
-      (refusal.status === 403 && this.#setClock(answer)) ||
+    const refusal = refusalIn(response, isObject);
+    if (refusal === undefined) return accept(response);
+    const error = refusalError(refusal, response);
+    const isFixed =
+      (refusal.status === 403 && this.#setClock(response)) ||
       (/^(ExpiredToken|InvalidAccessKeyId|InvalidToken|TokenRefreshRequired)/.test(refusal.reason) &&
         (await keys.replace(signers)));
-    throw isMended ? new FailedAttempt(error.message, { isRepeatedAtOnce: true }) : error;
+    throw isFixed ? new FailedAttempt(error.message, { skipsBackoff: true }) : error;
   }
 
   /** Adopts the server's time if the local clock is skewed. Returns whether it was. */
-  #setClock({ headers }: HttpAnswer): boolean {
+  #setClock({ headers }: S3Response): boolean {
     const theirs = parseTime(headers.date ?? '');
     const offset = theirs - this.#deps.clock.now();
     // False if the response has no date, since the offset is then NaN.

@@ -6,7 +6,7 @@ import { assert } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../object-store.js';
-import type { HttpAnswer } from './exchange.js';
+import type { S3Response } from './exchange.js';
 import { deleteUploads, putInParts } from './multipart.js';
 import { isRefusal, RefusedCall } from './refusal.js';
 import { bytesOfRange, readXml, requireAllDeleted, requireEtag, requireText } from './responses.js';
@@ -38,10 +38,10 @@ export class S3ObjectStore implements ObjectStore {
   async get(name: string, range?: ByteRange, { signal }: ObjectCallOptions = {}): Promise<Uint8Array | undefined> {
     assert(range === undefined || range.start < range.end, 'a range is not empty');
     const headers = range && { range: `bytes=${range.start}-${range.end - 1}` };
-    const answerBytes = range ? range.end - range.start : limits.objectReadBytesMax;
+    const responseBytes = range ? range.end - range.start : limits.objectReadBytesMax;
     try {
-      const accept = (answer: HttpAnswer) => (range ? bytesOfRange(answer, range) : answer.body);
-      return await this.#calls.call({ method: 'GET', name, headers, answerBytes }, accept, signal);
+      const accept = (response: S3Response) => (range ? bytesOfRange(response, range) : response.body);
+      return await this.#calls.call({ method: 'GET', name, headers, responseBytes }, accept, signal);
     } catch (error) {
       if (isRefusal(error, 'NoSuchKey')) return undefined;
       if (error instanceof RefusedCall && error.refusal.status === 416) return new Uint8Array(0);
@@ -62,9 +62,9 @@ export class S3ObjectStore implements ObjectStore {
 
   async delete(names: readonly string[]): Promise<void> {
     for (let start = 0; start < names.length; start += limits.objectDeleteBatchCountMax) {
-      const some = names.slice(start, start + limits.objectDeleteBatchCountMax);
-      if (some.length > 1 && !this.#deletesSingly) await this.#deleteTogether(some);
-      else for (const name of some) await this.#deleteOne(name);
+      const batch = names.slice(start, start + limits.objectDeleteBatchCountMax);
+      if (batch.length > 1 && !this.#deletesSingly) await this.#deleteTogether(batch);
+      else for (const name of batch) await this.#deleteOne(name);
     }
   }
 
@@ -108,8 +108,8 @@ interface ListedPage {
   readonly next: string | undefined;
 }
 
-function readPage(answer: HttpAnswer): ListedPage {
-  const page = readXml(answer);
+function readPage(response: S3Response): ListedPage {
+  const page = readXml(response);
   const decode = textOf(page, 'EncodingType') === 'url' ? decodeURIComponent : (text: string) => text;
   const objects = childrenNamed(page, 'Contents').map((entry) => ({
     name: decode(requireText(entry, 'Key')),

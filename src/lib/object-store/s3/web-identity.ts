@@ -5,7 +5,7 @@ import { parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { AccessKeys } from './access-keys.js';
-import { type AttemptDeps, FailedAttempt, repeatAttempts } from './attempts.js';
+import { type AttemptDeps, FailedAttempt, withRetries } from './attempts.js';
 import { exchange, openAgent } from './exchange.js';
 import { refusalError, refusalIn } from './refusal.js';
 import { parseXml, textOf, type XmlElement } from './xml.js';
@@ -38,14 +38,14 @@ export async function assumeRole(
   };
   const { signal } = new AbortController();
   try {
-    return await repeatAttempts(deps, signal, async (silenceMillisecondsMax) => {
-      const answer = await exchange({
+    return await withRetries(deps, signal, async (idleTimeoutMilliseconds) => {
+      const response = await exchange({
         ...{ agent, origin, method: 'POST', path: '/', headers, body: [body] },
-        ...{ responseBytesMax: limits.objectResponseBytesMax, silenceMillisecondsMax, signal },
+        ...{ responseBytesMax: limits.objectResponseBytesMax, idleTimeoutMilliseconds, signal },
       });
-      const refusal = refusalIn(answer, false);
-      if (refusal !== undefined) throw refusalError(refusal, answer);
-      return readKeys(parseXml(new TextDecoder().decode(answer.body)));
+      const refusal = refusalIn(response, false);
+      if (refusal !== undefined) throw refusalError(refusal, response);
+      return readKeys(parseXml(new TextDecoder().decode(response.body)));
     });
   } catch (cause) {
     const { message } = cause as Error;
@@ -56,13 +56,14 @@ export async function assumeRole(
   }
 }
 
-function readKeys(answer: XmlElement): AccessKeys {
-  const found = find(answer, 'Credentials');
+function readKeys(response: XmlElement): AccessKeys {
+  const found = find(response, 'Credentials');
   const read = (name: string) => (found && textOf(found, name)?.trim()) || undefined;
   const [accessKeyId, secretAccessKey, sessionToken] = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map(read);
-  if (accessKeyId === undefined || secretAccessKey === undefined) throw new FailedAttempt('the response has no credentials');
+  if (accessKeyId === undefined || secretAccessKey === undefined)
+    throw new FailedAttempt('the response has no credentials');
   const end = parseTime(read('Expiration') ?? '');
-  return { accessKeyId, secretAccessKey, sessionToken, endsAt: Number.isNaN(end) ? undefined : end };
+  return { accessKeyId, secretAccessKey, sessionToken, expiresAt: Number.isNaN(end) ? undefined : end };
 }
 
 function find(element: XmlElement, name: string): XmlElement | undefined {

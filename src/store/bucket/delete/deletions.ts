@@ -6,7 +6,7 @@ import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
-import { unlessNote } from '../../cas/rows/table-slot.js';
+import { unlessKeyRecord } from '../../cas/rows/table-slot.js';
 import type { DeleteTerms } from '../format/commit-log-rows.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
@@ -84,7 +84,7 @@ export class Deletions {
   }
 
   #isPresent(hash: BlobHash, collectableOnly: boolean): boolean {
-    const row = unlessNote(this.#deps.rows.catalog.find(hash));
+    const row = unlessKeyRecord(this.#deps.rows.catalog.find(hash));
     return row !== undefined && (!collectableOnly || row.collectable === true);
   }
 
@@ -97,7 +97,7 @@ export class Deletions {
     await commitLog.catchUp();
     const isExplicit = cause === 'ordered';
     const isEligible = (hash: BlobHash) => {
-      const row = unlessNote(rows.catalog.find(hash));
+      const row = unlessKeyRecord(rows.catalog.find(hash));
       // GC deletes only collectable blobs; eviction only standalone ones.
       return row !== undefined && (isExplicit || (row.collectable === true) === (cause === 'unneeded'));
     };

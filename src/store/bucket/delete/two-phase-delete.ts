@@ -1,4 +1,4 @@
-// Two-phase delete of blobs that several nodes share. It ensures that no node tells a client that a blob exists after
+// Two-phase delete of blobs that several nodes share. It ensures that no node reports a blob as present to a client after
 // another node has deleted it.
 //   1. Prepare: the initiator writes a pending delete to the commit log. A node that has applied it neither stores the
 //      blobs nor lets a client rely on them.

@@ -21,10 +21,14 @@ export function emptyHandle(digest: Digest): BlobHandle {
 }
 
 /** Records that the blob is damaged. Returns the error to throw to the reader. */
-export type DamageWitness = (error: unknown) => Promise<CairnError>;
+export type DamageReporter = (error: unknown) => Promise<CairnError>;
 
 /** Retries a read that failed with `corrupt`. A second such failure means damage. Other errors are rethrown. */
-async function readAgain(error: unknown, read: () => Promise<Uint8Array>, damaged: DamageWitness): Promise<Uint8Array> {
+async function readAgain(
+  error: unknown,
+  read: () => Promise<Uint8Array>,
+  damaged: DamageReporter,
+): Promise<Uint8Array> {
   if (errorCode(error) !== 'corrupt') throw error;
   try {
     return await read();
@@ -40,7 +44,7 @@ export class PackedHandle implements BlobHandle {
   constructor(
     readonly digest: Digest,
     readonly record: RecordReader,
-    readonly damaged: DamageWitness,
+    readonly damaged: DamageReporter,
   ) {}
 
   /** A packed blob is smaller than `readBytesMax`, so only the record's own check of the range is needed. */
@@ -61,7 +65,7 @@ export class PackedHandle implements BlobHandle {
 export interface LargeFileOwner {
   /** Called once, when the handle is closed. */
   release(): Promise<void>;
-  readonly damaged: DamageWitness;
+  readonly damaged: DamageReporter;
 }
 
 /** A blob in a file of its own, which other handles may read at the same time. */

@@ -7,7 +7,7 @@ import type { LargeFileName, LargeFiles } from './large-files.js';
 
 export class LaggingFiles {
   readonly #unsynced = new Set<LargeFileName>();
-  #condemned: LargeFileName[] = [];
+  #obsolete: LargeFileName[] = [];
 
   /** The file was adopted without being synced. */
   addUnsynced(name: LargeFileName): void {
@@ -20,14 +20,14 @@ export class LaggingFiles {
   }
 
   /** The file's blob was deleted, or has another file now. */
-  addCondemned(name: LargeFileName): void {
-    this.#condemned.push(name);
+  addObsolete(name: LargeFileName): void {
+    this.#obsolete.push(name);
   }
 
   /** Makes everything durable that was written before the call. */
   async settle(files: LargeFiles, syncFailure: SyncFailure, syncLog: () => Promise<void>): Promise<void> {
-    const condemned = this.#condemned;
-    this.#condemned = [];
+    const obsolete = this.#obsolete;
+    this.#obsolete = [];
     try {
       for (const name of [...this.#unsynced]) {
         await syncFailure.guard(() => files.sync(name));
@@ -35,9 +35,9 @@ export class LaggingFiles {
       }
       await syncFailure.guard(syncLog);
     } catch (error) {
-      this.#condemned.push(...condemned);
+      this.#obsolete.push(...obsolete);
       throw error;
     }
-    for (const name of condemned) await files.condemn(name);
+    for (const name of obsolete) await files.removeWhenUnused(name);
   }
 }

@@ -13,7 +13,7 @@ import type { RecordReader } from '../../../lib/log/log.js';
 import { ChecksumPage, checksumPageBytes } from './checksum-page.js';
 
 const { blockBytes, checksumPageBlocks, checksumPagesCountMax } = limits;
-const keptBlocksMax = checksumPagesCountMax * checksumPageBlocks;
+const cachedBlocksMax = checksumPagesCountMax * checksumPageBlocks;
 
 export interface LargeFileDeps {
   readonly digest: Digest;
@@ -24,8 +24,8 @@ export interface LargeFileDeps {
 }
 
 /** Memory that the checksums of a blob of this size may take. */
-export function keptChecksumBytes(size: number): number {
-  return checksumPageBytes(Math.min(blockCount(size), keptBlocksMax));
+export function cachedChecksumBytes(size: number): number {
+  return checksumPageBytes(Math.min(blockCount(size), cachedBlocksMax));
 }
 
 export class LargeFile {
@@ -87,7 +87,7 @@ export class LargeFile {
   #load(firstBlock: number, blockEnd: number): Promise<ChecksumPage> {
     const blocks = this.#record.payloadBytes / 4;
     if (this.#loadingWhole !== undefined) return this.#loadingWhole;
-    if (!this.#remembers || blocks > keptBlocksMax) return this.#loadPage(firstBlock, blockEnd);
+    if (!this.#remembers || blocks > cachedBlocksMax) return this.#loadPage(firstBlock, blockEnd);
     const loading = this.#loadPage(0, blocks).then(async (page) => {
       await this.#record.close();
       return page;

@@ -59,9 +59,9 @@ export class LargeFiles {
   /** Open handles by path. */
   readonly #readers = new Map<string, number>();
   /** Paths to unlink when their last reader closes. */
-  readonly #condemned = new Set<string>();
+  readonly #obsolete = new Set<string>();
   readonly #madeDirectories = new Set<string>();
-  #hasLeftovers = false;
+  #hasOrphans = false;
   /** Directories with removals that a power failure may still undo. */
   readonly #removedFrom = new Set<string>();
 
@@ -149,7 +149,7 @@ export class LargeFiles {
     }
     this.#readers.delete(path);
     // A failure is not the reader's concern: the next recovery removes the file.
-    if (this.#condemned.delete(path)) await this.#remove(path).catch(() => {});
+    if (this.#obsolete.delete(path)) await this.#remove(path).catch(() => {});
   }
 
   async #remove(path: string): Promise<void> {
@@ -157,22 +157,22 @@ export class LargeFiles {
     try {
       await this.#fs.remove(path);
     } catch (error) {
-      this.leaveBehind();
+      this.markOrphaned();
       throw error;
     }
   }
 
   /** Records that there may be a file without a record, which the next recovery must remove. */
-  leaveBehind(): void {
-    this.#hasLeftovers = true;
+  markOrphaned(): void {
+    this.#hasOrphans = true;
   }
 
   /**
    * Whether the next recovery must look for orphans. Includes files that await their last reader, which a crash would
    * leave.
    */
-  get hasLeftovers(): boolean {
-    return this.#hasLeftovers || this.#condemned.size > 0;
+  get hasOrphans(): boolean {
+    return this.#hasOrphans || this.#obsolete.size > 0;
   }
 
   /** Makes removals durable. */
@@ -184,9 +184,9 @@ export class LargeFiles {
   }
 
   /** Unlinks a file now, or when its last reader is done. */
-  async condemn(name: LargeFileName): Promise<void> {
+  async removeWhenUnused(name: LargeFileName): Promise<void> {
     const path = this.pathOf(name);
-    if (this.#readers.has(path)) this.#condemned.add(path);
+    if (this.#readers.has(path)) this.#obsolete.add(path);
     else await this.#remove(path);
   }
 
@@ -205,7 +205,7 @@ export class LargeFiles {
         const kept = await survivor(copies);
         for (const name of copies) {
           if (kept === 'all' || name.file === kept) continue;
-          await this.condemn(name);
+          await this.removeWhenUnused(name);
           removed++;
         }
       }

@@ -57,7 +57,7 @@ export async function dropFile(
   { files, durability, lagging }: Pick<OldFilesDeps, 'files' | 'durability' | 'lagging'>,
   name: LargeFileName | undefined,
 ): Promise<void> {
-  if (name === undefined) files.leaveBehind();
-  else if (durability === 'memory') lagging.addCondemned(name);
-  else await files.condemn(name);
+  if (name === undefined) files.markOrphaned();
+  else if (durability === 'memory') lagging.addObsolete(name);
+  else await files.removeWhenUnused(name);
 }

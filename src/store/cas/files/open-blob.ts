@@ -12,12 +12,12 @@ import type { LogPosition } from '../../../lib/log/record.js';
 import type { RecordReader } from '../../../lib/log/record-reader.js';
 import { type BlobRecord, blobRecordBytes, decodeBlobRecord } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
-import { type DamageWitness, emptyHandle, PackedHandle } from './blob-handles.js';
+import { type DamageReporter, emptyHandle, PackedHandle } from './blob-handles.js';
 import { LargeFile } from './large-file.js';
 import type { LargeFileName } from './large-files.js';
 import type { OpenLargeFiles } from './open-large-files.js';
 
-export interface BlobPlaces {
+export interface BlobLocator {
   /** `unavailable` when the store is closed. */
   find(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined>;
   /** Opens a small record synchronously. Undefined if the caller must use `openRecord`. */
@@ -40,23 +40,23 @@ export function isSameRow(one: BlobRow | undefined, other: LogPosition): boolean
 }
 
 /** Undefined when there is no such blob. */
-export async function openBlob(places: BlobPlaces, hash: BlobHash): Promise<BlobHandle | undefined> {
+export async function openBlob(locator: BlobLocator, hash: BlobHash): Promise<BlobHandle | undefined> {
   let suspect: BlobRow | undefined;
   for (;;) {
-    const found = places.find(hash);
+    const found = locator.find(hash);
     const row = found instanceof Promise ? await found : found;
     if (row === undefined) return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : undefined;
     const damaged = async (error: unknown) => {
-      await places.damaged(hash, row, error);
+      await locator.damaged(hash, row, error);
       // The message must not reveal file paths to clients; the cause has them for the operator.
       return new CairnError('corrupt', `${formatHash(hash)} is damaged`, { cause: error });
     };
-    const open = row.large ? places.openFiles.find(hash, row, damaged) : undefined;
+    const open = row.large ? locator.openFiles.find(hash, row, damaged) : undefined;
     if (open !== undefined) return open;
     try {
-      return await openAt(places, hash, row, damaged);
+      return await openAt(locator, hash, row, damaged);
     } catch (error) {
-      if (!isSameRow(await places.find(hash), row)) continue;
+      if (!isSameRow(await locator.find(hash), row)) continue;
       if (errorCode(error) !== 'corrupt') throw error;
       if (isSameRow(suspect, row)) throw await damaged(error);
       suspect = row;
@@ -66,7 +66,7 @@ export async function openBlob(places: BlobPlaces, hash: BlobHash): Promise<Blob
 
 /** Implements `BlobStore.readNow`. `find` returns the blob's row if it is available synchronously. */
 export function readBlobNow(
-  { openRecordNow }: Pick<BlobPlaces, 'openRecordNow'>,
+  { openRecordNow }: Pick<BlobLocator, 'openRecordNow'>,
   hash: BlobHash,
   find: () => BlobRow | undefined,
   target: Uint8Array,
@@ -86,10 +86,15 @@ export function readBlobNow(
   }
 }
 
-async function openAt(places: BlobPlaces, hash: BlobHash, row: BlobRow, damaged: DamageWitness): Promise<BlobHandle> {
+async function openAt(
+  locator: BlobLocator,
+  hash: BlobHash,
+  row: BlobRow,
+  damaged: DamageReporter,
+): Promise<BlobHandle> {
   const bytes = firstReadBytes(row);
-  const now = row.large ? undefined : places.openRecordNow(row, bytes);
-  const record = now ?? (await places.openRecord(row, bytes));
+  const now = row.large ? undefined : locator.openRecordNow(row, bytes);
+  const record = now ?? (await locator.openRecord(row, bytes));
   let opened: { close(): Promise<void> } = record;
   try {
     const blob = decodeBlobRecord(record);
@@ -98,16 +103,16 @@ async function openAt(places: BlobPlaces, hash: BlobHash, row: BlobRow, damaged:
     }
     const { digest } = blob;
     if (blob.kind === 'packed') return new PackedHandle(digest, record, damaged);
-    const file = await places.openLarge({ hash, file: blob.file }, digest);
-    const large = new LargeFile({ digest, file, record, closeFile: () => places.closeLarge(file) });
+    const file = await locator.openLarge({ hash, file: blob.file }, digest);
+    const large = new LargeFile({ digest, file, record, closeFile: () => locator.closeLarge(file) });
     opened = large;
     // Share the file with other readers only if the row is still current. A later delete evicts it from `openFiles`,
     // but an earlier one would not. So the lookup must be synchronous; if it needs another thread, the file is not
     // shared.
-    const current = places.find(hash);
-    if (!(current instanceof Promise)) return places.openFiles.add(large, row, isSameRow(current, row), damaged);
+    const current = locator.find(hash);
+    if (!(current instanceof Promise)) return locator.openFiles.add(large, row, isSameRow(current, row), damaged);
     current.catch(() => {});
-    return places.openFiles.add(large, row, false, damaged);
+    return locator.openFiles.add(large, row, false, damaged);
   } catch (error) {
     await opened.close();
     throw error;

@@ -9,8 +9,8 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { BlobRow } from '../rows/blob-table.js';
-import { type DamageWitness, LargeHandle } from './blob-handles.js';
-import { keptChecksumBytes, type LargeFile } from './large-file.js';
+import { type DamageReporter, LargeHandle } from './blob-handles.js';
+import { cachedChecksumBytes, type LargeFile } from './large-file.js';
 
 interface Entry {
   readonly key: string;
@@ -27,7 +27,7 @@ export class OpenLargeFiles {
   readonly #clock: Clock;
   readonly #budget = new ByteBudget(limits.openLargeFilesBytesMax);
   /** The cached files, least recently used first. */
-  readonly #kept = new Map<string, Entry>();
+  readonly #cached = new Map<string, Entry>();
   readonly #closing = new Set<Promise<unknown>>();
   #cancelSweep: (() => void) | undefined;
   #closed = false;
@@ -37,31 +37,31 @@ export class OpenLargeFiles {
   }
 
   /** A handle of the file that this row refers to, if it is open. `damaged` is called if a read of the handle finds damage. */
-  find(hash: BlobHash, row: BlobRow, damaged: DamageWitness): BlobHandle | undefined {
+  find(hash: BlobHash, row: BlobRow, damaged: DamageReporter): BlobHandle | undefined {
     const key = hashKey(hash);
-    const entry = this.#kept.get(key);
+    const entry = this.#cached.get(key);
     if (entry === undefined) return undefined;
     if (!isSamePlace(entry.row, row)) {
       this.#evict(entry);
       return undefined;
     }
-    this.#kept.delete(key);
-    this.#kept.set(key, entry);
+    this.#cached.delete(key);
+    this.#cached.set(key, entry);
     return this.#handle(entry, damaged);
   }
 
   /**
    * A handle for a newly opened file. The file is cached only if `isCurrent`, meaning that the row is still the blob's.
    */
-  add(file: LargeFile, row: BlobRow, isCurrent: boolean, damaged: DamageWitness): BlobHandle {
+  add(file: LargeFile, row: BlobRow, isCurrent: boolean, damaged: DamageReporter): BlobHandle {
     const key = hashKey(file.digest.hash);
-    const bytes = isCurrent && !this.#closed && !this.#isKept(key, row) ? this.#takeRoom(file.digest.size) : 0;
+    const bytes = isCurrent && !this.#closed && !this.#isCached(key, row) ? this.#takeSpace(file.digest.size) : 0;
     const entry = { key, file, row, bytes, readers: 0, idleSince: 0 };
     if (bytes > 0) {
-      const former = this.#kept.get(key);
+      const former = this.#cached.get(key);
       if (former !== undefined) this.#evict(former);
       file.remember();
-      this.#kept.set(key, entry);
+      this.#cached.set(key, entry);
     }
     return this.#handle(entry, damaged);
   }
@@ -71,7 +71,7 @@ export class OpenLargeFiles {
    * rejects.
    */
   async forget(hash: BlobHash): Promise<void> {
-    const entry = this.#kept.get(hashKey(hash));
+    const entry = this.#cached.get(hashKey(hash));
     if (entry === undefined) return;
     this.#evict(entry);
     if (entry.readers === 0) await entry.file.close().catch(() => {});
@@ -79,28 +79,28 @@ export class OpenLargeFiles {
 
   /** For a segment that was removed. Its space is free only when no open file holds one of its records. */
   forgetSegment(segment: number): void {
-    for (const entry of [...this.#kept.values()]) if (entry.row.segment === segment) this.#evict(entry);
+    for (const entry of [...this.#cached.values()]) if (entry.row.segment === segment) this.#evict(entry);
   }
 
   /** Stops caching. Resolves when all idle files are closed. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#cancelSweep?.();
-    for (const entry of [...this.#kept.values()]) this.#evict(entry);
+    for (const entry of [...this.#cached.values()]) this.#evict(entry);
     await Promise.all(this.#closing);
   }
 
-  #isKept(key: string, row: BlobRow): boolean {
-    const entry = this.#kept.get(key);
+  #isCached(key: string, row: BlobRow): boolean {
+    const entry = this.#cached.get(key);
     return entry !== undefined && isSamePlace(entry.row, row);
   }
 
-  #handle(entry: Entry, damaged: DamageWitness): BlobHandle {
+  #handle(entry: Entry, damaged: DamageReporter): BlobHandle {
     entry.readers++;
     return new LargeHandle(entry.file, {
       release: () => this.#release(entry),
       damaged: (error) => {
-        if (this.#kept.get(entry.key) === entry) this.#evict(entry);
+        if (this.#cached.get(entry.key) === entry) this.#evict(entry);
         return damaged(error);
       },
     });
@@ -108,7 +108,7 @@ export class OpenLargeFiles {
 
   async #release(entry: Entry): Promise<void> {
     if (--entry.readers > 0) return;
-    if (this.#kept.get(entry.key) !== entry) {
+    if (this.#cached.get(entry.key) !== entry) {
       this.#closeFile(entry);
       await entry.file.close();
       return;
@@ -121,10 +121,10 @@ export class OpenLargeFiles {
    * Evicts idle files until one for a blob of this size fits. Returns the bytes taken from the budget, or 0 if it does
    * not fit.
    */
-  #takeRoom(size: number): number {
-    const bytes = keptChecksumBytes(size);
-    while (this.#kept.size >= limits.openLargeFilesCountMax || !this.#budget.take(bytes)) {
-      const idle = firstIdle(this.#kept.values());
+  #takeSpace(size: number): number {
+    const bytes = cachedChecksumBytes(size);
+    while (this.#cached.size >= limits.openLargeFilesCountMax || !this.#budget.take(bytes)) {
+      const idle = firstIdle(this.#cached.values());
       if (idle === undefined) return 0;
       this.#evict(idle);
     }
@@ -133,7 +133,7 @@ export class OpenLargeFiles {
 
   /** The file is closed now, or by its last reader. */
   #evict(entry: Entry): void {
-    this.#kept.delete(entry.key);
+    this.#cached.delete(entry.key);
     this.#budget.give(entry.bytes);
     if (entry.readers === 0) this.#closeFile(entry);
   }
@@ -149,7 +149,7 @@ export class OpenLargeFiles {
     this.#cancelSweep = undefined;
     const now = this.#clock.monotonic();
     let wait = Number.POSITIVE_INFINITY;
-    for (const entry of [...this.#kept.values()]) {
+    for (const entry of [...this.#cached.values()]) {
       if (entry.readers > 0) continue;
       const left = entry.idleSince + limits.openLargeFileIdleMilliseconds - now;
       if (left <= 0) this.#evict(entry);

@@ -12,8 +12,8 @@ import { isBefore, type LogPosition, type RecordPlace, type ScannedRecord } from
 import { SegmentFiles } from '../../../lib/log/segment-files.js';
 import { LargeHandle } from '../files/blob-handles.js';
 import { openSharedLargeFile } from '../files/large-files.js';
-import { type BlobPlaces, isSameRow, openBlob } from '../files/open-blob.js';
-import { NoteReader } from '../key-records/key-record-reader.js';
+import { type BlobLocator, isSameRow, openBlob } from '../files/open-blob.js';
+import { KeyRecordReader } from '../key-records/key-record-reader.js';
 import { type BlobRecord, decodeBlobRecord, rowOf } from '../rows/blob-records.js';
 import { type BlobRow, BlobTable } from '../rows/blob-table.js';
 import { type OnRead, verifyBlob } from '../verify-blob.js';
@@ -79,7 +79,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     else damaged.set(hashKey(hash), { hash, what });
   }
   const segments = new SegmentFiles(fs, logDirectory);
-  const places = placesOf(check, table, segments, (hash, error) => {
+  const locator = locatorOf(check, table, segments, (hash, error) => {
     if (!damaged.has(hashKey(hash))) damaged.set(hashKey(hash), { hash, what: (error as Error).message });
   });
   const large: BlobHash[] = [];
@@ -91,19 +91,19 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     if (row.damaged) damaged.set(hashKey(hash), { hash, what: 'it was already marked as damaged' });
     else if (row.large) large.push(hash);
   });
-  for (const hash of large) await verifyBlob(places, hash, onRead);
+  for (const hash of large) await verifyBlob(locator, hash, onRead);
   return {
     table,
     usage,
     damaged,
     late,
-    store: { open: (hash) => openBlob(places, hash) },
+    store: { open: (hash) => openBlob(locator, hash) },
     async *keyRecords() {
       const keys: BlobHash[] = [];
       table.forEach((key, { note }) => {
         if (note) keys.push(key);
       });
-      const reader = new NoteReader({ ...places, damaged: async () => {} });
+      const reader = new KeyRecordReader({ ...locator, damaged: async () => {} });
       for (const key of keys) yield* (await reader.read([key])).filter((note) => note !== undefined);
     },
     close: () => segments.close(),
@@ -142,12 +142,12 @@ function flawOf(blob: BlobRecord, payload: Uint8Array | undefined): string | und
   return hashesEqual(actual, blob.digest.hash) ? undefined : `its bytes hash to ${formatHash(actual)}`;
 }
 
-export function placesOf(
+export function locatorOf(
   { fs, directory }: Pick<BlobCheck, 'fs' | 'directory'>,
   table: BlobTable,
   segments: SegmentFiles,
   onDamaged: (hash: BlobHash, error: unknown) => void,
-): BlobPlaces {
+): BlobLocator {
   return {
     find: (hash): BlobRow | undefined => table.get(hash),
     openRecordNow: () => undefined,

@@ -11,9 +11,9 @@ import { isEmptyBlob, openBlob } from '../files/open-blob.js';
 import { tablePath } from '../recovery.js';
 import { BlobTable } from '../rows/blob-table.js';
 import { loadTable } from '../rows/table-file.js';
-import { isHidden, unlessNote } from '../rows/table-slot.js';
+import { isHidden, unlessKeyRecord } from '../rows/table-slot.js';
 import { readStoreId } from '../store-file.js';
-import { applyRecord, type BlobCheck, decode, placesOf } from './check-blobs.js';
+import { applyRecord, type BlobCheck, decode, locatorOf } from './check-blobs.js';
 
 type Directory = Pick<BlobCheck, 'fs' | 'directory' | 'random'>;
 
@@ -22,9 +22,9 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
   await readStoreId(deps);
   const table = await readTable(deps);
   const segments = new SegmentFiles(deps.fs, join(deps.directory, 'log'));
-  const places = {
-    ...placesOf(deps, table, segments, () => {}),
-    find: (hash: BlobHash) => unlessNote(table.get(hash)),
+  const locator = {
+    ...locatorOf(deps, table, segments, () => {}),
+    find: (hash: BlobHash) => unlessKeyRecord(table.get(hash)),
   };
   let sorted: Digest[] | undefined;
   const all = () => {
@@ -33,16 +33,16 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
   };
   const refuse = () => Promise.reject(new CairnError('failed_precondition', `${deps.directory} is read-only`));
   return {
-    open: (hash) => openBlob(places, hash),
+    open: (hash) => openBlob(locator, hash),
     stat: async (hashes, options = {}) =>
       hashes.map((hash) => {
-        const row = places.find(hash);
+        const row = locator.find(hash);
         if (row === undefined) return isEmptyBlob(hash) ? { size: 0 } : undefined;
         return isHidden(row, options) ? undefined : { size: row.size };
       }),
     async list({ after, limit, collectableOnly }) {
       const blobs = collectableOnly ? all().filter(({ hash }) => table.get(hash)?.collectable) : all();
-      const start = after === undefined ? 0 : indexBehind(blobs, after);
+      const start = after === undefined ? 0 : indexAfter(blobs, after);
       return blobs.slice(start, start + limit);
     },
     async usage() {
@@ -82,7 +82,7 @@ function sortedBlobs(table: BlobTable): Digest[] {
   return blobs.sort((a, b) => Buffer.compare(a.hash, b.hash));
 }
 
-function indexBehind(blobs: readonly Digest[], hash: BlobHash): number {
+function indexAfter(blobs: readonly Digest[], hash: BlobHash): number {
   let [from, to] = [0, blobs.length];
   while (from < to) {
     const middle = (from + to) >> 1;

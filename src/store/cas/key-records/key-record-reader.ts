@@ -4,15 +4,15 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { type BlobPlaces, isSameRow, openBlob, readBlobNow } from '../files/open-blob.js';
+import { type BlobLocator, isSameRow, openBlob, readBlobNow } from '../files/open-blob.js';
 import type { BlobRow } from '../rows/blob-table.js';
-import type { RecentNotes } from './recent-key-records.js';
+import type { RecentKeyRecords } from './recent-key-records.js';
 
-export class NoteReader {
-  /** `source` must find the rows of key records. `recent` is an optional cache. */
+export class KeyRecordReader {
+  /** `locator` must find the rows of key records. `recent` is an optional cache. */
   constructor(
-    private readonly places: BlobPlaces,
-    private readonly recent?: RecentNotes,
+    private readonly locator: BlobLocator,
+    private readonly recent?: RecentKeyRecords,
   ) {}
 
   /** As `KeyRecordStore.read`. */
@@ -29,7 +29,7 @@ export class NoteReader {
   }
 
   #readOne(key: BlobHash): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    const row = this.places.find(key);
+    const row = this.locator.find(key);
     return row instanceof Promise ? row.then((found) => this.#readAt(key, found)) : this.#readAt(key, row);
   }
 
@@ -41,18 +41,18 @@ export class NoteReader {
   /** Undefined if the record cannot be read synchronously. */
   #readNow(key: BlobHash, row: BlobRow): Uint8Array | undefined {
     const bytes = new Uint8Array(row.size);
-    if (readBlobNow(this.places, key, () => row, bytes) !== row.size) return undefined;
+    if (readBlobNow(this.locator, key, () => row, bytes) !== row.size) return undefined;
     this.recent?.set(key, row, bytes);
     return bytes;
   }
 
   async #readRecord(key: BlobHash, row: BlobRow): Promise<Uint8Array | undefined> {
     try {
-      const handle = await openBlob(this.places, key);
+      const handle = await openBlob(this.locator, key);
       if (handle === undefined) return undefined;
       try {
         const bytes = await handle.read({ start: 0, end: handle.digest.size });
-        const current = this.places.find(key);
+        const current = this.locator.find(key);
         // The record may have been overwritten meanwhile.
         if (!(current instanceof Promise) && isSameRow(current, row)) this.recent?.set(key, row, bytes);
         return bytes;

@@ -14,16 +14,16 @@ import {
 import { limits } from '../../../base/limits.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { Log } from '../../../lib/log/log.js';
-import type { Spared } from '../exempt-blobs.js';
-import type { BlobPlaces } from '../files/open-blob.js';
-import { noteRecord } from '../rows/blob-records.js';
+import type { Exemptions } from '../exempt-blobs.js';
+import type { BlobLocator } from '../files/open-blob.js';
+import { encodeKeyRecord } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { Catalog } from '../rows/catalog.js';
-import { beforePart } from '../scrub-record.js';
+import { hashBeforeRange } from '../scrub-record.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from '../writes/commit-queue.js';
-import { NoteReader } from './key-record-reader.js';
-import { RecentNotes } from './recent-key-records.js';
+import { KeyRecordReader } from './key-record-reader.js';
+import { RecentKeyRecords } from './recent-key-records.js';
 
 export interface LocalKeyRecordsDeps {
   readonly log: Log;
@@ -34,11 +34,11 @@ export interface LocalKeyRecordsDeps {
   /** Sets the feature bit that makes older versions, which would lose key records, refuse the directory. */
   readonly allow: (records: 'keyRecords') => Promise<void>;
   /** Must also find the rows of key records. */
-  readonly places: BlobPlaces;
+  readonly locator: BlobLocator;
   /** Runs a write that `close` waits for. Fails if the store is closed. */
   run<T>(write: () => Promise<T>): Promise<T>;
   /** Deletes rows by the same path as blobs. */
-  deleteRows(keys: readonly BlobHash[], spared: Spared): Promise<boolean[]>;
+  deleteRows(keys: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]>;
 }
 
 type Replaces = Parameters<LocalKeyRecordStore['write']>[1];
@@ -48,14 +48,14 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   readonly #deps: LocalKeyRecordsDeps;
   /** Callers waiting for a key record; separate from those waiting for blobs. */
   readonly #waiting = new CommitQueue();
-  readonly #reader: NoteReader;
+  readonly #reader: KeyRecordReader;
   /** Bypasses the cache, so that listing and scrubbing read the disk. */
-  readonly #forgetful: NoteReader;
+  readonly #uncachedReader: KeyRecordReader;
 
   constructor(deps: LocalKeyRecordsDeps) {
     this.#deps = deps;
-    this.#reader = new NoteReader(deps.places, new RecentNotes());
-    this.#forgetful = new NoteReader(deps.places);
+    this.#reader = new KeyRecordReader(deps.locator, new RecentKeyRecords());
+    this.#uncachedReader = new KeyRecordReader(deps.locator);
   }
 
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
@@ -87,7 +87,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
         const [known] = await this.#reader.read([key]);
         if (known !== undefined && !replaces(known, note)) return;
       }
-      await log.append(noteRecord(key, bytes), ({ segment, offset }) => {
+      await log.append(encodeKeyRecord(key, bytes), ({ segment, offset }) => {
         catalog.place(key, { size: bytes.length, segment, offset, large: false, note: true });
         const written = toDigest(key, bytes.length);
         this.onWritten(written);
@@ -107,28 +107,28 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
 
   async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]> {
     const { catalog } = this.#deps;
-    const keys = (await catalog.list({ after, limit, end, notesOnly: true })).map(({ hash }) => hash);
+    const keys = (await catalog.list({ after, limit, end, keyRecordsOnly: true })).map(({ hash }) => hash);
     // Take the versions first, so that a concurrent write cannot pass for the version that was read.
     const versions = keys.map((key) => versionOf(catalog.find(key)));
-    const bytes = await this.#forgetful.read(keys);
+    const bytes = await this.#uncachedReader.read(keys);
     return keys.map((key, index) => ({ key, bytes: bytes[index], version: versions[index]! }));
   }
 
   delete(keys: readonly BlobHash[]): Promise<boolean[]> {
-    return this.#deps.deleteRows(keys, { spares: (row) => !row.note });
+    return this.#deps.deleteRows(keys, { isExempt: (row) => !row.note });
   }
 
   async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
     const versions = new Set(keyRecords.map(({ version }) => version));
     const keys = keyRecords.map(({ key }) => key);
-    const spares = (row: BlobRow) => !row.note || !versions.has(versionOf(row));
-    return (await this.#deps.deleteRows(keys, { spares, isHeld })).filter((existed) => existed).length;
+    const isExempt = (row: BlobRow) => !row.note || !versions.has(versionOf(row));
+    return (await this.#deps.deleteRows(keys, { isExempt, isHeld })).filter((existed) => existed).length;
   }
 
   /** Reads the key records whose keys start with this byte, which quarantines the damaged ones. */
   async check(firstByte: number): Promise<void> {
-    const end = beforePart(firstByte + 1);
-    for (let after = beforePart(firstByte); ; ) {
+    const end = hashBeforeRange(firstByte + 1);
+    for (let after = hashBeforeRange(firstByte); ; ) {
       const keyRecords = await this.list(after, limits.keyRecordsListedCountMax, end);
       const last = keyRecords.at(-1);
       if (last === undefined || last.key[0] !== firstByte || keyRecords.length < limits.keyRecordsListedCountMax)

@@ -9,16 +9,16 @@ import type { LogPosition } from '../../../lib/log/record.js';
 const keyRecordBytes = hashLength + 8;
 const cellBytes = hashLength + keyRecordBytes;
 
-export class RecentNotes {
+export class RecentKeyRecords {
   /** Keys with their values, and the location of each. Untouched pages take no memory. */
   #cells: Uint8Array | undefined;
-  #places = new Uint32Array(0);
+  #locations = new Uint32Array(0);
 
   /** Undefined unless the record at this location is cached. */
   get(key: BlobHash, { segment, offset }: LogPosition): Uint8Array | undefined {
     const cells = this.#cells;
     const cell = cellOf(key);
-    if (cells === undefined || this.#places[2 * cell] !== segment || this.#places[2 * cell + 1] !== offset) {
+    if (cells === undefined || this.#locations[2 * cell] !== segment || this.#locations[2 * cell + 1] !== offset) {
       return undefined;
     }
     const at = cellBytes * cell;
@@ -30,11 +30,11 @@ export class RecentNotes {
     if (bytes.length !== keyRecordBytes) return;
     if (this.#cells === undefined) {
       this.#cells = new Uint8Array(limits.recentKeyRecordsCountMax * cellBytes);
-      this.#places = new Uint32Array(2 * limits.recentKeyRecordsCountMax);
+      this.#locations = new Uint32Array(2 * limits.recentKeyRecordsCountMax);
     }
     const cell = cellOf(key);
-    this.#places[2 * cell] = segment;
-    this.#places[2 * cell + 1] = offset;
+    this.#locations[2 * cell] = segment;
+    this.#locations[2 * cell + 1] = offset;
     this.#cells.set(key, cellBytes * cell);
     this.#cells.set(bytes, cellBytes * cell + hashLength);
   }

@@ -4,25 +4,25 @@ import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type KeyRecord, type KeyRecordStore, writeMissing } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
-import type { BlobPlaces } from '../files/open-blob.js';
+import type { BlobLocator } from '../files/open-blob.js';
 import type { MainThreadStore } from '../main-thread-store.js';
-import { NoteReader } from './key-record-reader.js';
-import { RecentNotes } from './recent-key-records.js';
+import { KeyRecordReader } from './key-record-reader.js';
+import { RecentKeyRecords } from './recent-key-records.js';
 
 export interface SharedKeyRecordsDeps {
   /** Must also find the rows of key records. */
-  readonly places: BlobPlaces;
+  readonly locator: BlobLocator;
   readonly owner: Pick<MainThreadStore, 'writeNotes' | 'keyRecordWritten'>;
   readonly clock: Pick<Clock, 'after'>;
 }
 
 export class SharedKeyRecords implements KeyRecordStore {
   readonly #deps: SharedKeyRecordsDeps;
-  readonly #reader: NoteReader;
+  readonly #reader: KeyRecordReader;
 
   constructor(deps: SharedKeyRecordsDeps) {
     this.#deps = deps;
-    this.#reader = new NoteReader(deps.places, new RecentNotes());
+    this.#reader = new KeyRecordReader(deps.locator, new RecentKeyRecords());
   }
 
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {

@@ -12,7 +12,7 @@ const recordType = { packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, n
 
 const recordVersion = 1;
 /** The record version that marks a collectable blob. The layout is the same. */
-const partVersion = 2;
+const collectableVersion = 2;
 const noBytes = new Uint8Array(0);
 const largeMetaBytes = hashLength + 8 + 8;
 const quarantineMetaBytes = hashLength + 8;
@@ -44,7 +44,7 @@ export type PlacedBlob = Extract<BlobRecord, { readonly digest: Digest }>;
 export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, collectable?: true): NewRecord {
   return {
     type: recordType.packedBlob,
-    version: collectable ? partVersion : recordVersion,
+    version: collectable ? collectableVersion : recordVersion,
     meta: hash,
     payload: bytes,
   };
@@ -69,10 +69,15 @@ export function largeBlobRecord(
   view.setBigUint64(hashLength, BigInt(digest.size), true);
   view.setUint32(hashLength + 8, file, true);
   view.setUint32(hashLength + 12, unsynced ? unsyncedFlag : 0, true);
-  return { type: recordType.largeBlob, version: collectable ? partVersion : recordVersion, meta, payload: checksums };
+  return {
+    type: recordType.largeBlob,
+    version: collectable ? collectableVersion : recordVersion,
+    meta,
+    payload: checksums,
+  };
 }
 
-export function noteRecord(key: BlobHash, bytes: Uint8Array): NewRecord {
+export function encodeKeyRecord(key: BlobHash, bytes: Uint8Array): NewRecord {
   return { type: recordType.note, version: recordVersion, meta: key, payload: bytes };
 }
 
@@ -97,7 +102,7 @@ export function decodeBlobRecord(record: {
   readonly meta: Uint8Array;
   readonly payloadBytes: number;
 }): BlobRecord | undefined {
-  const collectable = record.version === partVersion || undefined;
+  const collectable = record.version === collectableVersion || undefined;
   const isBlob = record.type === recordType.packedBlob || record.type === recordType.largeBlob;
   if (record.version !== recordVersion && !(collectable && isBlob)) return undefined;
   switch (record.type) {

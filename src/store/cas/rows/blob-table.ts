@@ -25,11 +25,11 @@ import {
   hashWords,
   homeOf,
   isUsed,
+  keyRecordFlag,
   largeFlag,
   lowWord,
   mixHash,
   nextSlot,
-  noteFlag,
   offsetWord,
   readHash,
   readRow,
@@ -104,7 +104,7 @@ export class BlobTable {
 
   constructor(secret: TableSecret) {
     assert(
-      secret.every((collectable) => collectable % 2 === 1 && collectable < uint32End),
+      secret.every((multiplier) => multiplier % 2 === 1 && multiplier < uint32End),
       'a table secret is two odd 32-bit numbers',
     );
     this.secret = secret;
@@ -149,7 +149,7 @@ export class BlobTable {
   }
 
   /** Called before and after each change to a shard, so that concurrent readers detect it and retry. */
-  #noteChange(shard: number): void {
+  #markChanged(shard: number): void {
     Atomics.add(this.#control, controlWordsPerShard * shard + sequenceWord, 1);
   }
 
@@ -195,13 +195,19 @@ export class BlobTable {
 
   /** Adds a row, or replaces the one the hash has. */
   set(hash: BlobHash, row: BlobRow): void {
-    assert(Number.isInteger(row.size) && row.size >= 0 && row.size < sizeEnd, `size ${row.size} does not fit in 48 bits`);
-    assert(isUint32(row.segment) && isUint32(row.offset), `location ${row.segment}:${row.offset} does not fit in 32 bits`);
+    assert(
+      Number.isInteger(row.size) && row.size >= 0 && row.size < sizeEnd,
+      `size ${row.size} does not fit in 48 bits`,
+    );
+    assert(
+      isUint32(row.segment) && isUint32(row.offset),
+      `location ${row.segment}:${row.offset} does not fit in 32 bits`,
+    );
     const mixed = this.#mix(hash);
     const shard = shardOfMix(mixed);
-    this.#noteChange(shard);
+    this.#markChanged(shard);
     this.#put(shard, mixed, hash, row);
-    this.#noteChange(shard);
+    this.#markChanged(shard);
   }
 
   #put(shard: number, mixed: number, hash: BlobHash, row: BlobRow): void {
@@ -221,7 +227,7 @@ export class BlobTable {
       this.#bytes += row.size;
     }
     words[at + sizeWord] = row.size;
-    const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? noteFlag : 0);
+    const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? keyRecordFlag : 0);
     words[at + flagsWord] = Math.floor(row.size / uint32End) | usedFlag | kind | (row.damaged ? damagedFlag : 0);
     words[at + segmentWord] = row.segment;
     words[at + offsetWord] = row.offset;
@@ -238,9 +244,9 @@ export class BlobTable {
   }
 
   #deleteAt(shard: number, at: number): void {
-    this.#noteChange(shard);
+    this.#markChanged(shard);
     this.#take(shard, this.#shards[shard]!, at);
-    this.#noteChange(shard);
+    this.#markChanged(shard);
   }
 
   #take(shard: number, words: ShardWords, at: number): void {
@@ -260,13 +266,13 @@ export class BlobTable {
   }
 
   /** Evicts the next row of a shard that `isEvictable` allows. Returns false if there is none. */
-  dropOne(shard: number, mayGo: (hash: BlobHash) => boolean): boolean {
+  dropOne(shard: number, isEvictable: (hash: BlobHash) => boolean): boolean {
     const words = this.#shards[shard]!;
     const slotCount = words.length / wordsPerSlot;
     for (let tried = 0; tried < slotCount; tried++) {
       const slot = this.#hands[shard]! % slotCount;
       const at = slot * wordsPerSlot;
-      if (isUsed(words, at) && mayGo(readHash(words, at))) {
+      if (isUsed(words, at) && isEvictable(readHash(words, at))) {
         // The hand stays: another row may have moved into the slot.
         this.#deleteAt(shard, at);
         return true;
@@ -299,14 +305,14 @@ export class BlobTable {
   hashesInto(shard: number, isOne: (segment: number) => boolean): BlobHash[] {
     const words = this.#shards[shard]!;
     const found: BlobHash[] = [];
-    let asked = -1;
-    let answer = false;
+    let lastSegment = -1;
+    let isMatch = false;
     for (let at = 0; at < words.length; at += wordsPerSlot) {
       if (!isUsed(words, at)) continue;
       const segment = words[at + segmentWord]!;
-      if (segment !== asked) answer = isOne(segment);
-      asked = segment;
-      if (answer) found.push(readHash(words, at));
+      if (segment !== lastSegment) isMatch = isOne(segment);
+      lastSegment = segment;
+      if (isMatch) found.push(readHash(words, at));
     }
     return found;
   }
@@ -341,9 +347,9 @@ export class BlobTable {
     if (slots.length === 0) return true;
     const words = newShard(slots.length / wordsPerSlot);
     words.set(slots);
-    this.#noteChange(shard);
+    this.#markChanged(shard);
     this.#replaceShard(shard, words);
-    this.#noteChange(shard);
+    this.#markChanged(shard);
     this.#used[shard] = found.used;
     this.#count += found.used;
     this.#bytes += found.bytes;

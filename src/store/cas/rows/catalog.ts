@@ -24,7 +24,7 @@ export interface CatalogListOptions extends ListOptions {
   /** A hint that the caller needs nothing after this hash. The result may still go beyond it. */
   readonly end?: BlobHash | undefined;
   /** Lists key records instead of blobs. */
-  readonly notesOnly?: true | undefined;
+  readonly keyRecordsOnly?: true | undefined;
   /** Lists the blobs that are known to be damaged, instead of all others. */
   readonly damagedOnly?: true | undefined;
 }
@@ -63,7 +63,7 @@ export class Catalog {
   /** Keys of hashes whose rows are being written to the index. */
   #inFlush: ReadonlySet<string>[] = [];
   /** Rows hidden by a delete whose tombstone is not durable yet. Until it is, the index must keep them. */
-  readonly #condemned = new Map<string, BlobRow>();
+  readonly #hidden = new Map<string, BlobRow>();
   /** During a checkpoint: the rows that were hidden at any time since it began. */
   #hiddenInSave: Map<string, BlobRow> | undefined;
   #deletedCount = 0;
@@ -102,12 +102,12 @@ export class Catalog {
   }
 
   #isPending(key: string): boolean {
-    if (this.#changed.has(key) || this.#condemned.has(key)) return true;
+    if (this.#changed.has(key) || this.#hidden.has(key)) return true;
     for (const keys of this.#inFlush) if (keys.has(key)) return true;
     return false;
   }
 
-  readonly #mayGo = (hash: BlobHash): boolean => !this.#isPending(hashKey(hash));
+  readonly #isEvictable = (hash: BlobHash): boolean => !this.#isPending(hashKey(hash));
 
   /** Whether a hash that misses in the table needs an index lookup. */
   #isElsewhere(hash: BlobHash): boolean {
@@ -119,7 +119,7 @@ export class Catalog {
     const row = this.#memory.table.get(hash);
     if (row !== undefined || !this.#isElsewhere(hash)) return row;
     const stored = this.#index.rowNow(hash);
-    if (stored !== undefined) this.#memory.keep(hash, stored, this.#mayGo);
+    if (stored !== undefined) this.#memory.keep(hash, stored, this.#isEvictable);
     return stored;
   }
 
@@ -135,7 +135,7 @@ export class Catalog {
   }
 
   /** Like `hasWhole`, but false for a collectable blob. */
-  hasKept(hash: BlobHash): boolean {
+  hasStandalone(hash: BlobHash): boolean {
     const row = this.find(hash);
     return row !== undefined && !row.damaged && !row.collectable;
   }
@@ -147,32 +147,32 @@ export class Catalog {
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     const sizes = this.#memory.table.sizesOf(hashes, hiddenFlags(options));
     const stats = sizes.map((size) => (size < 0 ? undefined : { size }));
-    await this.#askIndex(hashes, stats, (row) => (isHidden(row, options) ? undefined : { size: row.size }));
+    await this.#lookUpInIndex(hashes, stats, (row) => (isHidden(row, options) ? undefined : { size: row.size }));
     return stats;
   }
 
   /** Like `stat`, but returns whole rows, also of damaged blobs. */
   async rows(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]> {
     const rows = hashes.map((hash) => this.#memory.table.get(hash));
-    await this.#askIndex(hashes, rows, (row) => row);
+    await this.#lookUpInIndex(hashes, rows, (row) => row);
     return rows;
   }
 
   /** Fills in the table's misses from the index. */
-  async #askIndex<T>(
+  async #lookUpInIndex<T>(
     hashes: readonly BlobHash[],
-    answers: (T | undefined)[],
-    answerOf: (row: BlobRow) => T | undefined,
+    results: (T | undefined)[],
+    resultOf: (row: BlobRow) => T | undefined,
   ): Promise<void> {
     if (this.#memory.isComplete) return;
     const elsewhere: number[] = [];
     for (let i = 0; i < hashes.length; i++) {
-      if (answers[i] === undefined && this.#isElsewhere(hashes[i]!)) elsewhere.push(i);
+      if (results[i] === undefined && this.#isElsewhere(hashes[i]!)) elsewhere.push(i);
     }
     for (let start = 0; start < elsewhere.length; start += limits.indexStepRowsMax) {
       const step = elsewhere.slice(start, start + limits.indexStepRowsMax);
       const rows = await this.#storedRows(step.map((index) => hashes[index]!));
-      for (const [i, row] of rows.entries()) answers[step[i]!] = row && answerOf(row);
+      for (const [i, row] of rows.entries()) results[step[i]!] = row && resultOf(row);
     }
   }
 
@@ -183,8 +183,8 @@ export class Catalog {
     if (flushCount !== this.#flushCount) return rows;
     for (const [i, row] of rows.entries()) {
       const hash = hashes[i]!;
-      if (row === undefined || this.#memory.table.sizeOf(hash) >= 0 || !this.#mayGo(hash)) continue;
-      this.#memory.keep(hash, row, this.#mayGo);
+      if (row === undefined || this.#memory.table.sizeOf(hash) >= 0 || !this.#isEvictable(hash)) continue;
+      this.#memory.keep(hash, row, this.#isEvictable);
     }
     return rows;
   }
@@ -196,10 +196,10 @@ export class Catalog {
     this.#memory.set(hash, row);
     this.usage.addBlob(row);
     this.#unsaved.logBytes += blobRecordBytes(row);
-    this.#noteChange(hashKey(hash));
+    this.#markChanged(hashKey(hash));
   }
 
-  #noteChange(key: string): void {
+  #markChanged(key: string): void {
     this.#changed.add(key);
     this.#unsaved.changes++;
     if (this.#changed.size === limits.indexLagRowsMax) this.onLag();
@@ -233,36 +233,36 @@ export class Catalog {
   }
 
   /** Hides a blob. `forget` or `restore` must follow. */
-  condemn(hash: BlobHash, row: BlobRow): void {
+  hide(hash: BlobHash, row: BlobRow): void {
     const key = hashKey(hash);
     this.#deletedCount++;
     this.#memory.delete(hash);
     this.usage.removeBlob(row);
-    this.#condemned.set(key, row);
+    this.#hidden.set(key, row);
     this.#hiddenInSave?.set(key, row);
   }
 
   /** Completes the delete of a hidden blob, once its tombstone is durable. */
   forget(hash: BlobHash): void {
     const key = hashKey(hash);
-    this.#condemned.delete(key);
-    this.#noteChange(key);
+    this.#hidden.delete(key);
+    this.#markChanged(key);
   }
 
   /** Unhides a blob whose tombstone could not be written, unless it was stored again meanwhile. */
   restore(hash: BlobHash): void {
     const key = hashKey(hash);
-    const row = this.#condemned.get(key);
+    const row = this.#hidden.get(key);
     // Place the row before removing it from `#hidden`. Otherwise `place` would find the index's row and subtract it
     // from the totals a second time.
     if (row !== undefined && this.#memory.table.sizeOf(hash) < 0) this.place(hash, row);
-    this.#condemned.delete(key);
+    this.#hidden.delete(key);
   }
 
   /** Whether a row points into the segment, or would if a delete in flight failed. */
   hasRowsIn(segment: number): boolean {
     if (this.usage.blobBytes(segment) > 0) return true;
-    for (const row of this.#condemned.values()) if (row.segment === segment) return true;
+    for (const row of this.#hidden.values()) if (row.segment === segment) return true;
     return false;
   }
 
@@ -275,7 +275,7 @@ export class Catalog {
   drop(hash: BlobHash): void {
     const row = this.find(hash);
     if (row === undefined) return;
-    this.condemn(hash, row);
+    this.hide(hash, row);
     this.forget(hash);
   }
 
@@ -302,7 +302,7 @@ export class Catalog {
 
   async #flushOnce(): Promise<void> {
     try {
-      const { changes, position } = await this.#gather();
+      const { changes, position } = await this.#collectChanges();
       await this.#log.makeDurable();
       await this.#index.apply(changes, position);
       this.#indexedTo = position;
@@ -313,7 +313,7 @@ export class Catalog {
       this.#inFlush = [];
       this.#flushCount++;
     }
-    await this.#memory.trim(this.#mayGo);
+    await this.#memory.trim(this.#isEvictable);
   }
 
   /**
@@ -321,7 +321,7 @@ export class Catalog {
    * change between steps are collected again, until the rest fits in one step. The steps double in size, so the loop
    * catches up with any writer.
    */
-  async #gather(): Promise<{ changes: IndexChange[]; position: LogPosition }> {
+  async #collectChanges(): Promise<{ changes: IndexChange[]; position: LogPosition }> {
     const changes: IndexChange[] = [];
     for (let step: number = limits.indexStepRowsMax; ; step *= 2) {
       const keys = this.#changed;
@@ -330,7 +330,7 @@ export class Catalog {
       const isLast = keys.size <= step;
       for (const key of keys) {
         const hash = hashOfKey(key);
-        changes.push({ hash, row: this.#memory.table.get(hash) ?? this.#condemned.get(key) });
+        changes.push({ hash, row: this.#memory.table.get(hash) ?? this.#hidden.get(key) });
         if (!isLast && changes.length % step === 0) await nextTurn();
       }
       if (isLast) return { changes, position: this.#log.end() };
@@ -361,7 +361,7 @@ export class Catalog {
       throw error;
     }
     this.#memory.endFilter();
-    await this.#memory.trim(this.#mayGo);
+    await this.#memory.trim(this.#isEvictable);
   }
 
   /** Whether a checkpoint is due, because recovery from the last one would take long. */
@@ -386,7 +386,7 @@ export class Catalog {
     const { table, filter, isComplete } = this.#memory;
     const unsaved = this.#unsaved;
     this.#unsaved = { changes: 0, logBytes: 0 };
-    const hidden = new Map(this.#condemned);
+    const hidden = new Map(this.#hidden);
     this.#hiddenInSave = hidden;
     let saved = false;
     try {
@@ -415,13 +415,13 @@ export class Catalog {
       await this.flush();
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      return this.#listBeside(options);
+      return this.#listUnflushed(options);
     }
     return this.#listIndexed(options);
   }
 
   /** The fallback when the index cannot be flushed: merges the pending changes into its listing. */
-  async #listBeside(options: CatalogListOptions): Promise<Digest[]> {
+  async #listUnflushed(options: CatalogListOptions): Promise<Digest[]> {
     const { after, limit } = options;
     const found = new Map<string, Digest>();
     // Taken before the index is read, since a flush may end meanwhile.
@@ -443,15 +443,15 @@ export class Catalog {
   }
 
   async #listIndexed(options: CatalogListOptions): Promise<Digest[]> {
-    const { after, limit, end, collectableOnly, damagedOnly, notesOnly } = options;
+    const { after, limit, end, collectableOnly, damagedOnly, keyRecordsOnly } = options;
     const found: Digest[] = [];
     let from = after;
     while (found.length < limit) {
       // Matches may be sparse, so read rows in large batches.
-      const wanted = collectableOnly || damagedOnly || notesOnly ? limits.indexStepRowsMax : limit - found.length;
+      const wanted = collectableOnly || damagedOnly || keyRecordsOnly ? limits.indexStepRowsMax : limit - found.length;
       const entries = await this.#index.list(from, wanted);
       for (const { hash, row } of entries) {
-        if (isListed(row, options) && this.#isStillThere(hash)) found.push(toDigest(hash, row.size));
+        if (isListed(row, options) && this.#isStillPresent(hash)) found.push(toDigest(hash, row.size));
       }
       from = entries.at(-1)?.hash;
       if (entries.length < wanted || (end !== undefined && Buffer.compare(from!, end) >= 0)) break;
@@ -460,13 +460,13 @@ export class Catalog {
   }
 
   /** Whether a blob that the index lists has not been deleted since. */
-  #isStillThere(hash: BlobHash): boolean {
-    return this.#memory.table.sizeOf(hash) >= 0 || (!this.#memory.isComplete && this.#mayGo(hash));
+  #isStillPresent(hash: BlobHash): boolean {
+    return this.#memory.table.sizeOf(hash) >= 0 || (!this.#memory.isComplete && this.#isEvictable(hash));
   }
 }
 
-function isListed(row: BlobRow, { collectableOnly, damagedOnly, notesOnly }: CatalogListOptions): boolean {
-  if (row.note !== notesOnly) return false;
+function isListed(row: BlobRow, { collectableOnly, damagedOnly, keyRecordsOnly }: CatalogListOptions): boolean {
+  if (row.note !== keyRecordsOnly) return false;
   return damagedOnly ? row.damaged === true : !row.damaged && (!collectableOnly || row.collectable === true);
 }
 

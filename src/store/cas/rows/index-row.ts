@@ -19,16 +19,16 @@ const valueBytes = 36;
 const checksumOffset = 32;
 const usageHeadBytes = 24;
 /** Follows the head if there are key records. */
-const noteSumBytes = 16;
+const keyRecordTotalsBytes = 16;
 const usageEntryBytes = 12;
 
 const version = 1;
 /** The version of a usage value that includes key records. */
-const withNotesVersion = 2;
+const withKeyRecordsVersion = 2;
 const largeFlag = 1;
 const damagedFlag = 2;
 const collectableFlag = 4;
-const noteFlag = 8;
+const keyRecordFlag = 8;
 const positionFlag = 1;
 
 export interface IndexState {
@@ -71,7 +71,7 @@ export function encodeRow(key: Uint8Array, row: BlobRow): Uint8Array {
   assert(Number.isSafeInteger(row.size) && row.size >= 0, `${row.size} is not a valid size`);
   const value = Buffer.alloc(valueBytes);
   value[0] = version;
-  const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? noteFlag : 0);
+  const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? keyRecordFlag : 0);
   value[1] = kind | (row.damaged ? damagedFlag : 0);
   value.writeUInt32LE(row.segment, 4);
   value.writeUInt32LE(row.offset, 8);
@@ -91,7 +91,7 @@ export function decodeRow(key: Uint8Array, value: Uint8Array): BlobRow {
     large: (bytes[1]! & largeFlag) !== 0,
     damaged: (bytes[1]! & damagedFlag) !== 0 || undefined,
     collectable: (bytes[1]! & collectableFlag) !== 0 || undefined,
-    note: (bytes[1]! & noteFlag) !== 0 || undefined,
+    note: (bytes[1]! & keyRecordFlag) !== 0 || undefined,
   };
 }
 
@@ -128,9 +128,9 @@ export function decodeState(value: Uint8Array): IndexState {
 export function encodeUsage(usage: SegmentUsage): Uint8Array {
   const segments = usage.segmentIds().filter((id) => usage.blobBytes(id) > 0);
   const hasKeyRecords = usage.keyRecords > 0;
-  const headBytes = usageHeadBytes + (hasKeyRecords ? noteSumBytes : 0);
+  const headBytes = usageHeadBytes + (hasKeyRecords ? keyRecordTotalsBytes : 0);
   const value = Buffer.alloc(headBytes + usageEntryBytes * segments.length + 4);
-  value[0] = hasKeyRecords ? withNotesVersion : version;
+  value[0] = hasKeyRecords ? withKeyRecordsVersion : version;
   value.writeUInt32LE(usage.damaged, 4);
   writeUint64(value, 8, usage.blobs);
   writeUint64(value, 16, usage.bytes);
@@ -147,10 +147,10 @@ export function encodeUsage(usage: SegmentUsage): Uint8Array {
 }
 
 export function decodeUsage(value: Uint8Array): SegmentUsage {
-  const hasKeyRecords = value[0] === withNotesVersion;
-  const headBytes = usageHeadBytes + (hasKeyRecords ? noteSumBytes : 0);
+  const hasKeyRecords = value[0] === withKeyRecordsVersion;
+  const headBytes = usageHeadBytes + (hasKeyRecords ? keyRecordTotalsBytes : 0);
   if (value.length < headBytes + 4 || (value.length - headBytes - 4) % usageEntryBytes !== 0) throw damaged('sum');
-  const bytes = unseal(usageKey, value, value.length, hasKeyRecords ? withNotesVersion : version);
+  const bytes = unseal(usageKey, value, value.length, hasKeyRecords ? withKeyRecordsVersion : version);
   const usage = new SegmentUsage();
   usage.damaged = bytes.readUInt32LE(4);
   usage.blobs = readUint64(bytes, 8);

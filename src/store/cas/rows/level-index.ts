@@ -123,7 +123,7 @@ export class LevelIndex implements IndexDb {
       const value = this.#db.getNow(key);
       return value && decodeRow(key, value);
     } catch (error) {
-      this.#noteDamage(error);
+      this.#recordDamage(error);
       throw error;
     }
   }
@@ -215,12 +215,12 @@ export class LevelIndex implements IndexDb {
     try {
       return await work();
     } catch (error) {
-      this.#noteDamage(error);
+      this.#recordDamage(error);
       throw error;
     }
   }
 
-  #noteDamage(error: unknown): void {
+  #recordDamage(error: unknown): void {
     if (errorCode(error) !== 'corrupt') return;
     try {
       writeFileSync(this.#damageMarker, '');

@@ -13,7 +13,7 @@ import { shardCount } from './table-slot.js';
 /** The most bytes that a row takes in the table: a slot of 48 bytes at a load of 0.75. */
 const rowBytes = 64;
 /** The fraction of the memory that one filter takes. There are two while a new one is built. */
-const filterPart = 1 / 16;
+const filterFraction = 1 / 16;
 /** The first filter is built when the table reaches this fraction of its capacity. */
 const nearlyFull = 7 / 8;
 
@@ -24,8 +24,8 @@ export interface MemoryShares {
 
 /** How table and filters share the memory for the index. */
 export function sharesOf(memoryBytes: number): MemoryShares {
-  const filterBytes = filterBlockBytes * Math.max(1, Math.floor((memoryBytes * filterPart) / filterBlockBytes));
-  return { rowsMax: Math.floor((memoryBytes * (1 - 2 * filterPart)) / rowBytes), filterBytes };
+  const filterBytes = filterBlockBytes * Math.max(1, Math.floor((memoryBytes * filterFraction) / filterBlockBytes));
+  return { rowsMax: Math.floor((memoryBytes * (1 - 2 * filterFraction)) / rowBytes), filterBytes };
 }
 
 export class MemoryRows {
@@ -86,11 +86,11 @@ export class MemoryRows {
   }
 
   /** Caches a row read from the index. If the shard is full, evicts a row that `isEvictable` allows. */
-  keep(hash: BlobHash, row: BlobRow, mayGo: (hash: BlobHash) => boolean): void {
+  keep(hash: BlobHash, row: BlobRow, isEvictable: (hash: BlobHash) => boolean): void {
     const shard = this.table.shardOf(hash);
     const rowsMax = this.#rowsMaxIn(shard);
     if (rowsMax === 0) return;
-    if (this.table.countIn(shard) < rowsMax || this.table.dropOne(shard, mayGo)) this.table.set(hash, row);
+    if (this.table.countIn(shard) < rowsMax || this.table.dropOne(shard, isEvictable)) this.table.set(hash, row);
   }
 
   /** Whether to build a filter: the first one, or a replacement without the deleted hashes. */
@@ -116,7 +116,7 @@ export class MemoryRows {
   }
 
   /** Evicts rows until no shard exceeds its share. */
-  async trim(mayGo: (hash: BlobHash) => boolean): Promise<void> {
+  async trim(isEvictable: (hash: BlobHash) => boolean): Promise<void> {
     if (this.#filter === undefined) return;
     let dropped = 0;
     for (let shard = 0; shard < shardCount; shard++) {
@@ -124,7 +124,7 @@ export class MemoryRows {
         // Readers must know that rows may be missing before the first row is dropped.
         if (this.#isComplete) this.table.becomePartial();
         this.#isComplete = false;
-        if (!this.table.dropOne(shard, mayGo)) break;
+        if (!this.table.dropOne(shard, isEvictable)) break;
         if (++dropped % limits.indexStepRowsMax === 0) await nextTurn();
       }
     }

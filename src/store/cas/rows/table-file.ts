@@ -195,7 +195,7 @@ function decodeHeader(bytes: Uint8Array): Header | undefined {
     new Uint32Array(bytes.buffer)[3] === byteOrderMark &&
     view.getUint32(24, true) === shardCount &&
     view.getUint32(28, true) === slotBytes &&
-    secret.every((collectable) => collectable % 2 === 1) &&
+    secret.every((multiplier) => multiplier % 2 === 1) &&
     filterBytes % filterBlockBytes === 0;
   const isComplete = (view.getUint16(10, true) & completeFlag) !== 0;
   return known ? { secret, position: readPosition(view, 32), isComplete, filterBytes, checksum } : undefined;
@@ -279,13 +279,13 @@ class PieceWriter {
 
   async put(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length; ) {
-      const collectable = bytes.subarray(at, at + this.#piece.length - this.#filled);
-      this.#piece.set(collectable, this.#filled);
+      const slice = bytes.subarray(at, at + this.#piece.length - this.#filled);
+      this.#piece.set(slice, this.#filled);
       if (this.checksum !== undefined) {
-        this.checksum = crc32(this.#piece.subarray(this.#filled, this.#filled + collectable.length), this.checksum);
+        this.checksum = crc32(this.#piece.subarray(this.#filled, this.#filled + slice.length), this.checksum);
       }
-      this.#filled += collectable.length;
-      at += collectable.length;
+      this.#filled += slice.length;
+      at += slice.length;
       if (this.#filled === this.#piece.length) await this.flush();
     }
   }
@@ -318,10 +318,10 @@ class PieceReader {
     const taken = new Uint8Array(length);
     for (let at = 0; at < length; ) {
       if (this.#start === this.#end && !(await this.#refill())) return undefined;
-      const collectable = this.#piece.subarray(this.#start, Math.min(this.#end, this.#start + length - at));
-      taken.set(collectable, at);
-      at += collectable.length;
-      this.#start += collectable.length;
+      const slice = this.#piece.subarray(this.#start, Math.min(this.#end, this.#start + length - at));
+      taken.set(slice, at);
+      at += slice.length;
+      this.#start += slice.length;
     }
     this.left -= length;
     return taken;

@@ -43,7 +43,7 @@ export const largeFlag = 1 << 16;
 export const usedFlag = 1 << 17;
 export const damagedFlag = 1 << 18;
 export const collectableFlag = 1 << 19;
-export const noteFlag = 1 << 20;
+export const keyRecordFlag = 1 << 20;
 
 export const uint32End = 2 ** 32;
 
@@ -107,11 +107,11 @@ export function hasFlags(words: Uint32Array, at: number, flags: number): boolean
 
 /** The flags of rows that `stat` must report as absent. */
 export function hiddenFlags({ intent }: StatOptions): number {
-  return damagedFlag | noteFlag | (intent === 'keep' ? collectableFlag : 0);
+  return damagedFlag | keyRecordFlag | (intent === 'keep' ? collectableFlag : 0);
 }
 
 /** Hides the rows of key records from blob lookups. */
-export function unlessNote(row: BlobRow | undefined): BlobRow | undefined {
+export function unlessKeyRecord(row: BlobRow | undefined): BlobRow | undefined {
   return row?.note ? undefined : row;
 }
 
@@ -136,7 +136,7 @@ export function readRow(words: Uint32Array, at: number): BlobRow {
     large: (words[at + flagsWord]! & largeFlag) !== 0,
     damaged: hasFlags(words, at, damagedFlag) || undefined,
     collectable: hasFlags(words, at, collectableFlag) || undefined,
-    note: hasFlags(words, at, noteFlag) || undefined,
+    note: hasFlags(words, at, keyRecordFlag) || undefined,
   };
 }
 

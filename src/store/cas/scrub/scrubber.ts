@@ -13,25 +13,25 @@ import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { LocalStore } from '../local-store.js';
 import {
-  beforePart,
   emptyScrubRecord,
-  type PartUnderWay,
+  hashBeforeRange,
+  type RangeInProgress,
   type ScrubRecord,
-  type ScrubRecordPlace,
-  scrubPartCount,
+  type ScrubRecordStorage,
+  scrubRangeCount,
 } from '../scrub-record.js';
 import type { StoreReport } from '../store-report.js';
 
 export interface ScrubberDeps {
   readonly store: Pick<LocalStore, 'list' | 'verify' | 'damagedCount'>;
-  readonly place: ScrubRecordPlace;
+  readonly place: ScrubRecordStorage;
   readonly clock: Clock;
   readonly background: BackgroundTime;
   readonly report: StoreReport;
   /** Checks the key records whose keys start with this byte. Undefined if the store has none. */
   readonly checkKeyRecords?: ((firstByte: number) => Promise<void>) | undefined;
   /** Called for each damaged blob, to restore it from another replica. Must not throw. */
-  readonly mend?: ((hash: BlobHash) => Promise<void>) | undefined;
+  readonly repair?: ((hash: BlobHash) => Promise<void>) | undefined;
 }
 
 /** The totals of a scrub. */
@@ -61,7 +61,7 @@ export interface ScrubOptions {
 }
 
 const { scrubRoundMilliseconds: roundTime } = limits;
-const partTime = roundTime / scrubPartCount;
+const rangeTime = roundTime / scrubRangeCount;
 
 export class Scrubber {
   readonly #deps: ScrubberDeps;
@@ -91,14 +91,14 @@ export class Scrubber {
 
   /** Starts background scrubbing. */
   start(): void {
-    this.#background ??= this.#goRound();
+    this.#background ??= this.#runInBackground();
   }
 
   get state(): ScrubState {
-    const { lookedAt, unreadable } = this.#record;
+    const { checkedAt, unreadable } = this.#record;
     return {
-      checkedSince: Math.min(...lookedAt),
-      checkedPart: lookedAt.filter((time) => time > 0).length / scrubPartCount,
+      checkedSince: Math.min(...checkedAt),
+      checkedPart: checkedAt.filter((time) => time > 0).length / scrubRangeCount,
       damaged: this.#deps.store.damagedCount,
       unreadable: unreadable.reduce((sum, count) => sum + count, 0),
     };
@@ -109,10 +109,11 @@ export class Scrubber {
    * never checked.
    */
   checkedSince(hash: BlobHash): number | undefined {
-    const { lookedAt, underWay } = this.#record;
-    const part = hash[0]!;
-    if (underWay?.part === part && underWay.after && Buffer.compare(hash, underWay.after) <= 0) return underWay.began;
-    return lookedAt[part] || undefined;
+    const { checkedAt, inProgress } = this.#record;
+    const range = hash[0]!;
+    if (inProgress?.range === range && inProgress.after && Buffer.compare(hash, inProgress.after) <= 0)
+      return inProgress.began;
+    return checkedAt[range] || undefined;
   }
 
   /** Checks every blob as fast as possible. Throws `canceled` if the signal aborts. */
@@ -122,9 +123,9 @@ export class Scrubber {
     try {
       await this.#turns.run(async () => {
         // Blobs that were checked before the call are checked again.
-        this.#change({ underWay: undefined });
-        for (const part of this.#byAge()) {
-          await this.#lookAt(part, signal, (found) => {
+        this.#change({ inProgress: undefined });
+        for (const range of this.#byAge()) {
+          await this.#checkRange(range, signal, (found) => {
             total = sum(total, found);
             onProgress(total);
           });
@@ -145,7 +146,7 @@ export class Scrubber {
   }
 
   /** Never rejects. */
-  async #goRound(): Promise<void> {
+  async #runInBackground(): Promise<void> {
     const { clock, report } = this.#deps;
     const { signal } = this.#closing;
     for (let pause: number = limits.scrubDelayMilliseconds; ; ) {
@@ -153,29 +154,29 @@ export class Scrubber {
       if (signal.aborted) return;
       pause = await this.#turns
         .run(async () => {
-          await this.#lookAt(this.#record.underWay?.part ?? this.#byAge()[0]!, undefined, () => {});
+          await this.#checkRange(this.#record.inProgress?.range ?? this.#byAge()[0]!, undefined, () => {});
           return this.#dueIn();
         })
         .catch((err: unknown) => {
           if (!signal.aborted) report('warn', 'background scrubbing failed', { err });
-          return partTime;
+          return rangeTime;
         });
     }
   }
 
   /** The delay before the next range; 0 if a range is overdue. */
   #dueIn(): number {
-    const { lookedAt } = this.#record;
+    const { checkedAt } = this.#record;
     const now = this.#deps.clock.now();
-    if (Math.min(...lookedAt) <= now - roundTime) return 0;
+    if (Math.min(...checkedAt) <= now - roundTime) return 0;
     // The system's clock may have been set back.
-    return Math.min(partTime, Math.max(0, Math.max(...lookedAt) + partTime - now));
+    return Math.min(rangeTime, Math.max(0, Math.max(...checkedAt) + rangeTime - now));
   }
 
   /** All ranges, least recently checked first. */
   #byAge(): number[] {
-    const { lookedAt } = this.#record;
-    return [...lookedAt.keys()].sort((a, b) => lookedAt[a]! - lookedAt[b]!);
+    const { checkedAt } = this.#record;
+    return [...checkedAt.keys()].sort((a, b) => checkedAt[a]! - checkedAt[b]!);
   }
 
   #change(change: Partial<ScrubRecord>): void {
@@ -184,19 +185,19 @@ export class Scrubber {
   }
 
   /** Checks a range, or resumes the one in progress. */
-  async #lookAt(part: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
+  async #checkRange(range: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
     const { store, clock } = this.#deps;
-    let at: PartUnderWay = this.#record.underWay ?? {
-      part,
+    let at: RangeInProgress = this.#record.inProgress ?? {
+      range,
       began: clock.now(),
       after: undefined,
       unreadable: 0,
     };
-    const rest = this.#pace(signal);
+    const rest = this.#throttle(signal);
     for (let isLast = false; !isLast; ) {
       this.#refuseWhenStopped(signal);
-      const listed = await store.list({ after: at.after ?? beforePart(part), limit: limits.scrubListCountMax });
-      const digests = listed.filter(({ hash }) => hash[0] === part);
+      const listed = await store.list({ after: at.after ?? hashBeforeRange(range), limit: limits.scrubListCountMax });
+      const digests = listed.filter(({ hash }) => hash[0] === range);
       isLast = digests.length < limits.scrubListCountMax;
       while (digests.length > 0) {
         this.#refuseWhenStopped(signal);
@@ -205,27 +206,27 @@ export class Scrubber {
         const checks = group.map((digest) => this.#check(digest, at.unreadable, rest));
         const found = (await allDone<Scrubbed[]>(checks)).reduce(sum);
         at = { ...at, after: group.at(-1)!.hash, unreadable: at.unreadable + found.unreadable };
-        this.#change({ underWay: at });
+        this.#change({ inProgress: at });
         onFound(found);
         await this.#saveSometimes();
       }
     }
-    await this.#deps.checkKeyRecords?.(part);
-    const { lookedAt, unreadable } = this.#record;
+    await this.#deps.checkKeyRecords?.(range);
+    const { checkedAt, unreadable } = this.#record;
     this.#change({
-      lookedAt: lookedAt.with(part, at.began),
-      unreadable: unreadable.with(part, at.unreadable),
-      underWay: undefined,
+      checkedAt: checkedAt.with(range, at.began),
+      unreadable: unreadable.with(range, at.unreadable),
+      inProgress: undefined,
     });
     await this.#saveSometimes();
   }
 
   async #check({ hash, size }: Digest, unreadable: number, rest: (bytes: number) => Promise<void>): Promise<Scrubbed> {
-    const { store, mend, report } = this.#deps;
+    const { store, repair, report } = this.#deps;
     const found = { blobs: 1, bytes: size, damaged: 0, unreadable: 0 };
     try {
       if ((await store.verify(hash, rest)) !== 'damaged') return found;
-      await mend?.(hash);
+      await repair?.(hash);
       return { ...found, damaged: 1 };
     } catch (err) {
       if (errorCode(err) !== 'storage') throw err;
@@ -237,7 +238,7 @@ export class Scrubber {
   }
 
   /** Returns a throttle to await after each read, which leaves the thread and the disk to other work. */
-  #pace(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
+  #throttle(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
     const { clock, background } = this.#deps;
     let resumed = clock.monotonic();
     let worked = 0;

@@ -43,9 +43,9 @@ export class BatchWriter implements AppendObserver {
   readonly #deps: BatchWriterDeps;
   readonly #blobs: readonly NamedBlob[];
   /** For a blob in flight, this holds the result that it gets on success. */
-  readonly #answers: (WriteResult | CairnError)[];
+  readonly #results: (WriteResult | CairnError)[];
   readonly #others: Promise<void>[] = [];
-  #underWay = 0;
+  #inFlight = 0;
   #onIdle: (() => void) | undefined;
   /** The first error that is not a `CairnError`. It means a bug, so the whole call fails with it. */
   #defect: unknown;
@@ -53,7 +53,7 @@ export class BatchWriter implements AppendObserver {
   constructor(deps: BatchWriterDeps, blobs: readonly NamedBlob[]) {
     this.#deps = deps;
     this.#blobs = blobs;
-    this.#answers = new Array(blobs.length);
+    this.#results = new Array(blobs.length);
   }
 
   /** Called once. Resolves when every blob has a result. */
@@ -65,13 +65,13 @@ export class BatchWriter implements AppendObserver {
       for (; next < end; next++) this.#begin(next, this.#blobs[next]!);
     }
     await Promise.all(this.#others);
-    if (this.#underWay > 0) {
+    if (this.#inFlight > 0) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve;
       });
     }
     if (this.#defect !== undefined) throw this.#defect;
-    return this.#answers;
+    return this.#results;
   }
 
   /** The end of the slice that starts here, and its cost in the turn budget. */
@@ -104,15 +104,16 @@ export class BatchWriter implements AppendObserver {
   #beginSmall(index: number, blob: NamedBlob, digest: Digest): void {
     const { log, catalog, commits, reserve, quota, collectable } = this.#deps;
     quota?.want(digest.hash);
-    const existed = digest.size === 0 || (collectable ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
+    const existed =
+      digest.size === 0 || (collectable ? catalog.hasWhole(digest.hash) : catalog.hasStandalone(digest.hash));
     // A collectable write that repairs a damaged blob may have to leave it standalone; `writeOne` decides that.
     if (!existed && ((collectable && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
       this.#writeOther(index, blob);
       return;
     }
-    this.#answers[index] = { digest, existed, durability: this.#deps.durability };
+    this.#results[index] = { digest, existed, durability: this.#deps.durability };
     if (existed) return;
-    this.#underWay++;
+    this.#inFlight++;
     try {
       reserve.refuseWhenFull();
       quota?.take(digest.size);
@@ -144,14 +145,14 @@ export class BatchWriter implements AppendObserver {
 
   #end({ hash }: Digest): void {
     this.#deps.commits.end(hash);
-    if (--this.#underWay === 0) this.#onIdle?.();
+    if (--this.#inFlight === 0) this.#onIdle?.();
   }
 
   #writeOther(index: number, blob: NamedBlob): void {
     this.#others.push(
       this.#deps.writeOne(blob).then(
         (result) => {
-          this.#answers[index] = result;
+          this.#results[index] = result;
         },
         (error: unknown) => this.#refuse(index, error),
       ),
@@ -159,11 +160,12 @@ export class BatchWriter implements AppendObserver {
   }
 
   #digestOf(index: number): Digest {
-    return (this.#answers[index] as WriteResult).digest;
+    return (this.#results[index] as WriteResult).digest;
   }
 
   #refuse(index: number, error: unknown): void {
     if (!(error instanceof CairnError)) this.#defect ??= error;
-    this.#answers[index] = error instanceof CairnError ? error : new CairnError('internal', 'the write failed unexpectedly');
+    this.#results[index] =
+      error instanceof CairnError ? error : new CairnError('internal', 'the write failed unexpectedly');
   }
 }

@@ -43,11 +43,11 @@ export class BlobCommits {
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
-      if (collectable) await this.#deps.allow('parts');
+      if (collectable) await this.#deps.allow('collectable');
       await this.#deps.log.waitForRoom();
       const existed = await this.queue.run(
         digest.hash,
-        () => (collectable ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
+        () => (collectable ? catalog.hasWhole(digest.hash) : this.#hasStandalone(digest.hash)),
         () => this.#commitNew(spooled, collectable && this.#staysCollectable(digest.hash)),
       );
       if (existed) await dropSpooled(files.temporary, spooled);
@@ -58,9 +58,9 @@ export class BlobCommits {
     }
   }
 
-  #hasKept(hash: BlobHash): boolean {
+  #hasStandalone(hash: BlobHash): boolean {
     this.#deps.quota?.want(hash);
-    return this.#deps.catalog.hasKept(hash);
+    return this.#deps.catalog.hasStandalone(hash);
   }
 
   result(digest: Digest, existed: boolean): WriteResult {
@@ -121,8 +121,8 @@ export class BlobCommits {
       lagging.forgetUnsynced(name);
       // After a failed sync the record may or may not be in the log, so keep the file. Recovery removes it if it is an
       // orphan.
-      if (errorCode(error) === 'storage') files.leaveBehind();
-      else await files.condemn(name);
+      if (errorCode(error) === 'storage') files.markOrphaned();
+      else await files.removeWhenUnused(name);
       throw error;
     }
     if (replaced === undefined) return;

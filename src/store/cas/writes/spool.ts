@@ -59,14 +59,14 @@ export class Spool {
     this.#size += piece.length;
     if (this.#size > this.#sizeMax) this.#refuseSize();
     if (piece.length >= limits.spoolBufferedBytesMax && this.#isLarge) {
-      const gathered = this.#buffer.subarray(0, this.#buffered);
+      const buffered = this.#buffer.subarray(0, this.#buffered);
       this.#buffer = noBytes;
       this.#buffered = 0;
-      await this.#spill([gathered, piece]);
+      await this.#spill([buffered, piece]);
       return;
     }
     if (this.#buffered + piece.length > limits.spoolBufferBytes) await this.#flush();
-    this.#gather(piece);
+    this.#append(piece);
   }
 
   /** Whether the blob is too large to be packed, by its bytes so far or by its announced size. */
@@ -81,7 +81,7 @@ export class Spool {
     throw new CairnError('digest_mismatch', `expected ${this.#sizeMax} bytes, got more`);
   }
 
-  #gather(piece: Uint8Array): void {
+  #append(piece: Uint8Array): void {
     const needed = this.#buffered + piece.length;
     if (needed > this.#buffer.length) {
       const wanted = Math.max(needed, 2 * this.#buffer.length, this.#firstBufferBytes);

@@ -17,12 +17,12 @@ function open() {
   const made = (accessKeyId: string): AccessKeys => ({
     accessKeyId,
     secretAccessKey: 's',
-    endsAt: clock.now() + 60 * minute,
+    expiresAt: clock.now() + 60 * minute,
   });
   return { clock, keys, searches, made };
 }
 
-it('renews keys before they end, while the old ones are used', async () => {
+it('renews credentials in the background before they expire', async () => {
   const { clock, keys, searches, made } = open();
   const callers = [keys.current(), keys.current()];
   searches[0]!(made('a'));
@@ -41,7 +41,7 @@ it('renews keys before they end, while the old ones are used', async () => {
   await expect.poll(async () => (await keys.current()).accessKeyId).toBe('b');
 });
 
-it('waits for new keys when the old ones have ended', async () => {
+it('waits for new credentials once the old ones have expired', async () => {
   const { clock, keys, searches, made } = open();
   const first = keys.current();
   searches[0]!(made('a'));

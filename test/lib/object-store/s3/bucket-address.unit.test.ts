@@ -20,7 +20,7 @@ describe('bucketAddress', () => {
     expect(origin.origin + path + folder).toBe(want);
   });
 
-  it('takes the region from the address, the environment, the profile', () => {
+  it('takes the region from the URL, then the environment, then the profile', () => {
     const profile = { region: 'c', endpoint_url: 'http://store' };
     expect(address('s3://photos?region=a', { AWS_REGION: 'b' }, profile).region).toBe('a');
     expect(address('s3://photos', { AWS_DEFAULT_REGION: 'b' }, profile).region).toBe('b');
@@ -46,7 +46,7 @@ describe('bucketAddress', () => {
     expect(() => address(url, local)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
   });
 
-  it('wants to know where a bucket is', () => {
+  it('requires an endpoint or a region', () => {
     expect(() => address('s3://photos')).toThrow(/AWS_ENDPOINT_URL.*AWS_REGION/);
   });
 });

@@ -20,14 +20,14 @@ function find(variables: Readonly<Record<string, string>>, files: Readonly<Recor
   return findKeys(address, deps);
 }
 
-it('takes keys from the environment, then from the profile', async () => {
+it('takes credentials from the environment, then from the profile', async () => {
   const files = { '/home/.aws/credentials': inProfile };
   const variables = { AWS_ACCESS_KEY_ID: 'E', AWS_SECRET_ACCESS_KEY: 'e', AWS_SESSION_TOKEN: 's' };
   expect(await find(variables, files)).toEqual({ accessKeyId: 'E', secretAccessKey: 'e', sessionToken: 's' });
   expect(await find({ AWS_ACCESS_KEY_ID: 'E' }, files)).toEqual({ accessKeyId: 'P', secretAccessKey: 'p' });
 });
 
-it('says what it looked for', async () => {
+it('names the sources that it tried', async () => {
   const error = await find({}).catch((error) => error);
   expect(errorCode(error)).toBe('invalid_argument');
   expect(error.message).toContain('AWS_ACCESS_KEY_ID');
@@ -45,7 +45,7 @@ describe('for a web identity', () => {
     return { server, found: find({ ...identity, AWS_ENDPOINT_URL_STS: server.url }, { '/token': token }) };
   }
 
-  it('asks the server for such keys, again if it fails', async () => {
+  it('requests credentials from STS, with retries', async () => {
     const { server, found } = await findAt((_, index) =>
       index === 0
         ? { status: 400, body: '<ErrorResponse><Error><Code>IDPCommunicationError</Code></Error></ErrorResponse>' }
@@ -56,8 +56,8 @@ describe('for a web identity', () => {
               </AssumeRoleWithWebIdentityResponse>`,
           },
     );
-    const endsAt = Date.UTC(2030, 0, 1);
-    expect(await found).toEqual({ accessKeyId: 'W', secretAccessKey: 'w', sessionToken: 't', endsAt });
+    const expiresAt = Date.UTC(2030, 0, 1);
+    expect(await found).toEqual({ accessKeyId: 'W', secretAccessKey: 'w', sessionToken: 't', expiresAt });
     expect(Object.fromEntries(new URLSearchParams(server.requests[1]!.body.toString()))).toMatchObject({
       Action: 'AssumeRoleWithWebIdentity',
       RoleArn: 'arn:a:b',
@@ -65,7 +65,7 @@ describe('for a web identity', () => {
     });
   });
 
-  it('says what the server has against it, and not the token', async () => {
+  it('reports the STS error without the token', async () => {
     const { found } = await findAt(() => ({
       status: 403,
       body: '<ErrorResponse><Error><Code>AccessDenied</Code><Message>not you</Message></Error></ErrorResponse>',
@@ -76,7 +76,7 @@ describe('for a web identity', () => {
     expect(error.message).not.toContain('a token');
   });
 
-  it('asks no server that nobody has named', async () => {
+  it('calls no endpoint that is not configured', async () => {
     expect(errorCode(await find(identity, { '/token': 'a' }).catch((error) => error))).toBe('invalid_argument');
   });
 });

@@ -1,4 +1,4 @@
-// The client over a bad road to a real object store: what it has answered is true.
+// Runs the client against a real object store through a faulty proxy, and checks that every result is true.
 
 import { afterAll, beforeAll, expect } from 'vitest';
 import { startFaultyProxy } from '../../../support/faulty-proxy.js';
@@ -9,14 +9,14 @@ import { describeWith } from '../../../support/shared.js';
 
 const mib = 1024 * 1024;
 
-describeWith('with SeaweedFS behind a bad road', 'weed', weedProgram, (program) => {
+describeWith('with SeaweedFS behind a faulty proxy', 'weed', weedProgram, (program) => {
   let server: Seaweed;
   beforeAll(async () => {
     server = await startSeaweed(program);
   });
   afterAll(() => server?.stop());
 
-  itRandom('keeps, reads, lists and deletes what it says', 1, async (random) => {
+  itRandom('returns correct results for puts, gets, lists and deletes', 1, async (random) => {
     const proxy = await startFaultyProxy(server.url, random);
     const store = await server.open(String(random.seed), proxy.url);
     proxy.share = 0.03;

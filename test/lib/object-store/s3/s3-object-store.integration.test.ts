@@ -1,4 +1,4 @@
-// The client against a server that does everything wrong that object stores do at times.
+// Runs the client against a scripted server with the typical faults of object stores.
 
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -18,12 +18,12 @@ import {
 
 const mib = 1024 * 1024;
 const keys: AccessKeys = { accessKeyId: 'AKID', secretAccessKey: 'very-secret' };
-/** Pauses between attempts last a hundredth of their time. The time for a whole call is what it is. */
+/** Backoff runs a hundred times faster. The deadline of a whole call is unchanged. */
 const hasty: Clock = {
   ...systemClock,
   after: (milliseconds, call) => systemClock.after(milliseconds < 10_000 ? milliseconds / 100 : milliseconds, call),
 };
-/** A clock by which the time of a call is nearly over as soon as it has begun. */
+/** A clock that brings each call close to its deadline as soon as it starts. */
 const nearTheEnd = (): Clock => {
   let isFirst = true;
   const monotonic = () => {
@@ -68,11 +68,11 @@ async function open(
   return { server, store };
 }
 
-/** Answers in turn, and then the last one for ever. */
+/** Returns the responses in order, then repeats the last. */
 const inTurn =
-  (...answers: ReturnType<Script>[]): Script =>
+  (...responses: ReturnType<Script>[]): Script =>
   (_, index) =>
-    answers[Math.min(index, answers.length - 1)]!;
+    responses[Math.min(index, responses.length - 1)]!;
 
 const failed = (call: Promise<unknown>): Promise<Error> =>
   call.then(
@@ -80,7 +80,7 @@ const failed = (call: Promise<unknown>): Promise<Error> =>
     (error) => error,
   );
 
-describe('what fails is repeated', () => {
+describe('retries after', () => {
   it.each<[string, ReturnType<Script>]>([
     ['the server wants less', refused(503, 'SlowDown')],
     ['the server fails', { status: 500, body: 'oops' }],
@@ -103,20 +103,20 @@ describe('what fails is repeated', () => {
     ['has other bytes', { status: 206, headers: { 'content-range': 'bytes 3-6/9' }, body: 'defg' }],
     ['has too few bytes', { status: 206, headers: { 'content-range': 'bytes 2-4/9' }, body: 'cde' }],
     ['does not say which bytes', { status: 206, body: 'cdef' }],
-  ])('an answer %s', async (_, trouble) => {
+  ])('a response %s', async (_, trouble) => {
     const right = { status: 206, headers: { 'content-range': 'bytes 2-5/9' }, body: 'cdef' };
     const { server, store } = await open(inTurn(trouble, right));
     expect(await store.get('a', { start: 2, end: 6 })).toEqual(new Uint8Array(Buffer.from('cdef')));
     expect(server.requests.map(({ headers }) => headers.range)).toEqual(['bytes=2-5', 'bytes=2-5']);
   });
 
-  it('a server that says nothing is asked again', async () => {
+  it('an idle timeout', async () => {
     const { server, store } = await open(inTurn('silence', stored), { clock: nearTheEnd() });
     await store.put('a', []);
     expect(server.requests.length).toBe(2);
   });
 
-  it('until there is no more time; then the error says what the trouble was, and where', async () => {
+  it('failures until the deadline, then reports the cause and the endpoint', async () => {
     const { server, store } = await open(inTurn(refused(503, 'SlowDown')), { clock: nearTheEnd() });
     const error = await failed(store.put('a', []));
     expect(errorCode(error)).toBe('unavailable');
@@ -124,7 +124,7 @@ describe('what fails is repeated', () => {
       expect(error.message).toContain(part);
   });
 
-  it('a long body has more time than a short one', async () => {
+  it('failures for longer if the body is large', async () => {
     let now = 0;
     const cutLate: Script = (_, index) => {
       now += 25_000;
@@ -136,7 +136,7 @@ describe('what fails is repeated', () => {
     expect(errorCode(await failed(store.put('short', [new Uint8Array(1)])))).toBe('unavailable');
   });
 
-  it('not before the server wants to be asked', async () => {
+  it('the delay that the server requests', async () => {
     const pauses: number[] = [];
     const after: Clock['after'] = (milliseconds, call) => {
       pauses.push(milliseconds);
@@ -149,8 +149,8 @@ describe('what fails is repeated', () => {
   });
 });
 
-describe('what is refused', () => {
-  it('is an error at once, which names the bucket and its server, and no secrets', async () => {
+describe('a permanent error', () => {
+  it('fails immediately, naming the bucket and its endpoint but no secrets', async () => {
     const extra = '<StringToSign>AWS4 very-secret</StringToSign>';
     const { server, store } = await open(inTurn(refused(403, 'SignatureDoesNotMatch', extra)));
     const error = await failed(store.put('a', []));
@@ -160,28 +160,28 @@ describe('what is refused', () => {
     expect(server.requests.length).toBe(1);
   });
 
-  it('for another region names it', async () => {
-    const answers: ScriptedAnswer[] = [
+  it('about the region names the right one', async () => {
+    const responses: ScriptedAnswer[] = [
       { ...refused(301, 'PermanentRedirect'), headers: { 'x-amz-bucket-region': 'over-there' } },
       refused(400, 'AuthorizationHeaderMalformed', '<Region>over-there</Region>'),
     ];
-    for (const answer of answers) {
-      const { store } = await open(inTurn(answer));
+    for (const response of responses) {
+      const { store } = await open(inTurn(response));
       expect((await failed(store.get('a'))).message).toContain('in the region over-there, not in here');
     }
   });
 
-  it('does not mean that an object is missing, unless the server says so', async () => {
-    const answers = [refused(404, 'NoSuchBucket'), { status: 404, body: '<html>Not found</html>' }, { status: 404 }];
-    for (const answer of answers) {
-      const { store } = await open(inTurn(answer));
+  it('does not mean a missing object unless its code says so', async () => {
+    const responses = [refused(404, 'NoSuchBucket'), { status: 404, body: '<html>Not found</html>' }, { status: 404 }];
+    for (const response of responses) {
+      const { store } = await open(inTurn(response));
       expect(errorCode(await failed(store.get('a')))).toBe('storage');
     }
     const { store } = await open(inTurn(refused(404, 'NoSuchKey')));
     expect(await store.get('a')).toBeUndefined();
   });
 
-  it('because of a wrong clock is asked for again with the server’s time', async () => {
+  it('caused by clock skew is retried with the server’s time', async () => {
     const theirs = systemClock.now() + 3_600_000;
     const { server, store } = await open((_, index) =>
       index > 0
@@ -198,7 +198,7 @@ describe('what is refused', () => {
     expect(hours).toEqual([hourOf(systemClock.now()), hourOf(theirs), hourOf(theirs)]);
   });
 
-  it('because keys have ended is asked for again with new ones', async () => {
+  it('caused by expired credentials is retried with new ones', async () => {
     let searches = 0;
     const find = async () => ({ ...keys, accessKeyId: `AKID${searches++}` });
     const { server, store } = await open(inTurn(refused(400, 'ExpiredToken'), stored), { find });
@@ -213,7 +213,7 @@ describe('what is refused', () => {
 });
 
 describe('calls end', () => {
-  it('when the caller leaves, and when the client is closed', async () => {
+  it('when the caller cancels, and when the client is closed', async () => {
     const { server, store } = await open(() => 'silence');
     const leaving = new AbortController();
     const left = failed(store.get('a', undefined, { signal: leaving.signal }));
@@ -234,7 +234,7 @@ describe('large objects', () => {
   const begun = { body: '<InitiateMultipartUploadResult><UploadId>u&amp;1</UploadId></InitiateMultipartUploadResult>' };
   const completed = { body: '\n  \n<CompleteMultipartUploadResult><ETag>"9"</ETag></CompleteMultipartUploadResult>' };
 
-  it('are sent in parts, each again if it fails, and completed with their ETags', async () => {
+  it('are sent in parts, each with retries, and completed with their ETags', async () => {
     const failures = new Set(['2', 'complete']);
     const { server, store } = await open(({ method, query }) => {
       const part = query.get('partNumber');
@@ -252,7 +252,7 @@ describe('large objects', () => {
     );
   });
 
-  it('are there when only the answer was lost', async () => {
+  it('succeed if only the response was lost', async () => {
     let completions = 0;
     const { store } = await open(({ method, query }) => {
       if (query.has('uploads')) return begun;
@@ -263,7 +263,7 @@ describe('large objects', () => {
     await store.putLarge('a', sizeBytes, read);
   });
 
-  it('leave nothing behind when a part is refused', async () => {
+  it('abort their upload when a part is refused', async () => {
     const { server, store } = await open(({ method, query }) => {
       if (query.has('uploads')) return begun;
       if (method === 'DELETE') return { status: 204 };
@@ -274,7 +274,7 @@ describe('large objects', () => {
     expect(server.requests.at(-1)!.query.get('uploadId')).toBe('u&1');
   });
 
-  it('that nobody completes are found page by page', async () => {
+  it('that were abandoned are found page by page', async () => {
     const upload = (key: string) => `<Upload><Key>${key}</Key><UploadId>of ${key}</UploadId></Upload>`;
     const { server, store } = await open(({ method, query }) => {
       if (method === 'DELETE') return { status: 204 };
@@ -293,7 +293,7 @@ describe('large objects', () => {
   });
 });
 
-it('lists page after page, in whatever way names are written', async () => {
+it('lists all pages, with or without URL-encoded names', async () => {
   const { server, store } = await open(({ query }) => {
     const entry = (key: string) => `<Contents><Key>in/it/${key}</Key><Size>5</Size></Contents>`;
     const body = query.has('continuation-token')
@@ -308,16 +308,16 @@ it('lists page after page, in whatever way names are written', async () => {
 });
 
 describe('deletes', () => {
-  it('again what a server could not delete', async () => {
-    const some = { body: '<DeleteResult><Error><Key>b</Key><Code>InternalError</Code></Error></DeleteResult>' };
-    const { server, store } = await open(inTurn(some, { body: '<DeleteResult/>' }));
+  it('again the objects that the server failed to delete', async () => {
+    const batch = { body: '<DeleteResult><Error><Key>b</Key><Code>InternalError</Code></Error></DeleteResult>' };
+    const { server, store } = await open(inTurn(batch, { body: '<DeleteResult/>' }));
     await store.delete(['a', 'b']);
     expect(server.requests.map(({ body }) => body.toString().match(/in\/it\/./g))).toEqual(
       [1, 2].map(() => ['in/it/a', 'in/it/b']),
     );
   });
 
-  it('one by one where a server knows no other way', async () => {
+  it('one by one if the server has no batch delete', async () => {
     const { server, store } = await open(({ method }) =>
       method === 'POST' ? refused(501, 'NotImplemented') : { status: 204 },
     );

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { childrenNamed, encodeXml, parseXml, textOf } from '../../../../src/lib/object-store/s3/xml.js';
 
 describe('parseXml', () => {
-  it('reads elements and their text, and skips what surrounds them', () => {
+  it('reads elements and their text, and skips other markup', () => {
     const root = parseXml(`\n<?xml version="1.0" encoding="UTF-8"?>
       <!-- <a> --><ns:List xmlns:ns="http://a/?b>c" empty=''>
         <Item><Key>a</Key></Item><Item ><Key>b</Key ></Item><None/><None2 a = "1" />
@@ -12,7 +12,7 @@ describe('parseXml', () => {
     expect([textOf(root, 'None'), textOf(root, 'None2'), textOf(root, 'Key')]).toEqual(['', '', undefined]);
   });
 
-  it('decodes what text cannot have as it is, once', () => {
+  it('decodes entities exactly once', () => {
     const text = 'a<b>&"c" \'d\' &amp; \u{1f600}';
     expect(parseXml(`<a>${encodeXml(text)}</a>`).text).toBe(text);
     expect(parseXml('<a>&lt;&gt;&amp;lt;&quot;&apos;&#65;&#x1F600;<![CDATA[<b>&lt;]]></a>').text).toBe(

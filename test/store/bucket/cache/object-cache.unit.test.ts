@@ -35,7 +35,7 @@ async function read(name: string, size: number, { start, end }: ByteRange, isSha
 afterEach(() => cache.close());
 
 describe('a cache of objects', () => {
-  it('fetches what is missing, once, for all who want it', async () => {
+  it('fetches a missing page once for all its readers', async () => {
     const objects = new CountedObjects();
     const bytes = seededRandom(1).bytes(10 * page + 5);
     await objects.put('a', [bytes]);
@@ -51,7 +51,7 @@ describe('a cache of objects', () => {
     expect(await read('a', bytes.length, { start: 10 * page, end: 11 * page })).toEqual(bytes.subarray(10 * page));
   });
 
-  it('fetches the neighbours of small blobs with them', async () => {
+  it('prefetches the neighbors of small blobs', async () => {
     const objects = new CountedObjects();
     await objects.put('a', [new Uint8Array(40 * page)]);
     await open(objects, 100);
@@ -59,7 +59,7 @@ describe('a cache of objects', () => {
     expect(objects.ranges).toEqual([{ start: 16 * page, end: 32 * page }]);
   });
 
-  it('needs no request for what was just written here', async () => {
+  it('needs no request for an object that this node just wrote', async () => {
     const objects = new CountedObjects();
     await open(objects, 100);
     const bytes = seededRandom(2).bytes(3 * page);
@@ -68,7 +68,7 @@ describe('a cache of objects', () => {
     expect(objects.ranges).toEqual([]);
   });
 
-  it('reads pages with one call that came together', async () => {
+  it('reads the pages of one fetch with one call', async () => {
     const fs = new FaultFileSystem();
     const create = fs.create.bind(fs);
     let file: OpenFile;
@@ -91,7 +91,7 @@ describe('a cache of objects', () => {
     await expect.poll(readAgain).toBe(1);
   });
 
-  it('has the right bytes when there is room for few of them, or for none', async () => {
+  it('returns the right bytes with a tiny or empty cache', async () => {
     const random = seededRandom(3);
     const objects = new CountedObjects();
     const all = Array.from({ length: 4 }, () => random.bytes(random.between(1, 9 * page)));
@@ -112,7 +112,7 @@ describe('a cache of objects', () => {
     }
   });
 
-  it('says that an object is missing, and finds it later', async () => {
+  it('reports a missing object, and does not cache the miss', async () => {
     const objects = new CountedObjects();
     await open(objects, 10);
     expect(await read('a', 5, { start: 0, end: 5 }).catch(errorCode)).toBe('not_found');
@@ -121,7 +121,7 @@ describe('a cache of objects', () => {
     await expect.poll(text).toBe('104,101,108,108,111');
   });
 
-  it('fetches anew what was forgotten', async () => {
+  it('refetches an object after it is forgotten', async () => {
     const objects = new CountedObjects();
     await objects.put('a', [Buffer.from('hello')]);
     await open(objects, 10);

@@ -5,7 +5,7 @@ import { BucketNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 
-it('lets blobs go for want of use that no client of any node has used, and no parts', async () => {
+it('evicts only standalone blobs that no client of any node has used', async () => {
   const nodes = await BucketNodes.open();
   try {
     const random = seededRandom(1);
@@ -20,12 +20,12 @@ it('lets blobs go for want of use that no client of any node has used, and no pa
     for (let i = 0; i < 3; i++)
       blobs.push((await first.write(random.bytes(100), i === 2 ? { collectable: true } : {})).digest.hash);
     used.push(blobs[0]!);
-    const condemned = await first.condemn(blobs, { unusedSeconds: 60 });
-    expect(condemned.blobs).toEqual([blobs[1]]);
-    expect((await condemned.end(blobs)).deleted).toEqual([blobs[1]]);
+    const prepared = await first.condemn(blobs, { unusedSeconds: 60 });
+    expect(prepared.blobs).toEqual([blobs[1]]);
+    expect((await prepared.end(blobs)).deleted).toEqual([blobs[1]]);
     expect(await second.stat(blobs)).toEqual([{ size: 100 }, undefined, { size: 100 }]);
 
-    // A node whose clients count on everything.
+    // A node whose clients rely on every blob.
     await nodes.start();
     used.length = 0;
     expect((await (await first.condemn(blobs, { unusedSeconds: 60 })).end(blobs)).deleted).toEqual([]);
@@ -34,7 +34,7 @@ it('lets blobs go for want of use that no client of any node has used, and no pa
   }
 });
 
-it.each([1, 2])('answers who has waited for a deletion, though nothing happens after it: %i nodes', async (count) => {
+it.each([1, 2])('wakes a caller that waits for a delete, even if no revision follows: %i nodes', async (count) => {
   const nodes = await BucketNodes.open();
   try {
     const objects = new MemoryObjectStore(nodes.objects);

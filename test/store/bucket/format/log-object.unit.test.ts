@@ -11,8 +11,8 @@ const stored: LogItem = {
   record: packedBlobRecord(hash, bytes, true),
 };
 
-describe('an object of the log', () => {
-  it('says in its first record what it has', () => {
+describe('a log object', () => {
+  it('lists its entries in its first record', () => {
     const items: LogItem[] = [
       stored,
       { entry: { kind: 'deleted', hash } },
@@ -28,7 +28,7 @@ describe('an object of the log', () => {
     expect(others).toEqual(items.slice(1).map(({ entry }) => entry));
   });
 
-  it('is refused under another name, and when a byte of its first record is wrong', () => {
+  it('is refused under another name, or if its first record is damaged', () => {
     const object = encodeLogObject('log/a/1', { revision: 1, replaces: [] }, [stored]);
     const codeOf = (name: string, contents: Uint8Array) => {
       try {

@@ -8,7 +8,7 @@ import { BucketNodes, blobItem } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 
-/** Says for a while, when it is asked for the beginning of certain objects, that there are none. */
+/** Temporarily reports certain objects as missing when their tables of contents are read. */
 class ForgetfulObjects extends MemoryObjectStore {
   readonly #forgotten: RegExp;
   denials: number;
@@ -30,7 +30,7 @@ class ForgetfulObjects extends MemoryObjectStore {
   }
 }
 
-/** Tells nobody that objects have lost their names. */
+/** Suppresses the watch events that unregister objects. */
 function withoutPacks(kv: KvStore): KvStore {
   async function* watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
     for await (const batch of kv.watch(range, options)) {
@@ -69,7 +69,7 @@ function readAll(store: BucketStore): Promise<(Uint8Array | undefined)[]> {
   );
 }
 
-it('learns what a lost object says that can be read again, before it packs others', async () => {
+it('loads a lost object that is readable again before it packs others', async () => {
   await plantAll();
   const objects = new ForgetfulObjects(nodes.objects, /^log\/gone\/7$/);
   const store = await nodes.start({ objects, maintenanceIntervalMilliseconds: 10 });
@@ -90,10 +90,10 @@ it('packs no object whose blobs it does not know', async () => {
 it.each([
   { trouble: 'could not be read', isRead: false },
   { trouble: 'was not heard of', isRead: true },
-])('takes no blob for damaged whose new place $trouble', async ({ isRead }) => {
+])('does not mark a blob as damaged if its new location $trouble', async ({ isRead }) => {
   const objects = new ForgetfulObjects(nodes.objects, packs, isRead ? 0 : undefined);
   const kv = isRead ? withoutPacks(nodes.kv) : nodes.kv;
-  // It does nothing by itself that would show what it does not know.
+  // The reader runs no maintenance that would reveal its stale view.
   const reader = await nodes.start({ kv, objects, maintenanceIntervalMilliseconds: 600_000 });
   const packer = await nodes.start({ maintenanceIntervalMilliseconds: 10 });
   for (const bytes of blobs) await packer.write(bytes);
@@ -101,9 +101,9 @@ it.each([
   await expect.poll(findPack).toBeDefined();
   await packer.close();
   await expect.poll(() => objects.denials).toBe(0);
-  // From here on the reader has followed the others to the end.
+  // From here on, the reader has caught up with the commit log.
   await reader.list({ limit: 1 });
-  // As the others do once the reader says that it is past them.
+  // As the other nodes do once the reader's watermark has passed them.
   for (const name of nodes.objects.keys()) if (name.startsWith('log/') && !packs.test(name)) nodes.objects.delete(name);
   await expect(readAll(reader)).rejects.toMatchObject({ code: 'unavailable' });
   expect(await readAll(reader)).toEqual(blobs);

@@ -32,7 +32,7 @@ async function cloneMetadata(nodes: BucketNodes) {
   return openMemoryKv(rows);
 }
 
-it('deletes nothing of an idle deployment on the word of a copy of its metadata', () =>
+it('keeps a copy of the metadata from deleting the objects of an idle deployment', () =>
   withTurningNodes(async (nodes, clock) => {
     const original = await nodes.start(maintained);
     const written = [...(await writeSmall(original, 8)), (await original.write(large())).digest];
@@ -53,7 +53,7 @@ it('deletes nothing of an idle deployment on the word of a copy of its metadata'
     await writeSmall(original, 1);
   }));
 
-it('probes also when a command has ended the sessions in the copy before', () =>
+it('probes even if a command has already ended the sessions in the copy', () =>
   withTurningNodes(async (nodes, clock) => {
     const original = await nodes.start(maintained);
     await writeSmall(original, 1);
@@ -66,7 +66,7 @@ it('probes also when a command has ended the sessions in the copy before', () =>
     expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
   }));
 
-it('refuses writes with restored metadata from its first moment, until a rebuild', () =>
+it('refuses writes with restored metadata from startup until a rebuild', () =>
   withTurningNodes(async (nodes, clock) => {
     const first = await nodes.start(maintained);
     const bytes = large();
@@ -79,7 +79,7 @@ it('refuses writes with restored metadata from its first moment, until a rebuild
     await nodes.restore(backup);
 
     const second = await nodes.start(maintained);
-    // The metadata would say that it is there already.
+    // The restored metadata would report the blob as present.
     await expect(second.write(bytes)).rejects.toMatchObject({ code: 'unavailable' });
     expect(() => second.refuseForgetful()).toThrow();
     const command = await nodes.start({ isGuest: true });
@@ -103,7 +103,7 @@ it('collects nothing with a snapshot that is newer than the last generation, and
     await expect(second.condemn([digest.hash], 'unneeded')).rejects.toMatchObject({ code: 'failed_precondition' });
   }));
 
-it('goes on deleting after a crash, and keeps few generations', () =>
+it('resumes deleting after a crash, and keeps few generations', () =>
   withTurningNodes(async (nodes, clock) => {
     const first = await nodes.start(maintained);
     const written: Digest[] = [];
@@ -125,7 +125,7 @@ it('goes on deleting after a crash, and keeps few generations', () =>
     expect(servers.map(({ isSuperseded }) => isSuperseded)).toEqual([false, false]);
   }));
 
-it('notices restored metadata that has forgotten a single write of a server that was killed', () =>
+it('detects restored metadata that lacks a single write of a killed server', () =>
   withTurningNodes(async (nodes, clock) => {
     const first = await nodes.start();
     await sleep(clock, limits.bucketProbePollMilliseconds);
@@ -153,7 +153,7 @@ function connectTo(kv: KvStore) {
 }
 
 it.each(['its own writes', 'the writes of a server that is gone'])(
-  'notices under a running server that the metadata has lost %s, but no heartbeat and no generation',
+  'detects on a running server that the metadata has lost %s, but no heartbeat and no generation',
   (lost) =>
     withTurningNodes(async (nodes, clock) => {
       const [own, other] = [connectTo(nodes.kv), connectTo(nodes.kv)];

@@ -18,7 +18,7 @@ class CountingObjects extends MemoryObjectStore {
   }
 }
 
-it('starts with what it knew, and learns what others have done since', async () => {
+it('starts from its checkpoint, and applies what other nodes have committed since', async () => {
   const clock = new TurnClock(5);
   const nodes = await BucketNodes.open(clock);
   let saved: MemoryIndex | undefined;
@@ -37,7 +37,7 @@ it('starts with what it knew, and learns what others have done since', async () 
     const random = seededRandom(1);
     const other = await nodes.start({ maintenanceIntervalMilliseconds: 1000 });
     const change = async (store: BucketStore) => {
-      // Too much for the metadata to have it all.
+      // Too large to be inlined in the metadata.
       for (let i = 0; i < 20; i++) {
         const blobs = Array.from({ length: 20 }, () => random.bytes(100));
         const written = await Promise.all(
@@ -65,7 +65,7 @@ it('starts with what it knew, and learns what others have done since', async () 
     await change(other);
     const deleted = (await other.list({ limit: 50 })).map(({ hash }) => hash);
     await other.delete(deleted);
-    // Packs take the place of what was known.
+    // Packs replace the checkpoint's objects.
     await expect.poll(() => [...nodes.objects.keys()].filter((name) => /\/p\d/.test(name)).length).toBeGreaterThan(0);
     const again = await start(new CountingObjects(nodes.objects));
     const fresh = await nodes.start();

@@ -10,10 +10,10 @@ import { seededRandom } from '../../../support/random.js';
 import { openMemoryKv } from '../../../support/retained.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
-it('gives up all that waits for the metadata when the time of each is over', async () => {
+it('fails each queued change at its own deadline while the metadata is unavailable', async () => {
   const clock = new TurnClock(100);
   const txn = async () => {
-    throw new CairnError('unavailable', 'the metadata does not answer');
+    throw new CairnError('unavailable', 'the metadata does not respond');
   };
   const changes = new SessionChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onOver() {} });
   const began = clock.monotonic();
@@ -23,7 +23,7 @@ it('gives up all that waits for the metadata when the time of each is over', asy
   clock.stop();
 });
 
-it('changes nothing when others have ended the session', async () => {
+it('changes nothing after other nodes have expired the session', async () => {
   const kv = await openMemoryKv();
   const put = (key: Uint8Array, value = key) => ({ kind: 'put', key, value }) as const;
   await kv.txn({ success: [put(sessionKey('a')), put(lastChangeKey('a'), encodeNumber(0))] });

@@ -36,7 +36,7 @@ it('counts all blobs of a lost object as missing on every node, once one read ha
     await expect.poll(() => other.difference).toEqual(none);
   }));
 
-it('finds a lost large object without a read, and a rebuild forgets its blob', () =>
+it('finds a lost large object without a read, and a rebuild deletes its blob', () =>
   withTurningNodes(async (nodes, clock) => {
     const store = await nodes.start(maintained);
     await store.write(large.bytes);
@@ -50,7 +50,7 @@ it('finds a lost large object without a read, and a rebuild forgets its blob', (
 it.each([
   { folder: 'large/', blob: large },
   { folder: 'log/', blob: named(random.bytes(100)) },
-])('takes the mark away when a scrub finds an object below $folder undeleted', ({ folder, blob }) =>
+])('clears the damage mark when a scrub finds an object below $folder restored', ({ folder, blob }) =>
   withTurningNodes(async (nodes) => {
     const store = await nodes.start(maintained);
     await store.write(blob.bytes);
@@ -66,7 +66,7 @@ it.each([
   }),
 );
 
-it('writes the object CAIRN again if the bucket has objects of this metadata, and only then', () =>
+it('rewrites the object CAIRN only if the bucket has objects of this metadata', () =>
   withTurningNodes(async (nodes) => {
     const first = await nodes.start();
     await first.write(large.bytes);
@@ -113,7 +113,7 @@ it('deletes blobs and frees their objects while the bucket refuses every write',
 it.each([
   { code: 'unavailable', relied: 'unavailable' },
   { code: 'no_space', relied: [{ size: large.digest.size }] },
-] as const)('tells readers of known blobs while the metadata fails with $code', ({ code, relied }) =>
+] as const)('reports known blobs to readers while the metadata fails with $code', ({ code, relied }) =>
   withTurningNodes(async (nodes, clock) => {
     const store = await nodes.start(maintained);
     const { digest } = await store.write(large.bytes);
@@ -129,7 +129,7 @@ it.each([
   }),
 );
 
-it('aborts the uploads of sessions that are over, also if they have finished none', () =>
+it('aborts the multipart uploads of ended sessions, even those that completed none', () =>
   withTurningNodes(async (nodes) => {
     const first = await nodes.start();
     await first.write(random.bytes(100));
@@ -153,7 +153,7 @@ it.each([
   { folder: 'large/', blob: large, isRebuilt: false },
   { folder: 'log/', blob: named(random.bytes(100)), isRebuilt: false },
   { folder: 'log/', blob: named(random.bytes(100)), isRebuilt: true },
-])('keeps a standalone blob lost from $folder standalone when a part repairs it (rebuild: $isRebuilt)', (row) =>
+])('keeps a blob lost from $folder standalone when a collectable write repairs it (rebuild: $isRebuilt)', (row) =>
   withTurningNodes(async (nodes) => {
     const { bytes, digest } = row.blob;
     const { hash, size } = digest;

@@ -3,7 +3,7 @@ import type { BlobHash } from '../../../../src/base/digest.js';
 import { BucketNodes } from '../../../support/bucket-nodes.js';
 import { seededRandom } from '../../../support/random.js';
 
-it('finds what is damaged in the bucket, and has it count as missing from then on', async () => {
+it('finds damaged blobs, which then count as missing', async () => {
   const nodes = await BucketNodes.open();
   try {
     const store = await nodes.start();

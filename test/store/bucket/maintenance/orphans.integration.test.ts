@@ -22,7 +22,7 @@ async function endOf(store: BlobStore, { hash, size }: Digest): Promise<Uint8Arr
   }
 }
 
-/** A bucket whose only server has stored two blobs, and stopped, and how to have the next one look for leftovers. */
+/** A bucket whose only server stored two blobs and stopped, with a way to run orphan collection on the next server. */
 async function openUsed() {
   let skipped = 0;
   const nodes = await BucketNodes.open({ ...systemClock, monotonic: () => systemClock.monotonic() + skipped });
@@ -39,7 +39,7 @@ async function openUsed() {
   return { nodes, written, needed, session, sweep };
 }
 
-it('deletes what servers have left that are gone, but nothing that may be all there is of a blob', async () => {
+it('deletes the orphans of ended sessions, but never what may be the only copy of a blob', async () => {
   const { nodes, written, needed, session, sweep } = await openUsed();
   try {
     const left = [`log/${session}/99-1`, `log/${session}/p9-1`];
@@ -65,7 +65,7 @@ it.each<{ name: string; leave: (nodes: BucketNodes, session: string) => void }>(
     leave: (nodes) => nodes.leave(`log/${'f'.repeat(16)}/1-0`, [blobItem(unknown)]),
   },
   {
-    name: 'of a server that had done more than the metadata knows',
+    name: 'that is newer than the metadata',
     leave: (nodes, session) => nodes.leave(`log/${session}/99-1000`, [blobItem(unknown)]),
   },
 ])('deletes nothing when there is an object $name', async ({ leave }) => {

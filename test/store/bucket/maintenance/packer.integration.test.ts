@@ -3,7 +3,7 @@ import { type BlobHash, toHash } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import { Contents, type LogItem } from '../../../../src/store/bucket/format/log-object.js';
 import { choosePack } from '../../../../src/store/bucket/maintenance/packer.js';
-import { noteRecord } from '../../../../src/store/cas/rows/blob-records.js';
+import { encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
 import { BucketNodes, blobItem } from '../../../support/bucket-nodes.js';
 import { seededRandom } from '../../../support/random.js';
 
@@ -19,7 +19,7 @@ describe('choosePack', () => {
     expect(choosePack(objectsOf(Array(1000).fill(10 * kib)))).toHaveLength(limits.bucketPackObjectsCountMax);
   });
 
-  it('takes a large object only along with as many other bytes', () => {
+  it('adds a large object only to a pack that already has as many bytes', () => {
     const large = 8 * kib * kib;
     const small = Array(limits.bucketPackObjectsCountMin).fill(100 * kib);
     expect(choosePack(objectsOf([large, ...small]))).toHaveLength(small.length);
@@ -51,18 +51,18 @@ describe('Packer', () => {
 
   it('leaves objects alone that would stay as large as they are', async () => {
     const dead = blobItem(random.bytes(limits.sharedObjectBlobBytesMax));
-    // As long as there is an older object, it may have what was deleted later.
+    // An older object may still hold a blob that was deleted later.
     await nodes.plant('log/gone/1', [blobItem(random.bytes(10))]);
     await nodes.plant('log/gone/2', randomHashes(30_000).map(deletion));
     await nodes.plant('log/gone/3', [dead]);
     await nodes.plant('log/gone/4', [deletion(dead.entry.hash)]);
     await nodes.start({ maintenanceIntervalMilliseconds: 10, remarksMin: 100_000 });
-    // What was packed is deleted when there is nothing more to pack.
+    // Replaced objects are deleted once there is nothing more to pack.
     await expect.poll(() => nodes.objects.has('log/gone/3')).toBe(false);
     expect(nodes.objects.has('log/gone/2')).toBe(true);
   });
 
-  it('forgets what objects say of other blobs when none says otherwise', async () => {
+  it('drops remarks that no object contradicts', async () => {
     const [kept, deleted] = [blobItem(random.bytes(10)), blobItem(random.bytes(10))];
     const elsewhere = { kind: 'elsewhere', hash: kept.entry.hash, collectable: undefined, damaged: undefined } as const;
     await nodes.plant('log/gone/1', [kept, deleted]);
@@ -78,10 +78,10 @@ describe('Packer', () => {
     expect(stats).toEqual([{ size: 10 }, undefined]);
   });
 
-  it('puts notes side by side', async () => {
+  it('stores key records contiguously', async () => {
     const note = (key: BlobHash, bytes: Uint8Array): LogItem => ({
       entry: { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined },
-      record: noteRecord(key, bytes),
+      record: encodeKeyRecord(key, bytes),
     });
     for (const [i, key] of randomHashes(limits.bucketPackObjectsCountMin).entries()) {
       await nodes.plant(`log/gone/${i}`, [blobItem(random.bytes(10)), note(key, random.bytes(100))]);

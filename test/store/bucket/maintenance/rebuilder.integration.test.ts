@@ -1,4 +1,4 @@
-// What a bucket knows that its metadata has forgotten.
+// Recovers from the bucket what its metadata has lost.
 
 import { expect, it } from 'vitest';
 import type { BlobStore } from '../../../../src/base/blob-store.js';
@@ -21,7 +21,7 @@ class Ledger {
     this.#random = random;
   }
 
-  /** Stores so many blobs, one after the other, so that each has an object, and deletes some of them. */
+  /** Stores blobs one at a time, so that each has its own log object, and deletes some of them. */
   async fill(store: BlobStore, count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       const bytes = this.#random.bytes(i % 10 === 0 ? 2 * limits.sharedObjectBlobBytesMax : 100 + i);
@@ -50,16 +50,16 @@ class Ledger {
 }
 
 const maintained = { maintenanceIntervalMilliseconds: 1000 };
-const isTold = (store: BucketStore) => expect.poll(() => store.difference.forgotten).toBeGreaterThan(0);
+const detectsLoss = (store: BucketStore) => expect.poll(() => store.difference.forgotten).toBeGreaterThan(0);
 
-it('brings back all that metadata from an older backup has forgotten, and deletes nothing before', () =>
+it('recovers everything that restored metadata lacks, and deletes nothing before that', () =>
   withTurningNodes(async (nodes) => {
     const ledger = new Ledger(seededRandom(1));
     const first = await nodes.start(maintained);
     await ledger.fill(first, 20);
     const backup = await nodes.backUp();
     await ledger.fill(first, 30);
-    // What the backup knows has been packed since.
+    // The objects that the backup lists have been packed since.
     await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
     await first.close();
     await nodes.restore(backup);
@@ -68,7 +68,7 @@ it('brings back all that metadata from an older backup has forgotten, and delete
     const named = new Set(items.map(({ key }) => nameAfter(orderPrefix, key)));
     const forgotten = [...nodes.objects.keys()].filter((name) => name.startsWith('log/') && !named.has(name));
     const second = await nodes.start(maintained);
-    await isTold(second);
+    await detectsLoss(second);
     expect(forgotten.filter((name) => !nodes.objects.has(name))).toEqual([]);
     expect((await ledger.findMissing(second)).length).toBeGreaterThan(0);
     expect((await second.rebuild()).blobs).toBeGreaterThan(0);
@@ -79,7 +79,7 @@ it('brings back all that metadata from an older backup has forgotten, and delete
     expect(await ledger.findMissing(third)).toEqual([]);
   }));
 
-it('makes everything anew from the bucket alone, and leaves deleted what was deleted', () =>
+it('rebuilds from the bucket alone, and does not resurrect deleted blobs', () =>
   withTurningNodes(async (nodes) => {
     const ledger = new Ledger(seededRandom(2));
     const first = await nodes.start(maintained);
@@ -95,7 +95,7 @@ it('makes everything anew from the bucket alone, and leaves deleted what was del
     expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 0 });
   }));
 
-it('says which blobs are nowhere, and forgets them', () =>
+it('counts the blobs that are lost, and removes them from the index', () =>
   withTurningNodes(async (nodes) => {
     const ledger = new Ledger(seededRandom(6));
     const first = await nodes.start();
@@ -109,7 +109,7 @@ it('says which blobs are nowhere, and forgets them', () =>
     expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 0 });
   }));
 
-it('forgets nothing that a client of another node stores at that moment', () =>
+it('keeps a lost blob that a client of another node stores concurrently', () =>
   withTurningNodes(async (nodes) => {
     const bytes = seededRandom(6).bytes(100);
     const other = await nodes.start();
@@ -130,7 +130,7 @@ it('forgets nothing that a client of another node stores at that moment', () =>
     expect(await other.stat([digest.hash], { intent: 'keep' })).toEqual([{ size: 100 }]);
   }));
 
-it('does not take for there what was deleted after the backup', () =>
+it('does not report a blob as present that was deleted after the backup', () =>
   withTurningNodes(async (nodes) => {
     const bytes = seededRandom(6).bytes(2 * limits.sharedObjectBlobBytesMax);
     const first = await nodes.start(maintained);

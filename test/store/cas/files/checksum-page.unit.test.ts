@@ -1,4 +1,4 @@
-// A page against brute force: what it lets pass is what was stored, however little of it was read.
+// Checks a page against brute force: the bytes it accepts are those that were stored, however small the read.
 
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
@@ -40,7 +40,7 @@ describe('ChecksumPage', () => {
     expect(verdict(page, blob, range)).toBe('ok');
   });
 
-  itRandom('finds any damage of the bytes it hands out', 4, (random) => {
+  itRandom('detects any damage in the bytes it returns', 4, (random) => {
     const page = new ChecksumPage(0, checksumTable(blob), random.chance(0.5));
     for (let reads = 0; reads < 50; reads++) {
       const range = randomRange(random);
@@ -53,7 +53,7 @@ describe('ChecksumPage', () => {
     }
   });
 
-  it('learns nothing from a damaged block', () => {
+  it('caches nothing from a damaged block', () => {
     const page = new ChecksumPage(0, checksumTable(blob), true);
     const damaged = blob.slice();
     damaged[blockBytes - 1]! ^= 1;
@@ -71,7 +71,7 @@ describe('ChecksumPage', () => {
     }
   });
 
-  it('goes on checking the whole of a block with a piece whose checksum is 0', () => {
+  it('keeps verifying a block whole if one piece has the checksum 0', () => {
     const bytes = seededRandom(2).bytes(blockBytes);
     bytes.set(pieceWithChecksum0());
     const page = new ChecksumPage(0, checksumTable(bytes), true);
@@ -84,7 +84,7 @@ describe('ChecksumPage', () => {
   });
 });
 
-/** Its last four bytes make it so: a CRC-32 passes through all values as they do, and is linear in them. */
+/** Solves for the last four bytes: CRC-32 is a linear bijection in them. */
 function pieceWithChecksum0(): Uint8Array {
   const piece = new Uint8Array(blockPieceBytes);
   const tail = new DataView(piece.buffer, blockPieceBytes - 4);

@@ -1,5 +1,5 @@
-// Files of large blobs that stay open between readers: when they are shared, when they are closed, and that no deleted or
-// damaged byte comes out of them. For the store itself and for a thread beside it.
+// The open-file cache of large blobs, in the main thread and in a worker: when files are shared and closed, and that
+// they never serve deleted or damaged bytes.
 
 import { open, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,10 +22,10 @@ const { blockBytes } = limits;
 const size = 6 * blockBytes + 10;
 const [bytes, otherBytes] = [seededRandom(1).bytes(size), seededRandom(2).bytes(size)];
 
-/** Knows which files are open. */
+/** Tracks which files are open. */
 class WatchedFiles {
   readonly paths: string[] = [];
-  /** Large blobs' files that were opened for reading so far. */
+  /** The number of times a large blob's file was opened for reading. */
   opened = 0;
 
   readonly fs: FileSystem = {
@@ -70,12 +70,12 @@ function isLarge(path: string): boolean {
 
 interface Bench {
   readonly directory: string;
-  /** Where blobs are opened. */
+  /** The store that opens blobs. */
   readonly store: BlobStore;
-  /** Where they are written and deleted. */
+  /** The store that writes and deletes them. */
   readonly owner: LocalStore;
   readonly clock: ManualClock;
-  /** Of `store` alone, when that is not the owner. */
+  /** Closes only `store`, if that is a worker's. */
   readonly files: WatchedFiles;
 }
 
@@ -122,7 +122,7 @@ function filesOf(directory: string, hash: BlobHash): Promise<string[]> {
   return readdir(join(directory, 'large', hashHex(hash).slice(0, 2)));
 }
 
-/** Resolves once a condition holds that nobody announces. */
+/** Polls until a condition holds. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -143,14 +143,14 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       expect(files).toMatchObject({ opened: 1, large: 1 });
     }));
 
-  it('ends up with one file when many open it at once', () =>
+  it('keeps one file after concurrent opens', () =>
     withStore(kind, async ({ store, owner, files }) => {
       const { digest } = await owner.write(bytes);
       await Promise.all(Array.from({ length: 20 }, () => readOnce(store, digest)));
       expect(files.large).toBe(1);
     }));
 
-  it('closes a file that nobody has read for long, and no other', () =>
+  it('closes only the files that stay idle', () =>
     withStore(kind, async ({ store, owner, clock, files }) => {
       const idle = limits.openLargeFileIdleMilliseconds;
       const [one, other] = [(await owner.write(bytes)).digest, (await owner.write(otherBytes)).digest];
@@ -173,7 +173,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       expect(files.opened).toBe(3);
     }));
 
-  it('serves no deleted blob, and frees its file at once', () =>
+  it('serves no deleted blob, and frees its file immediately', () =>
     withStore(kind, async ({ directory, store, owner, files }) => {
       const { digest } = await owner.write(bytes);
       await readOnce(store, digest);
@@ -184,7 +184,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       expect(await filesOf(directory, digest.hash)).toEqual([]);
     }));
 
-  it('lets a reader finish when the blob is deleted and stored again, and no new one join it', () =>
+  it('lets a reader finish when the blob is deleted and stored again, but gives new readers the new file', () =>
     withStore(kind, async ({ store, owner, files }) => {
       const { digest } = await owner.write(bytes);
       const held = await opened(store, digest);
@@ -217,7 +217,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       }
     }));
 
-  it('finds damage that came after a block was read, and opens the file anew', () =>
+  it('detects damage that appears after a block was read, and reopens the file', () =>
     withStore(kind, async ({ store, owner, files }) => {
       const { digest } = await owner.write(bytes);
       const handle = await opened(store, digest);
@@ -241,7 +241,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       expect(await codeOf(store.open(digest.hash))).toBe('corrupt');
     }));
 
-  it('stays readable for who has it when its store closes, and is closed then', () =>
+  it('keeps a file readable after its store closes, and closes it with its last reader', () =>
     withStore(kind, async ({ store, owner, files }) => {
       const { digest } = await owner.write(bytes);
       const held = await opened(store, digest);
@@ -253,7 +253,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       expect(files.large).toBe(0);
     }));
 
-  it('keeps a bounded number open, and refuses nobody beyond it', () =>
+  it('limits the number of cached files without refusing readers', () =>
     withStore(kind, async ({ store, owner, files }) => {
       const count = limits.openLargeFilesCountMax + 3;
       const all = Array.from({ length: count }, (_, i) => {
@@ -268,7 +268,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       for (const [i, handle] of held.entries()) await expectRange(handle, all[i]!, 5, blockBytes + 5);
       for (const handle of held) await handle.close();
       expect(files.large).toBe(limits.openLargeFilesCountMax);
-      // The longest unused makes room.
+      // The least recently used file is evicted.
       await readOnce(store, digests.at(-1)!, all.at(-1)!);
       await until(() => files.large === limits.openLargeFilesCountMax);
       const before = files.opened;
@@ -278,7 +278,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       expect(files.opened).toBe(before + 1);
     }));
 
-  it('holds no segment that compaction has emptied, and finds the blob where it went', () =>
+  it('pins no compacted segment, and finds the blob at its new location', () =>
     withStore(kind, async ({ directory, store, owner, clock, files }) => {
       const { digest } = await owner.write(bytes);
       const { digest: other } = await owner.write(otherBytes);
@@ -291,7 +291,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
       await readOnce(store, digest);
       const handle = await opened(store, digest);
       await expectRange(handle, bytes, 0, 10);
-      // Not read, its checksums are still in the log alone.
+      // Before the first read, its checksums are only in the log.
       await (await opened(store, other)).close();
       await owner.delete(dead);
       const log = join(directory, 'log');
@@ -310,7 +310,7 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 });
 
-it('takes a blob that was stored again for another, also before it hears that the first was deleted', () =>
+it('does not serve the old file of a blob that was stored again, even before it learns of the delete', () =>
   withDirectory(async (directory) => {
     const files = new WatchedFiles();
     const owner = await openStoreIn(directory);

@@ -1,4 +1,4 @@
-// Both staging areas, from outside; what a crash leaves of one is tested with the sessions, in test/fault/.
+// Tests both staging areas through their interface. Crashes are tested with upload sessions, in test/fault/.
 
 import { describe, expect, it } from 'vitest';
 import type { StagingArea } from '../../../../src/base/staging.js';
@@ -29,7 +29,7 @@ describe.each(areas)('a staging area: $name', ({ create }) => {
     await again.close();
   });
 
-  it('cuts off what lies behind the size asked for, and goes on there', async () => {
+  it('truncates to the requested size, and appends from there', async () => {
     const area = await create();
     const staged = (await area.open('one', 0))!;
     await staged.append(text('abcdef'));

@@ -38,7 +38,7 @@ async function* source(count = pieces): AsyncGenerator<Uint8Array> {
 
 const names = () => operations.map(({ name }) => name).filter((name) => name === 'write' || name === 'sync');
 
-it('brings a large blob to the disk while it comes, and syncs a smaller one once', async () => {
+it('syncs a large blob while it arrives, and a smaller one once', async () => {
   const opened = await open('disk');
   await opened.write(source());
   expect(names().filter((name) => name === 'sync')).toHaveLength(3);
@@ -48,12 +48,12 @@ it('brings a large blob to the disk while it comes, and syncs a smaller one once
   expect(names().filter((name) => name === 'sync')).toHaveLength(1);
 });
 
-it('syncs nothing ahead where nothing is promised to be on the disk', async () => {
+it('does not sync ahead in memory durability', async () => {
   await (await open('memory')).write(source());
   expect(names()).not.toContain('sync');
 });
 
-it.each([1, 2])('gives up a blob when sync %i of its file fails, and takes it when it comes again', async (failing) => {
+it.each([1, 2])('discards a blob if sync %i of its file fails, and accepts a retry', async (failing) => {
   const opened = await open('disk');
   let syncs = 0;
   disk.fs.inject = ({ name, path }) =>

@@ -4,7 +4,7 @@ import { TemporaryFiles } from '../../../../src/store/cas/files/temporary-files.
 import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { seededRandom } from '../../../support/random.js';
 
-it('removes a file whose close fails, and says so', async () => {
+it('removes a file whose close fails, and reports the error', async () => {
   const fs = new FaultFileSystem();
   const files = new TemporaryFiles(fs, seededRandom(1), '/data');
   await files.empty();

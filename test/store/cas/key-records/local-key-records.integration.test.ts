@@ -1,4 +1,4 @@
-// Notes lie among the blobs, and neither gets in the way of the other.
+// Key records share the log with blobs, and neither affects the other.
 
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ const note = (name: string, content: string) => ({ key: keyOf(name), bytes: Buff
 const read = async ({ keyRecords }: LocalStore, ...names: string[]) =>
   (await keyRecords.read(names.map(keyOf))).map(text);
 
-it('the last note under a key counts, also after a restart without the index', () =>
+it('the last write of a key wins, even after a restart without the index', () =>
   withDirectory(async (directory) => {
     let store = await openStoreIn(directory);
     await store.keyRecords.write([note('a', '1'), note('b', '1')]);
@@ -35,11 +35,11 @@ it('the last note under a key counts, also after a restart without the index', (
     await store.close();
   }));
 
-it('is no blob to whoever asks for one', () =>
+it('is invisible to blob operations', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     const { digest } = await store.write(Buffer.from('a blob'));
-    await store.keyRecords.write([note('a', 'a note')]);
+    await store.keyRecords.write([note('a', 'a value')]);
     const key = keyOf('a');
     expect(await store.stat([key])).toEqual([undefined]);
     expect(await store.open(key)).toBeUndefined();
@@ -49,11 +49,11 @@ it('is no blob to whoever asks for one', () =>
     expect(await store.usage()).toEqual({ blobs: 1, bytes: 6 });
     expect(await store.keyRecords.read([digest.hash])).toEqual([undefined]);
     expect(await store.keyRecords.delete([digest.hash])).toEqual([false]);
-    expect(await read(store, 'a')).toEqual(['a note']);
+    expect(await read(store, 'a')).toEqual(['a value']);
     await store.close();
   }));
 
-it('looks for the notes of one part among the blobs of that part alone', () =>
+it('scans only one hash range when it checks that range', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     const blobs = Array.from({ length: 3 * limits.indexStepRowsMax }, (_, index) => Buffer.from(`${index}`));
@@ -65,7 +65,7 @@ it('looks for the notes of one part among the blobs of that part alone', () =>
     await store.close();
   }));
 
-it('keeps the newest bytes of a note that is written again while its segment is compacted', () =>
+it('keeps the newest value of a key that is overwritten during compaction', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory, { segmentBytesTarget: 64 * 1024 });
     const random = seededRandom(3);
@@ -93,7 +93,7 @@ it('keeps the newest bytes of a note that is written again while its segment is 
     await again.close();
   }));
 
-it('drops only notes that are as they were found, and that nobody holds', () =>
+it('drops only key records that are unchanged and not held', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     await store.keyRecords.write([note('stale', '1'), note('held', '1'), note('new', '1')]);

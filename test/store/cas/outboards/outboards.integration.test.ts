@@ -1,4 +1,4 @@
-// Outboards beside a store on a real disk: when files appear and disappear, and that nobody trusts them.
+// Outboards on a real disk: when their files are created and removed, and that their contents are never trusted.
 
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -55,7 +55,7 @@ async function slice(outboards: Outboards, bytes = blob): Promise<Uint8Array> {
   }
 }
 
-/** The same by an earlier process, which has left its file and keeps nothing open. */
+/** The same from an earlier process, which leaves only its file. */
 async function earlierSlice(store: LocalStore, directory: string): Promise<Uint8Array> {
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random: systemRandom });
   try {
@@ -65,7 +65,7 @@ async function earlierSlice(store: LocalStore, directory: string): Promise<Uint8
   }
 }
 
-it('keeps those of large blobs alone, in one file each', () =>
+it('stores a file for each large blob, and none for others', () =>
   withStore(async (store, outboards, directory) => {
     const small = blob.subarray(0, 2 ** 20);
     await store.write(small);
@@ -83,7 +83,7 @@ it.each([
   ['ends early', (bytes: Buffer) => bytes.subarray(0, 64)],
   ['is empty', () => Buffer.alloc(0)],
   ['is all zeros', (bytes: Buffer) => bytes.fill(0)],
-])('makes a file anew that %s', (_, damage) =>
+])('rebuilds a file that %s', (_, damage) =>
   withStore(async (store, outboards, directory) => {
     const whole = await earlierSlice(store, directory);
     const path = join(directory, 'outboards', (await filesIn(directory))[0]!);
@@ -94,7 +94,7 @@ it.each([
   }),
 );
 
-it('makes a file anew that cannot be read', () =>
+it('rebuilds an unreadable file', () =>
   withStore(async (store, _, directory) => {
     const whole = await earlierSlice(store, directory);
     let failures = 0;
@@ -114,7 +114,7 @@ it('makes a file anew that cannot be read', () =>
     expect(failures).toBe(1);
   }));
 
-it('makes files that were deleted anew, and sweeps those of blobs that are gone', () =>
+it('rebuilds deleted files, and removes those of deleted blobs', () =>
   withStore(async (store, outboards, directory) => {
     await earlierSlice(store, directory);
     await rm(join(directory, 'outboards'), { recursive: true });
@@ -128,7 +128,7 @@ it('makes files that were deleted anew, and sweeps those of blobs that are gone'
     expect(await filesIn(directory)).toEqual([]);
   }));
 
-it('keeps files open for later slices, but for a limit and for deleted blobs', () =>
+it('keeps a limited number of files open for later slices, and closes those of deleted blobs', () =>
   withStore(async (store, _, directory) => {
     let openCount = 0;
     let openedCount = 0;
@@ -155,9 +155,9 @@ it('keeps files open for later slices, but for a limit and for deleted blobs', (
     expect(openCount).toBe(0);
   }));
 
-it('leaves no file of a blob that is deleted while its file is made', () =>
+it('leaves no file for a blob that is deleted during the build', () =>
   withStore(async (store, _, directory) => {
-    /** The blob is deleted, and its file removed, after its last byte was read and before the file is there. */
+    /** Deletes the blob and its file after the last byte is read, but before the new file is in place. */
     class DeletingStore extends ForwardingStore {
       override async open(hash: BlobHash): Promise<BlobHandle> {
         const handle = (await store.open(hash))!;
@@ -176,7 +176,7 @@ it('leaves no file of a blob that is deleted while its file is made', () =>
     expect(await filesIn(directory)).toEqual([]);
   }));
 
-it('lets a caller leave who waits, and goes on for others', () =>
+it('lets one waiting caller cancel, and continues for the others', () =>
   withStore(async (_store, outboards) => {
     const leaving = new AbortController();
     const left = outboards.open(digest, leaving.signal);

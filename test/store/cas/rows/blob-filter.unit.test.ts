@@ -12,7 +12,7 @@ function strangers(filter: BlobFilter, random: SeededRandom, make: (random: Seed
 
 const anyHash = (random: SeededRandom) => toHash(random.bytes(32));
 
-/** As on a node that owns one placement group. */
+/** As on a node that has a single partition. */
 const nearHash = (random: SeededRandom) => {
   const hash = toHash(random.bytes(32));
   hash.fill(7, 0, 8);
@@ -23,7 +23,7 @@ describe('BlobFilter', () => {
   it.each([
     ['any hashes', anyHash],
     ['hashes with the same beginning', nearHash],
-  ])('knows %s, and few strangers at ten bits for each', (_, make) => {
+  ])('holds %s, with few false positives at ten bits each', (_, make) => {
     const random = seededRandom(1);
     const filter = new BlobFilter(25_000 - (25_000 % filterBlockBytes));
     const hashes = Array.from({ length: 20_000 }, () => make(random));
@@ -33,7 +33,7 @@ describe('BlobFilter', () => {
     expect(strangers(filter, random, make)).toBeLessThan(0.02);
   });
 
-  it('knows its own also when there are far too many, and no stranger when it is empty', () => {
+  it('has no false negatives when overloaded, and no false positives when empty', () => {
     const random = seededRandom(1);
     const filter = new BlobFilter(filterBlockBytes);
     expect(strangers(filter, random, anyHash)).toBe(0);
@@ -42,7 +42,7 @@ describe('BlobFilter', () => {
     expect(hashes.every((hash) => filter.mayHold(hash))).toBe(true);
   });
 
-  it('can be made again from its bytes', () => {
+  it('can be restored from its bytes', () => {
     const random = seededRandom(1);
     const filter = new BlobFilter(2 * filterBlockBytes);
     const hash = anyHash(random);

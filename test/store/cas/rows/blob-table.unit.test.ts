@@ -16,7 +16,7 @@ function randomRow(random: SeededRandom): BlobRow {
   };
 }
 
-/** Hashes that all belong into one shard, with homes spread over it or all at its end. */
+/** Hashes of one shard, with home slots spread over it or all at its end. */
 function hashesOfOneShard(random: SeededRandom, table: BlobTable, count: number, homes: 'spread' | 'end'): BlobHash[] {
   const [a, b] = table.secret;
   const wanted = random.below(shardCount);
@@ -66,7 +66,7 @@ const universes: { name: string; hashes: (random: SeededRandom, table: BlobTable
 
 describe('BlobTable', () => {
   describe.each(universes)('with $name', ({ hashes: make }) => {
-    itRandom('does what a map does', 1, (random) => {
+    itRandom('behaves like a map', 1, (random) => {
       const table = BlobTable.create(random);
       const hashes = make(random, table);
       const oracle = new Map<string, { hash: BlobHash; row: BlobRow }>();
@@ -89,7 +89,7 @@ describe('BlobTable', () => {
     });
   });
 
-  test('a hash that differs in a single bit is another', () => {
+  test('distinguishes hashes that differ in one bit', () => {
     const random = seededRandom(1);
     const table = BlobTable.create(random);
     const hash = toHash(random.bytes(32));
@@ -102,7 +102,7 @@ describe('BlobTable', () => {
     expect(table.sizeOf(toHash(new Uint8Array(32)))).toBe(-1);
   });
 
-  test('the largest row comes back whole', () => {
+  test('round-trips the largest row', () => {
     const table = BlobTable.create(seededRandom(1));
     const hash = toHash(new Uint8Array(32).fill(255));
     const largest = { size: 2 ** 48 - 1, segment: 2 ** 32 - 1, offset: 2 ** 32 - 1, large: true };
@@ -110,7 +110,7 @@ describe('BlobTable', () => {
     expect(table.get(hash)).toEqual(largest);
   });
 
-  test('the hash of zeros is a hash like others', () => {
+  test('handles the all-zero hash', () => {
     const table = BlobTable.create(seededRandom(1));
     const zeros = toHash(new Uint8Array(32));
     table.set(zeros, row(0));
@@ -132,7 +132,7 @@ describe('BlobTable', () => {
     expect(table.count).toBe(0);
   });
 
-  test('costs nothing empty, little when small, and gives memory back', () => {
+  test('uses no memory when empty, little when small, and releases it', () => {
     const random = seededRandom(1);
     const table = BlobTable.create(random);
     expect(table.byteLength).toBe(0);
@@ -146,11 +146,11 @@ describe('BlobTable', () => {
     expect(table.byteLength).toBeLessThanOrEqual(shardCount * 16 * slotBytes);
   });
 
-  test('many blobs take at most 64 bytes each, and all are there', () => {
+  test('stores many blobs in at most 64 bytes each', () => {
     const count = 300_000;
     const seed = 1;
     const table = BlobTable.create(seededRandom(seed));
-    // Hashes come again from the same seed, so that they need not be kept.
+    // Regenerate the hashes from the seed instead of storing them.
     let random = seededRandom(seed);
     for (let i = 0; i < count; i++) {
       table.set(toHash(random.bytes(32)), row(i));
@@ -181,7 +181,7 @@ describe('BlobTable', () => {
     }
   });
 
-  test('drops rows that may go, one at a time, and no others', () => {
+  test('evicts only evictable rows, one at a time', () => {
     const random = seededRandom(1);
     const table = BlobTable.create(random);
     const hashes = hashesOfOneShard(random, table, 100, 'spread');
@@ -196,7 +196,7 @@ describe('BlobTable', () => {
     expect(table.dropOne((shard + 1) % shardCount, () => true)).toBe(false);
   });
 
-  test('tells which rows point into a segment, and gives its slots away', () => {
+  test('lists the rows that point into a segment, and exports its slots', () => {
     const random = seededRandom(1);
     const table = BlobTable.create(random);
     const rows = new Map<string, BlobRow>();
@@ -215,7 +215,7 @@ describe('BlobTable', () => {
     expect(new Map(slots.map(({ hash, row }) => [hashHex(hash), row]))).toEqual(rows);
   });
 
-  test('takes over the shards of a table with its secret, and no others', () => {
+  test('adopts shards only from a table with the same secret', () => {
     const random = seededRandom(1);
     const table = BlobTable.create(random);
     const oracle = new Map<string, { hash: BlobHash; row: BlobRow }>();

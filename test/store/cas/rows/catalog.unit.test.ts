@@ -1,4 +1,4 @@
-// The catalog over an index in memory, beside a log that the test plays.
+// Tests the catalog over an in-memory index and a fake log.
 
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -42,7 +42,7 @@ class Played {
 }
 
 describe('the catalog', () => {
-  it('comes to the end of a flush, however much is stored beside it', async () => {
+  it('finishes a flush despite concurrent writes', async () => {
     const play = new Played();
     play.place(10_000);
     let isDone = false;
@@ -59,20 +59,20 @@ describe('the catalog', () => {
     expect(play.index.batchCount).toBe(1);
   });
 
-  it('lists what the index has refused, also while it is asked to take it once more', async () => {
+  it('lists rows that the index has refused, even while a retry is in flight', async () => {
     const play = new Played();
     const hashes = play.place(3);
     const { apply, list } = play.index;
-    let letGo = () => {};
+    let release = () => {};
     play.index.apply = async () => {
-      throw new CairnError('no_space', 'the index has no room');
+      throw new CairnError('no_space', 'the disk is full');
     };
     let listing = () => {};
     const isListing = new Promise<void>((resolve) => {
       listing = resolve;
     });
     const held = new Promise<void>((resolve) => {
-      letGo = resolve;
+      release = resolve;
     });
     play.index.list = async (after, limit) => {
       const found = await list.call(play.index, after, limit);
@@ -87,7 +87,7 @@ describe('the catalog', () => {
       await apply.call(play.index, changes, position);
     };
     const flushing = play.catalog.flush();
-    letGo();
+    release();
     expect((await listed).map(({ hash }) => Buffer.from(hash).toString('hex'))).toEqual(
       hashes.map((hash) => Buffer.from(hash).toString('hex')).sort(),
     );

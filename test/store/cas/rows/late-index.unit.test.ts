@@ -5,7 +5,7 @@ import type { IndexHome } from '../../../../src/store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../../../src/store/cas/rows/late-index.js';
 import { MemoryIndex } from '../../../support/memory-index.js';
 
-it('throws away what there was, and takes nothing before it may open', async () => {
+it('deletes the old index, and refuses batches until it may open', async () => {
   const hash = toHash(new Uint8Array(32).fill(1));
   const row = { size: 1, segment: 1, offset: 4096, large: false };
   const at = { segment: 1, offset: 5000 };

@@ -85,7 +85,7 @@ describe.each(kinds)('$name', ({ open, reopen }) => {
     await index.close();
   });
 
-  itRandom('does what a map does, across reopening', 1, async (random) => {
+  itRandom('behaves like a map, across reopening', 1, async (random) => {
     const hashes = Array.from({ length: 60 }, () => toHash(random.bytes(32)));
     const oracle = new Map<string, IndexEntry>();
     let index = await open();
@@ -110,7 +110,7 @@ describe.each(kinds)('$name', ({ open, reopen }) => {
     await LevelIndex.destroy(directory);
   });
 
-  test('entries are those of the moment it was asked', async () => {
+  test('lists entries as of the call', async () => {
     const index = await open();
     await index.apply([{ hash: hashOf(1), row: row(1) }], at(1, 1));
     const walk = index.entries()[Symbol.asyncIterator]();
@@ -148,7 +148,7 @@ describe('LevelIndex on disk', () => {
     await index.close();
   });
 
-  test('a second opener is told that the index is in use', async () => {
+  test('refuses a second opener', async () => {
     const index = await LevelIndex.open(directory);
     expect(await codeOf(() => LevelIndex.open(directory))).toBe('unavailable');
     await index.close();
@@ -169,7 +169,7 @@ describe('LevelIndex on disk', () => {
     await fresh.close();
   });
 
-  test('a deletion that was broken off leaves an index that counts as damaged', async () => {
+  test('counts as damaged after an interrupted destroy', async () => {
     const index = await LevelIndex.open(directory);
     await index.apply([{ hash: hashOf(1), row: row(1) }], at(1, 1));
     await index.close();
@@ -191,7 +191,7 @@ describe('LevelIndex on disk', () => {
     expect(await readdir(root)).toEqual([]);
   });
 
-  test('a process that dies while it reads all rows leaves an index that counts as damaged', async () => {
+  test('counts as damaged if the process dies during a full scan', async () => {
     const index = await LevelIndex.open(directory);
     await index.apply([{ hash: hashOf(1), row: row(1) }], at(1, 1));
     const walk = index.entries()[Symbol.asyncIterator]();
@@ -238,7 +238,7 @@ describe('LevelIndex on disk', () => {
       },
     },
     {
-      name: 'an older row come back',
+      name: 'a resurrected older row',
       async meddle(db) {
         const key = encodeRowKey(hashOf(1));
         const old = (await db.get(key))!;
@@ -251,7 +251,7 @@ describe('LevelIndex on disk', () => {
       },
     },
   ];
-  test.each(meddling)('tells $name', async ({ meddle }) => {
+  test.each(meddling)('detects $name', async ({ meddle }) => {
     const index = await LevelIndex.open(directory);
     await index.apply(
       [
@@ -267,7 +267,7 @@ describe('LevelIndex on disk', () => {
     expect(await codeOf(readAll)).toBe('corrupt');
   });
 
-  test('is made anew at the next start, whoever has met damage in it, and not before', async () => {
+  test('is rebuilt at the next start once any call has found damage, and not before', async () => {
     const reading: readonly ((index: LevelIndex) => unknown)[] = [
       (index) => index.rowNow(hashOf(1)),
       (index) => index.rows([hashOf(1)]),
@@ -301,7 +301,7 @@ describe('LevelIndex on disk', () => {
 
   let corrupt = 0;
   itRandom(
-    'damaged files read as corrupt or as the index once was',
+    'damaged files read as corrupt or as an earlier state',
     10,
     async (random) => {
       const hashes = Array.from({ length: 200 }, () => toHash(random.bytes(32)));

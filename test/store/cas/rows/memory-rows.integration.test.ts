@@ -1,5 +1,5 @@
-// A store whose rows do not all fit into memory answers as one where they do, through restarts of every kind. The oracle is
-// a map.
+// A store whose rows do not all fit in memory behaves like one whose rows do, across all kinds of restart. The oracle
+// is a map.
 
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ interface Life {
 function open(directory: string, random: SeededRandom): Promise<LocalStore> {
   return openStoreIn(directory, {
     segmentBytesTarget,
-    // No row; some two hundred; all of them.
+    // Space for no rows, about two hundred, or all.
     indexMemoryBytes: random.pick([0, 16_384, 2 ** 26]),
     tableSaveChangesMin: random.pick([1, 100, 10_000]),
     maintenanceIntervalMilliseconds: 1,
@@ -36,7 +36,7 @@ async function write({ store, stored, random }: Life): Promise<void> {
     const bytes = random.bytes(random.pick([1, 40, 200]));
     return { bytes, digest: digestBlob(bytes) };
   });
-  for (const answer of await store.writeMany(blobs)) expect(answer).not.toBeInstanceOf(Error);
+  for (const result of await store.writeMany(blobs)) expect(result).not.toBeInstanceOf(Error);
   for (const { digest } of blobs) stored.set(hashHex(digest.hash), digest);
 }
 
@@ -87,7 +87,7 @@ async function checkAll({ store, stored }: Life): Promise<void> {
   expect(await store.usage()).toEqual({ blobs: stored.size, bytes });
 }
 
-/** LevelDB removes files whenever it has merged some: a copy that misses one begins again. */
+/** LevelDB removes files after a compaction, so retry a copy that misses one. */
 async function copyInUse(directory: string, copy: string): Promise<void> {
   for (;;) {
     try {
@@ -106,7 +106,7 @@ async function restart(life: Life): Promise<void> {
     life.store = await open(life.directory, random);
     return;
   }
-  // What a killed process leaves: its files as they are, at a moment when nothing is being written.
+  // Simulates a crash: copies the files while nothing is being written.
   await life.store.close();
   life.store = await openStoreIn(life.directory, { segmentBytesTarget, indexMemoryBytes: random.pick([0, 2 ** 26]) });
   await write(life);
@@ -121,7 +121,7 @@ async function restart(life: Life): Promise<void> {
 }
 
 describe('a store with little memory for its index', () => {
-  itRandom('does what a map does', 1, async (random) => {
+  itRandom('behaves like a map', 1, async (random) => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-test-'));
     const life: Life = { random, stored: new Map(), directory, store: await open(directory, random) };
     for (let step = 0; step < 40; step++) {

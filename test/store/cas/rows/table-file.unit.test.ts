@@ -39,7 +39,7 @@ async function fileSystem(): Promise<FaultFileSystem> {
   return fs;
 }
 
-/** A file system whose writes are counted and let a test act in between. */
+/** A file system that counts writes and lets a test act between them. */
 function watchingWrites(fs: FileSystem, onWrite: (bytes: number) => void): FileSystem {
   return new Proxy(fs, {
     get(target, name) {
@@ -79,8 +79,8 @@ async function put(fs: FileSystem, bytes: Uint8Array): Promise<void> {
   await file.close();
 }
 
-describe('a saved table', () => {
-  test.each([0, 1, 700, 20_000])('comes back with %i rows and its position', async (count) => {
+describe('a table checkpoint', () => {
+  test.each([0, 1, 700, 20_000])('round-trips %i rows and its position', async (count) => {
     const random = seededRandom(count);
     const fs = await fileSystem();
     const table = randomTable(random, count);
@@ -94,17 +94,17 @@ describe('a saved table', () => {
     const loaded = await loadTable(fs, path);
     expect(loaded?.position).toEqual(position);
     expectSame(loaded?.table, table);
-    // It is a table to go on with.
+    // The loaded table is usable.
     for (let i = 0; i < 5000; i++)
       loaded?.table.set(toHash(random.bytes(32)), { size: 1, segment: 1, offset: 0, large: false });
     expect(loaded?.table.count).toBe(count + 5000);
   });
 
-  test('absent is undefined', async () => {
+  test('loads as undefined if absent', async () => {
     expect(await loadTable(await fileSystem(), path)).toBeUndefined();
   });
 
-  itRandom('changes meanwhile may be in it or not, and everything else is', 1, async (random) => {
+  itRandom('may or may not include concurrent changes, and includes everything else', 1, async (random) => {
     const fs = await fileSystem();
     const table = randomTable(random, 40_000);
     const before = rowsOf(table);
@@ -131,7 +131,7 @@ describe('a saved table', () => {
     expect(got).toEqual(before);
   });
 
-  itRandom('damaged bytes are undefined, wherever they are', 1, async (random) => {
+  itRandom('loads as undefined if any byte is damaged', 1, async (random) => {
     const fs = await fileSystem();
     await saveTable(fs, path, tableSource(randomTable(random, 100), position));
     const whole = await readAll(fs);
@@ -139,7 +139,7 @@ describe('a saved table', () => {
     expect(await loadTable(fs, path)).toBeDefined();
     for (let round = 0; round < 100; round++) {
       const bytes = whole.slice();
-      // Half the damage goes into the first headers, where one byte decides most.
+      // Half of the damage goes to the first headers, where each byte matters most.
       const at = random.below(random.chance(0.5) ? 128 : bytes.length);
       bytes[at]! ^= random.between(1, 255);
       await put(fs, bytes);
@@ -154,13 +154,13 @@ describe('a saved table', () => {
     expect(await loadTable(fs, path)).toBeUndefined();
   });
 
-  itRandom('random bytes are undefined', 50, async (random) => {
+  itRandom('loads as undefined from random bytes', 50, async (random) => {
     const fs = await fileSystem();
     await put(fs, random.bytes(random.below(3000)));
     expect(await loadTable(fs, path)).toBeUndefined();
   });
 
-  test('a shard of another file is undefined', async () => {
+  test('loads as undefined with a shard from another file', async () => {
     const fs = await fileSystem();
     const table = randomTable(seededRandom(3), 0);
     await saveTable(fs, path, tableSource(table, position));

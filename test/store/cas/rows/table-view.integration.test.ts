@@ -15,7 +15,7 @@ function rowOf(number: number) {
 }
 
 describe('TableView', () => {
-  it('sees every change, also those that move a shard it was told of', () => {
+  it('sees every change, including reported shard moves', () => {
     const table = BlobTable.create(seededRandom(1));
     const moves: [number, ShardBuffer][] = [];
     const view = new TableView(table.share((shard, moved) => moves.push([shard, moved])));
@@ -29,16 +29,16 @@ describe('TableView', () => {
     for (let i = 0; i < 20_000; i++) expect(view.find(hashOf(i))).toEqual(i % 2 === 0 ? undefined : rowOf(i));
   });
 
-  it('is handed a table that is full already', () => {
+  it('reads a table that was filled before it was shared', () => {
     const table = BlobTable.create(seededRandom(2));
     for (let i = 0; i < 5000; i++) table.set(hashOf(i), rowOf(i));
     const view = new TableView(table.share(() => {}));
     for (let i = 0; i < 5000; i++) expect(view.find(hashOf(i))).toEqual(rowOf(i));
   });
 
-  it('never finds half a change while another thread makes them', async () => {
+  it('never sees a partial change by another thread', async () => {
     const table = BlobTable.create(seededRandom(3));
-    // All in one shard, so that their runs are long. Those with an even index stay, but are moved about by the others.
+    // All in one shard, for long probe runs. Those with an even index stay, but the others shift them.
     const hashes: BlobHash[] = [];
     for (let i = 0; hashes.length < 64; i++) {
       if (shardOfMix(mixHash(hashOf(i), ...table.secret)) === 0) hashes.push(hashOf(i));
@@ -72,10 +72,10 @@ describe('TableView', () => {
         },
       },
     );
-    const told = () => new Promise((resolve) => reader.once('message', resolve));
-    expect(await told()).toBe('begun');
+    const events = () => new Promise((resolve) => reader.once('message', resolve));
+    expect(await events()).toBe('begun');
     const random = seededRandom(4);
-    const seen = told();
+    const seen = events();
     for (let round = 0; round < 500; round++) {
       for (const byte of random.bytes(256)) {
         const index = byte % hashes.length;

@@ -1,4 +1,4 @@
-// What is read when, over a store that only says what it was asked. The clock is the test's.
+// Tests the scrubber's schedule with a fake store and a fake clock.
 
 import { expect, it } from 'vitest';
 import { BackgroundTime } from '../../../../src/base/async/background-time.js';
@@ -7,13 +7,13 @@ import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { Scrubber, type ScrubberDeps } from '../../../../src/store/cas/scrub/scrubber.js';
-import { type ScrubRecord, scrubPartCount } from '../../../../src/store/cas/scrub-record.js';
+import { type ScrubRecord, scrubRangeCount } from '../../../../src/store/cas/scrub-record.js';
 import type { BlobCondition, OnRead } from '../../../../src/store/cas/verify-blob.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 
 const roundTime = limits.scrubRoundMilliseconds;
-const partTime = roundTime / scrubPartCount;
+const rangeTime = roundTime / scrubRangeCount;
 
 class AskedStore {
   readonly digests: Digest[];
@@ -21,7 +21,7 @@ class AskedStore {
   read: string[] = [];
   bytesRead = 0;
   damagedCount = 0;
-  answer: (hash: BlobHash) => BlobCondition = () => 'whole';
+  result: (hash: BlobHash) => BlobCondition = () => 'whole';
 
   constructor(count: number, size = 10) {
     const random = seededRandom(4);
@@ -45,11 +45,11 @@ class AskedStore {
       this.bytesRead += bytes;
       await onRead(bytes);
     }
-    return this.answer(hash);
+    return this.result(hash);
   }
 }
 
-/** Where the record lies outlives the scrubber. */
+/** Storage for the record that outlives the scrubber. */
 class Place {
   record: ScrubRecord | undefined;
   writes = 0;
@@ -70,7 +70,7 @@ async function open(store: AskedStore, deps: Partial<ScrubberDeps> = {}) {
   return { clock, place, reports, scrubber };
 }
 
-/** Lets time pass in steps, with all that happens meanwhile. */
+/** Advances the clock in steps, running the work that is due. */
 async function pass(clock: ManualClock, milliseconds: number, step: number): Promise<void> {
   for (let passed = 0; passed < milliseconds; passed += step) {
     clock.advance(step);
@@ -78,7 +78,7 @@ async function pass(clock: ManualClock, milliseconds: number, step: number): Pro
   }
 }
 
-it('reads every blob once after the start, and again in the time of a round, evenly', async () => {
+it('reads every blob after startup, then once per round at an even pace', async () => {
   const store = new AskedStore(500);
   const { clock, scrubber } = await open(store);
   scrubber.start();
@@ -92,20 +92,20 @@ it('reads every blob once after the start, and again in the time of a round, eve
   expect(scrubber.state.checkedSince).toBeGreaterThanOrEqual(began);
 
   store.read = [];
-  await pass(clock, roundTime / 2, partTime / 2);
+  await pass(clock, roundTime / 2, rangeTime / 2);
   expect(store.read.length).toBeGreaterThan(200);
   expect(store.read.length).toBeLessThan(300);
-  await pass(clock, roundTime / 2 + partTime, partTime / 2);
+  await pass(clock, roundTime / 2 + rangeTime, rangeTime / 2);
   expect(store.read.slice(0, 500)).toEqual(store.all);
   await scrubber.close();
 });
 
-it('goes on after a restart where it was', async () => {
+it('resumes where it was after a restart', async () => {
   const store = new AskedStore(300);
   const first = await open(store);
   first.scrubber.start();
-  store.answer = () => {
-    // In the middle of a part.
+  store.result = () => {
+    // In the middle of a range.
     if (store.read.length === 100) void first.scrubber.close();
     return 'whole';
   };
@@ -122,13 +122,13 @@ it('goes on after a restart where it was', async () => {
   await second.scrubber.close();
 });
 
-it('begins with what was not looked at for longest', async () => {
+it('starts with the least recently checked range', async () => {
   const store = new AskedStore(300);
   const { clock, scrubber, place } = await open(store);
   const now = clock.now();
-  // All are late, the last ones most.
-  const lookedAt = Array.from({ length: scrubPartCount }, (_, part) => now - 2 * roundTime - part);
-  place.record = { lookedAt, unreadable: lookedAt.map(() => 0), underWay: undefined };
+  // All ranges are overdue, the last ones most.
+  const checkedAt = Array.from({ length: scrubRangeCount }, (_, range) => now - 2 * roundTime - range);
+  place.record = { checkedAt, unreadable: checkedAt.map(() => 0), inProgress: undefined };
   const other = await Scrubber.open({
     ...{ store, clock, place },
     background: new BackgroundTime(clock),
@@ -142,7 +142,7 @@ it('begins with what was not looked at for longest', async () => {
   await scrubber.close();
 });
 
-it('leaves the disk to others, unless somebody waits', async () => {
+it('throttles itself unless a caller is waiting', async () => {
   const mib = 2 ** 20;
   const store = new AskedStore(10, 1000 * mib);
   const { clock, scrubber } = await open(store);
@@ -155,28 +155,28 @@ it('leaves the disk to others, unless somebody waits', async () => {
   expect(rate).toBeGreaterThan(limits.scrubBytesPerSecondMax / 4);
   const progress: number[] = [];
   const scrubbing = scrubber.scrubNow({ onProgress: ({ bytes }) => progress.push(bytes) });
-  // The pause under way is the last.
+  // The current pause is the last.
   clock.advance(1000);
   expect(await scrubbing).toEqual({ blobs: 10, bytes: 10_000 * mib, damaged: 0, unreadable: 0 });
   expect(progress.at(-1)).toBe(10_000 * mib);
   await scrubber.close();
 });
 
-it('counts what is damaged or cannot be read, goes on, and has it mended', async () => {
+it('counts damaged and unreadable blobs, continues, and requests repairs', async () => {
   const store = new AskedStore(300);
   const [damaged, unreadable] = [store.digests[10]!.hash, store.digests[20]!.hash];
-  store.answer = (hash) => {
+  store.result = (hash) => {
     if (hash === unreadable) throw new CairnError('storage', 'a bad sector');
     return hash === damaged ? 'damaged' : 'whole';
   };
-  const mended: BlobHash[] = [];
+  const repaired: BlobHash[] = [];
   const { scrubber, reports, place, clock } = await open(store, {
-    mend: async (hash) => {
-      mended.push(hash);
+    repair: async (hash) => {
+      repaired.push(hash);
     },
   });
   expect(await scrubber.scrubNow()).toMatchObject({ blobs: 300, damaged: 1, unreadable: 1 });
-  expect(mended).toEqual([damaged]);
+  expect(repaired).toEqual([damaged]);
   expect(reports).toEqual(['the disk cannot read a blob']);
   expect(scrubber.state.unreadable).toBe(1);
   await scrubber.close();
@@ -186,13 +186,13 @@ it('counts what is damaged or cannot be read, goes on, and has it mended', async
     report: () => {},
   });
   expect(again.state.unreadable).toBe(1);
-  store.answer = () => 'whole';
+  store.result = () => 'whole';
   await again.scrubNow();
   expect(again.state.unreadable).toBe(0);
   await again.close();
 });
 
-it('can be broken off, and begins anew when its record is damaged', async () => {
+it('can be canceled, and starts over if its record is damaged', async () => {
   const store = new AskedStore(300);
   const { scrubber, reports } = await open(store, {
     place: {
