@@ -95,29 +95,25 @@ describe('a scan of a sealed segment', () => {
     expect(await log.scan(1, () => {})).toMatchObject({ records: 1, damagedStretches: 1 });
   });
 
-  itRandom(
-    'with random damage visits all untouched records in order, and invents none',
-    60,
-    async (random) => {
-      const fs = new FaultFileSystem();
-      const sizes = Array.from({ length: 30 }, () => random.below(random.pick([10, 500, 70_000])));
-      const places = await sealedSegment(fs, sizes);
-      const hits = Array.from({ length: random.between(1, 5) }, () => {
-        const start = random.between(places[0]!.offset, places[29]!.offset);
-        return { start, end: start + random.between(1, 2000) };
-      });
-      fs.damage(segmentPath(1), (bytes) => {
-        for (const { start, end } of hits) bytes.set(random.bytes(Math.min(end, bytes.length) - start), start);
-      });
-      const { log } = await openLog(fs);
-      const ids = await scanIds(log, 1);
-      expect(ids).toEqual([...new Set(ids)].sort((a, b) => a - b));
-      const untouched = places.flatMap(({ offset, length }, id) =>
-        hits.some(({ start, end }) => start < offset + length && end > offset) ? [] : [id],
-      );
-      expect(ids).toEqual(expect.arrayContaining(untouched));
-    },
-  );
+  itRandom('with random damage visits all untouched records in order, and invents none', 60, async (random) => {
+    const fs = new FaultFileSystem();
+    const sizes = Array.from({ length: 30 }, () => random.below(random.pick([10, 500, 70_000])));
+    const places = await sealedSegment(fs, sizes);
+    const hits = Array.from({ length: random.between(1, 5) }, () => {
+      const start = random.between(places[0]!.offset, places[29]!.offset);
+      return { start, end: start + random.between(1, 2000) };
+    });
+    fs.damage(segmentPath(1), (bytes) => {
+      for (const { start, end } of hits) bytes.set(random.bytes(Math.min(end, bytes.length) - start), start);
+    });
+    const { log } = await openLog(fs);
+    const ids = await scanIds(log, 1);
+    expect(ids).toEqual([...new Set(ids)].sort((a, b) => a - b));
+    const untouched = places.flatMap(({ offset, length }, id) =>
+      hits.some(({ start, end }) => start < offset + length && end > offset) ? [] : [id],
+    );
+    expect(ids).toEqual(expect.arrayContaining(untouched));
+  });
 });
 
 describe('a payload that holds a log', () => {

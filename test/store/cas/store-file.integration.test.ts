@@ -148,12 +148,16 @@ describe('the store file', () => {
     { name: 'is left from an interrupted first start', files: { LOCK: '123\n', 'CAIRN.new': 'CAI' }, want: 'no error' },
     { name: 'has only accounts', files: { 'meta/CURRENT': 'MANIFEST-000002\n' }, want: 'no error' },
     { name: 'holds a foreign file', files: { 'todo.txt': 'buy milk' }, want: 'failed_precondition' },
-    { name: 'has foreign folders with the same names as a store', files: { 'temp/novel': 'x', 'log/': '', table: 'y' }, want: 'failed_precondition' },
-    { name: "has a foreign LOCK", files: { LOCK: 'locked by me' }, want: 'failed_precondition' },
+    {
+      name: 'has foreign folders with the same names as a store',
+      files: { 'temp/novel': 'x', 'log/': '', table: 'y' },
+      want: 'failed_precondition',
+    },
+    { name: 'has a foreign LOCK', files: { LOCK: 'locked by me' }, want: 'failed_precondition' },
     { name: 'has a folder LOCK', files: { 'LOCK/': '' }, want: 'failed_precondition' },
     { name: 'has a folder CAIRN', files: { 'CAIRN/photo': 'stones' }, want: 'failed_precondition' },
     { name: 'has a foreign CAIRN', files: { CAIRN: 'stones', LOCK: 'mine' }, want: 'corrupt' },
-    { name: "has a foreign meta", files: { 'meta/data': 'x' }, want: 'failed_precondition' },
+    { name: 'has a foreign meta', files: { 'meta/data': 'x' }, want: 'failed_precondition' },
   ];
   test.each(directories)('a directory that $name: $want', async ({ files, want }) => {
     await mkdir(directory, { recursive: true });

@@ -52,7 +52,8 @@ export function parseXml(document: string): XmlElement {
       inner.children.push(element);
       if (empty === '') open.push(element);
     } else if (closed !== undefined) {
-      if (open.length === 1 || withoutPrefix(closed) !== inner.name) throw malformed(`unexpected closing tag </${closed}>`);
+      if (open.length === 1 || withoutPrefix(closed) !== inner.name)
+        throw malformed(`unexpected closing tag </${closed}>`);
       open.pop();
     } else if (data !== undefined) {
       inner.text += data;

@@ -12,7 +12,8 @@ export function lateIndexHome(home: IndexHome, mayOpen: () => Promise<boolean>):
     async open(makeSpace) {
       await home.destroy();
       return lateIndex(async () => {
-        if (!(await mayOpen())) throw new CairnError('no_space', 'the index cannot be created until disk space is freed');
+        if (!(await mayOpen()))
+          throw new CairnError('no_space', 'the index cannot be created until disk space is freed');
         return home.open(makeSpace);
       });
     },

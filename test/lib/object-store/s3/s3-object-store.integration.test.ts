@@ -92,7 +92,7 @@ describe('retries after', () => {
     ['a success names nothing that was stored', {}],
   ])('%s', async (_, trouble) => {
     const { server, store } = await open(inTurn(trouble, trouble, stored));
-    await store.put('a/b', [Buffer.from('he'), Buffer.from('llo')]);
+    await store.put('a/b', [Buffer.from('hel'), Buffer.from('lo')]);
     const want = { method: 'PUT', path: '/photos/in/it/a/b' };
     expect(server.requests).toEqual([want, want, want].map((request) => expect.objectContaining(request)));
     expect(server.requests.map(({ body }) => body.toString())).toEqual(['hello', 'hello', 'hello']);
