@@ -283,10 +283,7 @@ export class LevelDb implements LevelReader {
     this.#options.onTrouble?.(undefined);
   }
 
-  /**
-   * Waits for open cursors and snapshots, with a timeout, since new ones keep arriving. Those still open then fail with
-   * `unavailable`.
-   */
+  /** Waits a limited time for open cursors and snapshots. Those still open then fail with `unavailable`. */
   async #quiet(): Promise<void> {
     if (this.#readers === 0) return;
     const quiet = new AbortController();

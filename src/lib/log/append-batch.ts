@@ -34,10 +34,7 @@ export class BatchEncoder {
   #coalesced = new Uint8Array(0);
   #view = new DataView(this.#coalesced.buffer);
 
-  /**
-   * Encodes the records for consecutive offsets from the segment's end. Write the result before the next call, which
-   * reuses the buffer.
-   */
+  /** Encodes the records for the segment's end. Write the result before the next call, which reuses the buffer. */
   encode(batch: readonly PendingAppend[], segment: Segment, saltChecksum: number): Uint8Array[] {
     this.#makeSpace(batch);
     const coalesced = this.#coalesced;

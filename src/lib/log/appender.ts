@@ -125,10 +125,7 @@ export class Appender {
     }
   }
 
-  /**
-   * Serializes syncs of a file: the kernel may report a write-back error to only one of two concurrent syncs, and the
-   * other's success would mean nothing.
-   */
+  /** Serializes syncs of a file: the kernel may report a write-back error to only one of two concurrent syncs. */
   async #syncInTurn({ file }: Segment): Promise<void> {
     const turn = this.#syncing.then(async () => {
       this.#refuseAfterSyncFailure();
@@ -143,9 +140,7 @@ export class Appender {
     return this.#mustSucceed(this.#deps.fs.syncDirectory(this.#deps.directory));
   }
 
-  /**
-   * Durably truncates a sealed segment's file to the segment's end. An earlier truncation may not have been durable.
-   */
+  /** Durably truncates a sealed segment's file to its end. An earlier truncation may not have been durable. */
   async cut(segment: Segment): Promise<void> {
     const file = await this.#deps.fs.open(segment.file.path, 'write');
     if (file === undefined) return;
@@ -193,10 +188,7 @@ export class Appender {
     else for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /**
-   * Admits a few waiting callers per turn of the event loop, so that their records are counted before more are
-   * admitted.
-   */
+  /** Admits a few waiters per turn of the event loop, so that their records count before more are admitted. */
   #admit(): void {
     if (this.#isAdmitting || !this.#hasSpace()) return;
     for (const resolve of this.#waiting.splice(0, limits.appendersLetInCountMax)) resolve();

@@ -71,10 +71,7 @@ export class DiskReserve {
     }
   }
 
-  /**
-   * The free space without and with the reserve. Space is scarce if the disk is full or has less free than the
-   * reserve's usual size.
-   */
+  /** Free bytes without and with the reserve. Scarce: the disk is full, or has less free than the usual reserve. */
   async freeSpace(): Promise<{ readonly freeBytes: number; readonly allBytes: number; readonly isScarce: boolean }> {
     const { usualBytes, freeBytes } = await this.#space();
     return { freeBytes, allBytes: freeBytes + this.#heldBytes, isScarce: this.#isFull || freeBytes < usualBytes };
@@ -91,10 +88,7 @@ export class DiskReserve {
     });
   }
 
-  /**
-   * Restores the reserve to its usual size if that fits with a margin. A complete reserve grows by `extraBytes` if
-   * those fit too.
-   */
+  /** Restores the reserve if it fits with a margin. A complete reserve grows by `extraBytes` if those fit too. */
   refill(extraBytes = 0): Promise<void> {
     return this.#inTurn(async () => {
       const { usualBytes, freeBytes } = await this.#space();

@@ -12,10 +12,7 @@ export interface OpenFile {
   size(): Promise<number>;
   /** Fills the target from a position; fewer bytes only at the end of the file. */
   read(target: Uint8Array, position: number): Promise<number>;
-  /**
-   * A synchronous `read` for a few bytes that are probably in the page cache. Undefined if the caller must use `read`,
-   * which also reports errors.
-   */
+  /** A synchronous `read` of a few bytes from the page cache. Undefined, also on error, if `read` must be used. */
   readNow?(target: Uint8Array, position: number): number | undefined;
   /** Writes all pieces one after the other, or fails with some of the bytes written. */
   write(pieces: readonly Uint8Array[], position: number): Promise<void>;

@@ -117,10 +117,7 @@ export class Log {
     return RecordReader.open(segment, at.offset, lengthHint);
   }
 
-  /**
-   * A synchronous `openRecord` for a small record that is probably in the page cache. Undefined if the caller must use
-   * `openRecord`, which also reports errors.
-   */
+  /** A synchronous `openRecord` for small records in the page cache. Undefined, also on error, if it cannot be used. */
   openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined {
     const segment = this.#segments.get(at.segment);
     return segment && RecordReader.openNow(segment, at.offset, lengthHint);
@@ -142,18 +139,12 @@ export class Log {
     this.#appender.roll();
   }
 
-  /**
-   * Like `roll`, but starts the new segment immediately. If its header does not fit on disk, the next append tries
-   * again.
-   */
+  /** Like `roll`, but starts the new segment immediately. On a full disk, the next append tries again. */
   seal(): Promise<void> {
     return this.#appender.seal();
   }
 
-  /**
-   * Durably removes a sealed segment. Open readers can keep reading it. After a failure the segment may still exist, or
-   * reappear after a restart.
-   */
+  /** Durably removes a sealed segment; open readers keep it. After a failure it may remain, or return on restart. */
   async remove(id: number): Promise<void> {
     this.#appender.refuseWhenStopped();
     const segment = this.#segments.get(id);

@@ -24,10 +24,7 @@ export class PromptReads {
     this.#waited = waited;
   }
 
-  /**
-   * Runs `read` and returns its result. Undefined, without reading, if `bytes` is too large or synchronous reads are
-   * paused.
-   */
+  /** Returns the result of `read`. Undefined, without reading, if `bytes` is too large or reads are paused. */
   attempt(bytes: number, read: () => number): number | undefined {
     if (bytes > limits.promptReadBytesMax) return undefined;
     const start = this.#clock.monotonic();

@@ -33,9 +33,7 @@ export interface NewRecord {
   readonly type: number;
   /** 0–255, chosen by the caller. */
   readonly version: number;
-  /**
-   * At most `recordMetaBytesMax`. Its checksum is verified whenever the record is scanned or opened, without reading the payload.
-   */
+  /** At most `recordMetaBytesMax`. Verified whenever the record is scanned or opened, without reading the payload. */
   readonly meta: Uint8Array;
   /** At most `recordPayloadBytesMax`. */
   readonly payload: Uint8Array;
@@ -106,10 +104,7 @@ export function encodeRecordHead(
   target.setUint32(at, headChecksum(bytes, saltChecksum, offset), true);
 }
 
-/**
- * Decodes a candidate header at `at`; undefined if its fields are invalid. Only `headIsValid` proves that it is a
- * record.
- */
+/** Decodes a candidate header; undefined if its fields are invalid. Only `headIsValid` proves that it is a record. */
 export function decodeRecordHeader(bytes: Uint8Array, at: number): RecordHeader | undefined {
   if (bytes.length - at < recordHeaderBytes) return undefined;
   if ((bytes[at + 4]! | (bytes[at + 5]! << 8)) !== magic) return undefined;

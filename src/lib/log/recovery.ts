@@ -108,9 +108,7 @@ async function openSegment(deps: RecoveryDeps, id: number): Promise<FoundSegment
   return undefined;
 }
 
-/**
- * Reopens the last segment for writing. Files without a whole header must be gone by then, since one of them may have been last.
- */
+/** Reopens the last segment for writing. Half-created segments must be gone, since one may have been last. */
 async function makeLastWritable({ fs }: RecoveryDeps, found: FoundSegment[]): Promise<void> {
   const last = found.at(-1);
   const file = last && (await fs.open(last.file.path, 'write'));

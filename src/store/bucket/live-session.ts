@@ -78,10 +78,7 @@ export interface LiveSessionDeps {
   readonly use: BlobUse | undefined;
   /** A guest has no clients and only does maintenance. */
   readonly isGuest?: boolean | undefined;
-  /**
-   * The metadata is saved in the bucket itself, which retains every object that the saved copy lists. Disables
-   * generations.
-   */
+  /** The metadata is saved in the bucket, which retains every object that it lists. Disables generations. */
   readonly isMetadataInBucket?: boolean | undefined;
   /** As `ListableKeyRecords.onWritten`. */
   readonly onKeyRecord: (note: Digest) => void;
@@ -307,10 +304,7 @@ export class LiveSession {
     return this.#rows.catalog.list({ ...options, damagedOnly: true });
   }
 
-  /**
-   * Resolves when the session is ready. `onOver` is called once if it ends unexpectedly; the caller must still close
-   * it.
-   */
+  /** Resolves when the session is ready. `onOver` is called once if it fails; the caller must still close it. */
   static async open(deps: LiveSessionDeps, onOver: () => void): Promise<LiveSession> {
     const { kv, clock, random } = deps;
     const id = uniqueName(random).slice(0, 16);
@@ -461,9 +455,7 @@ export class LiveSession {
       );
   }
 
-  /**
-   * Writes an empty object whose name carries the final change count, to detect metadata that lost the last changes.
-   */
+  /** Writes an empty object named with the final change count, to detect metadata that lost the last changes. */
   async #markEnd(): Promise<void> {
     const { confirmed } = this.#changes;
     // Without commits there is nothing that could be lost.

@@ -18,9 +18,7 @@ export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'tem
   readonly takesBucket?: boolean | undefined;
 }
 
-/**
- * Closing the store closes `objects` but not the metadata. Fails with `failed_precondition` if the two do not match.
- */
+/** Closing the store closes `objects`, not the metadata. Fails with `failed_precondition` if they do not match. */
 export async function openBucketStore(options: BucketStoreOptions): Promise<BucketStore> {
   const { objects, fs, directory, cacheBytesMax, random } = options;
   await ensureStoreId(options);

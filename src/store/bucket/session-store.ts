@@ -287,9 +287,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     }
   }
 
-  /**
-   * Undefined if no delete or commit of the blob is in flight and the queue has space. The caller must then not yield.
-   */
+  /** Undefined if the blob has no delete or commit in flight and the queue has space. The caller must not yield then. */
   #untilFree(hash: BlobHash): Promise<void> | undefined {
     const { commits, writer } = this.#deps;
     return this.#untilReleased([hash], 'rely') ?? commits.settled(hash) ?? writer.waitForRoom();

@@ -76,10 +76,7 @@ export class Compactor {
     return this.#deps.quota?.isCrowded === true || (await this.#deps.reserve.freeSpace()).isScarce;
   }
 
-  /**
-   * Compacts the segment with the largest dead fraction, if that is worthwhile and the copies fit on disk. Returns its
-   * id.
-   */
+  /** Compacts the segment with the largest dead fraction, if worthwhile and the copies fit. Returns its id. */
   async compactOne(): Promise<number | undefined> {
     const { log, catalog, reserve } = this.#deps;
     if (this.#stopped) return undefined;
@@ -114,10 +111,7 @@ export class Compactor {
     return tooManyTombstones && sealed[0] === segments[0] ? sealed[0] : undefined;
   }
 
-  /**
-   * Copies the live records of a sealed segment, then removes it. Returns false
-   * if damage, a full disk, `stop` or the delete of a blob prevented that.
-   */
+  /** Moves a sealed segment's live records and removes it. False after damage, a full disk, `stop` or a racing delete. */
   async compact(segment: number): Promise<boolean> {
     const { log, catalog } = this.#deps;
     await catalog.flush();

@@ -303,7 +303,7 @@ export class LocalStore implements BlobStore {
       commit.then(forget, forget);
       return commit;
     };
-    const owner = serveThreads({
+    const mainThread = serveThreads({
       ...{ ...this.#deps, store: this, keyRecords: this.keyRecords },
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
@@ -313,7 +313,7 @@ export class LocalStore implements BlobStore {
     });
     return {
       deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
-      owner,
+      owner: mainThread,
       async end() {
         stopWatching();
         catalog.table.unshare(onMove);

@@ -14,10 +14,7 @@ export interface QuarantineDeps {
   readonly report: StoreReport;
 }
 
-/**
- * Marks the copy immediately. The quarantine record only serves the next start, so failing to write it is tolerated.
- * Never rejects.
- */
+/** Marks the copy immediately. Its record only serves the next start, so writing it is best effort. Never rejects. */
 export async function quarantine(
   { log, catalog, report }: QuarantineDeps,
   hash: BlobHash,

@@ -91,9 +91,7 @@ interface Known {
   readonly from: LogPosition | undefined;
   /** The position up to which the log is known to have been durable. */
   readonly durableTo: LogPosition | undefined;
-  /**
-   * Whether a clean shutdown wrote the checkpoint. If so, and there is nothing to replay, there are no orphaned files.
-   */
+  /** Whether a clean shutdown wrote the checkpoint. With nothing to replay, there are then no orphaned files. */
   readonly clean: boolean;
 }
 
@@ -136,9 +134,7 @@ function openIndex({ index, reserve }: RecoveryDeps): Promise<IndexDb> {
   return index.open(() => reserve.lend());
 }
 
-/**
- * Returns whether the last shutdown was clean. Renames that checkpoint, so that it is not taken as clean after a crash.
- */
+/** Whether the last shutdown was clean. Renames that checkpoint, so that it does not pass as clean after a crash. */
 async function takeCleanTable({ fs, directory }: RecoveryDeps): Promise<boolean> {
   const path = tablePath(directory, 'clean');
   const isPresent = (await fs.list(directory)).includes(basename(path));
@@ -152,10 +148,7 @@ async function removeTable({ fs, directory }: RecoveryDeps): Promise<void> {
   await fs.syncDirectory(directory);
 }
 
-/**
- * Whether the checkpoint matches the memory limit and the index. An index that lost its last batches may be too old for
- * it.
- */
+/** Whether the checkpoint fits the memory limit and the index, which may have lost its last batches. */
 function isUsable(
   { indexMemoryBytes }: RecoveryDeps,
   { filter, isComplete, indexedTo }: LoadedTable,
@@ -209,10 +202,7 @@ async function walkIndex(
   return new MemoryRows(shares, table, filter, isComplete);
 }
 
-/**
- * Discards the index and the checkpoint. `reached` is the index's position, if known; otherwise the checkpoint supplies
- * it.
- */
+/** Discards the index and the checkpoint. `reached` is the index's position; by default the checkpoint supplies it. */
 async function startOver(deps: RecoveryDeps, reached?: LogPosition): Promise<Known> {
   const durableTo = reached ?? (await loadTable(deps.fs, tablePath(deps.directory, 'none')))?.indexedTo;
   await removeTable(deps);
@@ -323,9 +313,7 @@ async function dropGoneSegments(deps: RecoveryDeps, catalog: Catalog, log: Log):
   await catalog.dropRowsInto(isGone);
 }
 
-/**
- * Verifies the large files that were acknowledged before being synced, and drops the blobs whose files are incomplete.
- */
+/** Verifies the large files that were acknowledged unsynced, and drops the blobs whose files are incomplete. */
 async function dropLostFiles(
   deps: RecoveryDeps,
   log: Log,

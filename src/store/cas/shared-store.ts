@@ -66,7 +66,7 @@ export class SharedStore implements BlobStore {
   #closing: Promise<void> | undefined;
 
   constructor(deps: SharedStoreDeps) {
-    const { shared, owner, fs, clock, random } = deps;
+    const { shared, owner: mainThread, fs, clock, random } = deps;
     this.#deps = deps;
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
@@ -87,12 +87,12 @@ export class SharedStore implements BlobStore {
       closeLarge: (file) => file.close(),
       openFiles: this.#openFiles,
       // The reader must get its error even if the report to the main thread fails.
-      damaged: (hash, row, error) => owner.damaged(hash, row, String(error)).catch(() => {}),
+      damaged: (hash, row, error) => mainThread.damaged(hash, row, String(error)).catch(() => {}),
     };
     const keyRecordLocator = { ...this.#locator, find: (key: BlobHash) => this.#row(key) };
-    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, owner, clock });
-    this.#smallCommits = new BatchedWrites((blobs) => owner.commitMany(blobs, {}));
-    this.#smallCollectableCommits = new BatchedWrites((blobs) => owner.commitMany(blobs, { collectable: true }));
+    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, owner: mainThread, clock });
+    this.#smallCommits = new BatchedWrites((blobs) => mainThread.commitMany(blobs, {}));
+    this.#smallCollectableCommits = new BatchedWrites((blobs) => mainThread.commitMany(blobs, { collectable: true }));
     this.#committer = {
       durability: shared.durability,
       commit: (spooled, options) => this.#commit(spooled, options),
@@ -103,7 +103,7 @@ export class SharedStore implements BlobStore {
           stop = new AbortController();
           const { signal } = stop;
           // If the call fails, the write just continues with its own upload.
-          owner.stored(hash, signal).then(
+          mainThread.stored(hash, signal).then(
             (stored) => stored && !signal.aborted && callback(stored),
             () => {},
           );
@@ -191,7 +191,7 @@ export class SharedStore implements BlobStore {
   }
 
   async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
-    const { owner } = this.#deps;
+    const { owner: mainThread } = this.#deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
@@ -204,7 +204,7 @@ export class SharedStore implements BlobStore {
       throw error;
     }
     // From here on the main thread owns the file, even if the commit fails.
-    return owner.commitLarge(digest, spooled.file.path, spooled.checksums, { collectable });
+    return mainThread.commitLarge(digest, spooled.file.path, spooled.checksums, { collectable });
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {

@@ -27,10 +27,7 @@ export class SyncFailure {
     if (this.#error !== undefined) throw this.#error;
   }
 
-  /**
-   * Runs `sync`. A failure makes the store refuse writes, unless it is `overloaded`, which means that no sync was
-   * attempted.
-   */
+  /** Runs `sync`. Any failure but `overloaded`, which means that no sync was tried, makes the store refuse writes. */
   async guard(sync: () => Promise<void>): Promise<void> {
     this.refuseWrites();
     try {

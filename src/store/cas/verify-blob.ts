@@ -64,10 +64,7 @@ async function readAll(handle: BlobHandle, take: (bytes: Uint8Array) => Promise<
   }
 }
 
-/**
- * The byte ranges of a damaged blob that fail their checksums, at most `damagedRangesCountMax`. Empty if only the hash
- * is wrong.
- */
+/** The ranges that fail their checksums, at most `damagedRangesCountMax`. Empty if only the blob's hash is wrong. */
 export async function damagedRanges(store: Pick<BlobStore, 'open'>, { hash, size }: Digest): Promise<ByteRange[]> {
   const found: { start: number; end: number }[] = [];
   const handle = await unlessCorrupt(store.open(hash));

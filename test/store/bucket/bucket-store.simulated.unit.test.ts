@@ -26,7 +26,7 @@ describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'nobody looks at the end of the order', seed: 50 },
     { bug: 'a node takes itself for alive for ever', seed: 33 },
-    { bug: 'changes are made twice', seed: 74 },
+    { bug: 'changes are made twice', seed: 75 },
     { bug: 'deletions wait for nobody', seed: 20 },
     { bug: 'objects are deleted at once', seed: 9 },
     { bug: 'all deletions are forgotten', seed: 5 },

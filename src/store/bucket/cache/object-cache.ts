@@ -124,10 +124,7 @@ export class ObjectCache {
     }
   }
 
-  /**
-   * Starts fetching the pages of a range that are neither cached nor in flight, one request per run. False if there are
-   * none.
-   */
+  /** Starts fetching the pages that are neither cached nor in flight, one request per run. False if there are none. */
   #fetchMissing(
     name: string,
     bytes: number,

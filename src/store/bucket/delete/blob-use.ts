@@ -7,19 +7,11 @@ import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 export interface BlobUse {
   /** Leases the blob. Called before a client learns that it exists or was stored. */
   want(hash: BlobHash): void;
-  /**
-   * Returns the blobs that are leased or were used in the last `seconds`. Called once no new lease can be granted on
-   * them.
-   */
+  /** Returns the blobs that are leased or were used in the last `seconds`. Called after new leases are blocked. */
   findUsed(blobs: readonly BlobHash[], seconds: number): readonly BlobHash[];
-  /**
-   * Called before this node serves clients. `isKnown`: other nodes already honor the leases granted before it started.
-   */
+  /** Called before this node serves clients. `isKnown`: other nodes already honor the earlier leases. */
   begin(isKnown: boolean): void;
-  /**
-   * Reports that another node's session has ended. Its leases are unknown until the returned function gets its
-   * hand-over.
-   */
+  /** Another node's session has ended. Its leases are unknown until the returned function gets its hand-over. */
   onNodeGone(): (left: Uint8Array) => void;
   /** Encodes the leases to hand over at shutdown. Undefined if this node does not know all of them. */
   leave(): Uint8Array | undefined;

@@ -88,10 +88,7 @@ export class Deletions {
     return row !== undefined && (!collectableOnly || row.collectable === true);
   }
 
-  /**
-   * Prepares a delete: until `end`, no node lets a client rely on the blobs. Skips blobs that the cause does not apply
-   * to.
-   */
+  /** Prepares a delete: until `end`, no client may rely on the blobs. Skips those that the cause does not cover. */
   async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
     const { commitLog, rows } = this.#deps;
     await commitLog.catchUp();

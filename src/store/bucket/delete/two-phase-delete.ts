@@ -45,9 +45,7 @@ export interface TwoPhaseDeleteDeps {
 export interface OpenDelete {
   /** Whether the blob may still be deleted. */
   has(hash: BlobHash): boolean;
-  /**
-   * Commits the delete of those of these blobs that `has` allows, and retains the rest. Returns the blobs it deleted.
-   */
+  /** Commits the delete for the candidates that `has` allows, and retains the rest. Returns the deleted blobs. */
   end(candidates: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
@@ -86,9 +84,7 @@ export class TwoPhaseDelete {
     return kind === 'ordered' ? stored : [...stored, ...(await this.#deps.findHeld(hashes))];
   }
 
-  /**
-   * Resolves when no pending delete blocks this kind of access to the blobs. Withdraws them from deletes that allow it.
-   */
+  /** Resolves when no pending delete blocks this access to the blobs. Withdraws them from deletes that allow it. */
   async awaitRelease(hashes: readonly BlobHash[], from: Access): Promise<void> {
     const { commitLog } = this.#deps;
     for (const pending of commitLog.pendingDeletes.blocking(hashes, from)) {
@@ -147,10 +143,7 @@ export class TwoPhaseDelete {
     await commitLog.until(hasAllVotes, limits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
-  /**
-   * Unblocks the blobs on all nodes. By then, this session's earlier changes have taken effect or never will. Never
-   * rejects.
-   */
+  /** Unblocks the blobs on all nodes, after this session's earlier changes have settled for good. Never rejects. */
   async #abort(id: string): Promise<void> {
     const { commitLog, changes } = this.#deps;
     while (!commitLog.isOver) {

@@ -146,10 +146,7 @@ export class CommitLog {
     return this.#rosterRevision;
   }
 
-  /**
-   * Loads the current state. The session must already be registered, so that other nodes delete no object that it
-   * reads.
-   */
+  /** Loads the current state. Register the session first, so that other nodes delete no object that it reads. */
   async load(): Promise<void> {
     const { items, revision } = await this.#readAll();
     const { rows } = this.#deps;

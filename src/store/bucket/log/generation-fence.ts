@@ -176,10 +176,7 @@ export class GenerationFence {
     }
   }
 
-  /**
-   * Whether the caller may delete the objects it chose before the call. If so, older copies of the metadata are fenced
-   * off.
-   */
+  /** Whether the caller may delete the objects it has already chosen. If so, older metadata is now fenced off. */
   async confirmDeletion(): Promise<boolean> {
     if (!this.isTrusted || this.#deps.isOff) return this.isTrusted;
     const found = await this.#compare();

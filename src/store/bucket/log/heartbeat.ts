@@ -98,10 +98,7 @@ export class Heartbeat {
     return this.isValid;
   }
 
-  /**
-   * Whether the other session has sent a heartbeat since this node began watching. A crashed one stays silent until it
-   * expires.
-   */
+  /** Whether the other session has sent a heartbeat since this node began watching. A crashed one never does. */
   hears(session: string): boolean {
     return this.#heard.get(session)?.isAlive === true;
   }

@@ -29,10 +29,7 @@ export class InlineObjects {
     this.#deps = deps;
   }
 
-  /**
-   * Returns false if the bucket refused an object without blobs. The caller must then inline it in its row and call
-   * `add`.
-   */
+  /** False if the bucket refused an object without blobs. The caller must then inline it in its row and call `add`. */
   async put(name: string, { bytes, contents }: EncodedObject): Promise<boolean> {
     try {
       await this.#deps.objects.put(name, [bytes]);

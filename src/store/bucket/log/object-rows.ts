@@ -17,10 +17,7 @@ export interface LogObject {
   readonly entriesCount: number;
   /** See `Contents`. */
   readonly remarksCount: number;
-  /**
-   * Its position in the commit log: the revision that added it or, for a pack, the revision as of which it holds its
-   * blobs.
-   */
+  /** Its position in the commit log: the revision that added it or, for a pack, the revision that it reflects. */
   readonly position: number;
   readonly isPack: boolean;
 }
@@ -181,9 +178,7 @@ export class ObjectRows {
     this.#oldPacks.add(number);
   }
 
-  /**
-   * Call after `load`. Drops rows that still point into removed objects: those blobs were deleted after the checkpoint.
-   */
+  /** Call after `load`. Drops rows into removed objects: those blobs were deleted after the checkpoint. */
   async endLoading(): Promise<void> {
     const { catalog } = this;
     if ([...this.#gone].some((number) => catalog.usage.blobBytes(number) > 0)) {

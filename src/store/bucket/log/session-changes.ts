@@ -49,10 +49,7 @@ export class SessionChanges {
     return this.#last + 1;
   }
 
-  /**
-   * Returns false if one of the compares failed. Fails with `unavailable` if the metadata does not respond in time; the
-   * outcome is then unknown.
-   */
+  /** False if a compare failed. Fails with `unavailable` if the metadata times out; the outcome is then unknown. */
   make(change: Change): Promise<boolean> {
     const end = this.#deps.clock.monotonic() + limits.bucketTimeoutMilliseconds;
     const made = this.#before.then(() => this.#make(change, end));

@@ -12,9 +12,7 @@ export interface FindInBucketDeps {
   readonly rows: ObjectRows;
 }
 
-/**
- * Whether the blob exists where its row says. `missing` holds the numbers of registered objects that the bucket lacks.
- */
+/** Whether the blob exists where its row says. `missing`: the numbers of registered objects that the bucket lacks. */
 export async function hasCopy(deps: FindInBucketDeps, hash: BlobHash, missing: ReadonlySet<number>): Promise<boolean> {
   const { objects, cache, rows } = deps;
   const row = rows.catalog.find(hash);

@@ -31,10 +31,7 @@ export class Mentions {
     this.#collectable = new BlobFilter(filterBytes);
   }
 
-  /**
-   * Reads every table of contents. Undefined while the bucket and the metadata differ, since no remark may be dropped
-   * then.
-   */
+  /** Reads every table of contents. Undefined while bucket and metadata differ, when no remark may be dropped. */
   static async read(deps: MentionsDeps): Promise<Mentions | undefined> {
     const { commitLog, rows, reads } = deps;
     // Hold the read watermark, so that no registered object is deleted meanwhile.

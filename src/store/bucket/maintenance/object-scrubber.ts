@@ -22,10 +22,7 @@ export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly rows: ObjectRows;
   readonly reads: OpenReads;
-  /**
-   * Marks the copy as damaged. Returns an `unavailable` error if the session has ended, which leaves the damage
-   * unconfirmed.
-   */
+  /** Marks the copy as damaged. Returns `unavailable` if the session has ended, leaving the damage unconfirmed. */
   readonly damaged: (hash: BlobHash, row: BlobRow, error: unknown) => Promise<CairnError>;
   /** Undefined for a check that changes nothing. */
   readonly storeAgain?: BlobStore['write'] | undefined;

@@ -70,9 +70,7 @@ export class Packer {
     }
   }
 
-  /**
-   * Repacks every object that holds deleted or replaced blobs, whichever node maintains it. Returns how many remain.
-   */
+  /** Repacks every node's objects that hold deleted or replaced blobs. Returns how many could not be repacked. */
   async purge(): Promise<number> {
     const { objects, rows } = this.#deps;
     const dead: (LogObject & Candidate)[] = [];

@@ -17,10 +17,7 @@ export function checksumPageBytes(blocks: number): number {
 }
 
 export class ChecksumPage {
-  /**
-   * The checksums of each block's pieces; 0 if unknown. A block with a true piece checksum of 0 is always verified
-   * whole.
-   */
+  /** The checksums of each block's pieces; 0 if unknown. A block with a true 0 is always verified whole. */
   #pieces: Uint32Array | undefined;
   readonly #blocks: number;
 
@@ -42,10 +39,7 @@ export class ChecksumPage {
     return this.#knows(Math.floor(start / blockBytes)) && this.#knows(Math.floor((end - 1) / blockBytes));
   }
 
-  /**
-   * The range to read in order to verify `range`: rounded to whole blocks, or to pieces where their checksums are
-   * known.
-   */
+  /** The range to read to verify `range`: rounded to whole blocks, or to pieces whose checksums are known. */
   extent({ start, end }: ByteRange, size: number): ByteRange {
     const startUnit = this.#unit(Math.floor(start / blockBytes));
     const endUnit = this.#unit(Math.floor((end - 1) / blockBytes));

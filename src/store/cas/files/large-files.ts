@@ -167,10 +167,7 @@ export class LargeFiles {
     this.#hasOrphans = true;
   }
 
-  /**
-   * Whether the next recovery must look for orphans. Includes files that await their last reader, which a crash would
-   * leave.
-   */
+  /** Whether the next recovery must look for orphans. Files that await their last reader count too. */
   get hasOrphans(): boolean {
     return this.#hasOrphans || this.#obsolete.size > 0;
   }

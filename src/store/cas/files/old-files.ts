@@ -22,10 +22,7 @@ export interface OldFilesDeps {
   readonly watchers: Listeners<[SharedChange]>;
 }
 
-/**
- * The file that a large blob's record refers to. Undefined if the record is damaged; a later recovery then removes the
- * file.
- */
+/** The file that a large blob's record names. Undefined if the record is damaged; recovery then removes the file. */
 export async function fileOf(
   { log }: Pick<OldFilesDeps, 'log'>,
   hash: BlobHash,

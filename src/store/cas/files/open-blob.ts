@@ -126,9 +126,7 @@ export async function recordAt(log: Pick<Log, 'openRecord'>, row: BlobRow): Prom
   return decodeBlobRecord(record);
 }
 
-/**
- * The size of the first read: all of a short record, or only the head of a long one, whose payload is read by range.
- */
+/** The size of the first read: all of a short record, or only the head of a long one. */
 function firstReadBytes(row: BlobRow): number {
   const bytes = blobRecordBytes(row);
   return bytes <= limits.recordFirstReadBytesMax ? bytes : limits.recordHeadReadBytes;

@@ -50,9 +50,7 @@ export class OpenLargeFiles {
     return this.#handle(entry, damaged);
   }
 
-  /**
-   * A handle for a newly opened file. The file is cached only if `isCurrent`, meaning that the row is still the blob's.
-   */
+  /** A handle for a newly opened file, which is cached only if the row `isCurrent`. */
   add(file: LargeFile, row: BlobRow, isCurrent: boolean, damaged: DamageReporter): BlobHandle {
     const key = hashKey(file.digest.hash);
     const bytes = isCurrent && !this.#closed && !this.#isCached(key, row) ? this.#takeSpace(file.digest.size) : 0;
@@ -66,10 +64,7 @@ export class OpenLargeFiles {
     return this.#handle(entry, damaged);
   }
 
-  /**
-   * Evicts the file of a deleted or replaced blob. Resolves when it is closed, but does not wait for readers. Never
-   * rejects.
-   */
+  /** Evicts a deleted or replaced blob's file, and closes it unless it has readers. Never rejects. */
   async forget(hash: BlobHash): Promise<void> {
     const entry = this.#cached.get(hashKey(hash));
     if (entry === undefined) return;
@@ -117,10 +112,7 @@ export class OpenLargeFiles {
     this.#cancelSweep ??= this.#clock.after(limits.openLargeFileIdleMilliseconds, () => this.#sweep());
   }
 
-  /**
-   * Evicts idle files until one for a blob of this size fits. Returns the bytes taken from the budget, or 0 if it does
-   * not fit.
-   */
+  /** Evicts idle files to fit a blob of this size. Returns the bytes taken from the budget, or 0 on failure. */
   #takeSpace(size: number): number {
     const bytes = cachedChecksumBytes(size);
     while (this.#cached.size >= limits.openLargeFilesCountMax || !this.#budget.take(bytes)) {

@@ -39,10 +39,10 @@ export class SharedKeyRecords implements KeyRecordStore {
 
   /** Delays the call to the main thread, since most waiters cancel before then. */
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
-    const { owner, clock } = this.#deps;
+    const { owner: mainThread, clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const cancel = clock.after(limits.sharedStoredPollMilliseconds, () =>
-        owner.keyRecordWritten(key, signal).then(resolve, reject),
+        mainThread.keyRecordWritten(key, signal).then(resolve, reject),
       );
       const end = () => {
         cancel();

@@ -56,10 +56,7 @@ export class BlobFilter {
     return hasBit(words, block, c) && hasBit(words, block, c >>> 9);
   }
 
-  /**
-   * The index of the first word of the hash's block. Ignores the hash's first bytes, which all blobs of a node may
-   * share.
-   */
+  /** The first word of the hash's block. Ignores the hash's first bytes, which all blobs of a node may share. */
   #blockOf(hash: BlobHash): number {
     return Math.floor((word(hash, 16) >>> 0) * uint32Unit * this.#blockCount) * wordsPerBlock;
   }

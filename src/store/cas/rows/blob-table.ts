@@ -364,9 +364,7 @@ export class BlobTable {
     return (Math.imul(words[at + 6]!, this.#multiplierA) + Math.imul(words[at + 7]!, this.#multiplierB)) >>> 0;
   }
 
-  /**
-   * Resizes a shard to `capacity` slots. Home slots are monotonic in the mixed hash, so rehashing is nearly sequential.
-   */
+  /** Resizes a shard. Home slots are monotonic in the mixed hash, so rehashing is nearly sequential. */
   #resize(shard: number, capacity: number): ShardWords {
     const old = this.#shards[shard]!;
     let words: ShardWords;

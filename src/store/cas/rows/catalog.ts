@@ -140,10 +140,7 @@ export class Catalog {
     return row !== undefined && !row.damaged && !row.collectable;
   }
 
-  /**
-   * The size of each blob, in order; undefined if absent or damaged. Suits large batches, since it reads the index
-   * asynchronously.
-   */
+  /** The size of each blob, in order; undefined if absent or damaged. Reads the index without blocking. */
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     const sizes = this.#memory.table.sizesOf(hashes, hiddenFlags(options));
     const stats = sizes.map((size) => (size < 0 ? undefined : { size }));
@@ -221,10 +218,7 @@ export class Catalog {
     if (row !== undefined) this.#unsaved.logBytes += blobRecordBytes(row);
   }
 
-  /**
-   * During recovery: loads the index's row into memory, before a change that is new to both. Memory may lack that row
-   * if its record was compacted away.
-   */
+  /** During recovery, before a new change: loads the index's row, which memory lacks if its record was compacted. */
   trustIndex(hash: BlobHash): void {
     if (this.#isPending(hashKey(hash))) return;
     const row = this.#index.rowNow(hash);

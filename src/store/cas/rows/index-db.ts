@@ -42,10 +42,7 @@ export interface IndexDb {
 
 /** Opens or destroys the index at one location. */
 export interface IndexHome {
-  /**
-   * Creates the index if there is none. Throws `corrupt` if the existing one is unusable. `makeSpace` is called on a
-   * full disk.
-   */
+  /** Creates the index if needed. Throws `corrupt` if it is unusable. `makeSpace` is called on a full disk. */
   open(makeSpace?: () => Promise<void>): Promise<IndexDb>;
   /** The index must be closed. Succeeds if there is none. */
   destroy(): Promise<void>;

@@ -57,10 +57,7 @@ export class LevelIndex implements IndexDb {
     this.#damageMarker = join(directory, damageMarker);
   }
 
-  /**
-   * Creates the index where there is none. `corrupt` when it is damaged or of another format, `unavailable` while another
-   * process has it open.
-   */
+  /** Creates the index if needed. Throws `corrupt` for damage or another format, `unavailable` if it is in use. */
   static async open(directory: string, options?: LevelDbOptions): Promise<LevelIndex> {
     if (await exists(join(directory, walkMarker))) {
       throw new CairnError('corrupt', `the process died while it read the index ${directory}`);

@@ -83,10 +83,7 @@ function holdsRest(words: Uint32Array, at: number, hash: Uint8Array): boolean {
   return true;
 }
 
-/**
- * The home slot, where probing starts. The top bits of the mixed hash choose the shard; the rest, as a fraction, choose
- * the slot.
- */
+/** The home slot, where probing starts. The mixed hash's top bits choose the shard, and the rest the slot. */
 export function homeOf(words: Uint32Array, mixed: number): number {
   const capacity = words.length / wordsPerSlot;
   return Math.floor((mixed & slotFractionMask) * capacity * slotFractionUnit) * wordsPerSlot;

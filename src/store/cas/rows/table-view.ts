@@ -68,10 +68,7 @@ export class TableView {
     return this.#read(this.#mix(hash), hash, findRow);
   }
 
-  /**
-   * Like `find`, for the sizes of many blobs. A blob with one of the `hidden`
-   * flags counts as absent. `BlobTable.sizesOf` says why slots are touched first.
-   */
+  /** Like `find`, for many sizes. A blob with a `hidden` flag counts as absent. Prefetches like `BlobTable.sizesOf`. */
   sizesOf(hashes: readonly BlobHash[], hidden: number): (number | undefined | 'unknown')[] {
     const mixed = new Uint32Array(hashes.length);
     let touched = 0;

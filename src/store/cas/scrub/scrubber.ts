@@ -44,10 +44,7 @@ export interface Scrubbed {
 }
 
 export interface ScrubState {
-  /**
-   * Every blob not counted below was intact at this time or later, in Unix milliseconds. 0 until the first round
-   * completes.
-   */
+  /** All blobs not counted below were intact at this time or later, in Unix milliseconds. 0 before a full round. */
   readonly checkedSince: number;
   /** The fraction of the store that has been checked at least once. */
   readonly checkedPart: number;
@@ -104,10 +101,7 @@ export class Scrubber {
     };
   }
 
-  /**
-   * A stored blob with this hash was intact at this time or later, in Unix milliseconds. Undefined if its range was
-   * never checked.
-   */
+  /** The blob, if stored, was intact at this time or later, in Unix milliseconds. Undefined if never checked. */
   checkedSince(hash: BlobHash): number | undefined {
     const { checkedAt, inProgress } = this.#record;
     const range = hash[0]!;

@@ -67,9 +67,7 @@ export class BlobCommits {
     return { digest, existed, durability: this.#deps.durability };
   }
 
-  /**
-   * A collectable write that repairs a damaged standalone blob must leave it standalone, so that GC does not delete it.
-   */
+  /** A collectable write that repairs a damaged standalone blob must leave it standalone, safe from GC. */
   #staysCollectable(hash: BlobHash): true | undefined {
     const replaced = this.#deps.catalog.find(hash);
     return replaced === undefined || replaced.collectable === true || undefined;
@@ -131,10 +129,7 @@ export class BlobCommits {
     await dropFile(this.#deps, replaced.name).catch(() => {});
   }
 
-  /**
-   * The file of the large copy, damaged or collectable, that a commit replaces. `name` is undefined if its record is
-   * unreadable.
-   */
+  /** The file of the damaged or collectable copy that a commit replaces. No `name` if its record is unreadable. */
   async #replacedFile(hash: BlobHash): Promise<{ readonly name: LargeFileName | undefined } | undefined> {
     const row = this.#deps.catalog.find(hash);
     return row?.large ? { name: await fileOf(this.#deps, hash, row).catch(() => undefined) } : undefined;

@@ -77,9 +77,7 @@ export class CommitQueue {
     return false;
   }
 
-  /**
-   * Begins a commit, which the caller must finish with `end`. Returns false if another commit of the blob is in flight.
-   */
+  /** Begins a commit, which the caller must finish with `end`. False if another commit of the blob is in flight. */
   tryBegin(hash: BlobHash): boolean {
     const key = hashKey(hash);
     if (this.#committing.has(key)) return false;
