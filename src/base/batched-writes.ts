@@ -47,9 +47,7 @@ export class BatchedWrites {
     return result!;
   }
 
-  /**
-   * Like `write`, with one result per blob, in order. The batch is canceled only once all its callers have canceled.
-   */
+  /** Like `write`, with one result per blob, in order. A batch is canceled only if all its callers cancel. */
   writeMany(blobs: readonly NamedBlob[], signal?: AbortSignal): Promise<BlobResult[]> {
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const batch = this.#batchFor(blobs.length, bytes);

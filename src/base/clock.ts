@@ -1,9 +1,7 @@
 // All code takes the time from this interface, so that tests and simulations can control it.
 
 export interface Clock {
-  /**
-   * Milliseconds since the Unix epoch. May jump. Use it for display, and for expiry times shared with other machines.
-   */
+  /** Milliseconds since the Unix epoch. May jump. For display, and for expiry times that machines share. */
   now(): number;
   /** Monotonic milliseconds from an arbitrary origin. Use it to measure durations. */
   monotonic(): number;

@@ -37,9 +37,7 @@ export class PieceSize {
     this.#bytes = grown;
   }
 
-  /**
-   * Resets the size after the reader has stalled. The piece that the reader still holds stays charged to the budget.
-   */
+  /** Resets the size after the reader has stalled. The piece that it still holds stays charged to the budget. */
   shrink(): void {
     const heldBytes = Math.min(this.#grantedBytes, this.#bytes - limits.firstReadBytes);
     this.#budget.give(this.#grantedBytes - heldBytes);

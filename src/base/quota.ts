@@ -5,9 +5,7 @@ import type { BlobHash } from './digest.js';
 export interface Quota {
   /** The store's size limit. */
   readonly bytesMax: number;
-  /**
-   * Protects a blob from eviction for a while. Call it synchronously with the lookup that reports the blob as present.
-   */
+  /** Protects a blob from eviction for a while. Call it synchronously with the lookup that finds the blob. */
   want(hash: BlobHash): void;
   /** Whether a blob must be retained. Called once the blob is hidden from lookups, so it cannot race with `want`. */
   isWanted(hash: BlobHash): boolean;

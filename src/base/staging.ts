@@ -17,10 +17,7 @@ export interface Staging {
 }
 
 export interface StagingArea {
-  /**
-   * Opens a staging file and truncates it to `size`, or returns undefined if it is shorter. It need not exist if `size`
-   * is 0, and must not be open already.
-   */
+  /** Opens a file that is not open, truncated to `size`; undefined if shorter. It need not exist for size 0. */
   open(name: string, size: number): Promise<Staging | undefined>;
   /** In no particular order. */
   names(): Promise<string[]>;

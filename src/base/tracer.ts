@@ -1,10 +1,7 @@
 // The tracing interface. Code reports what a call waits for, whether or not tracing is on; `lib/trace/` implements it.
 
 export interface Tracer {
-  /**
-   * Starts a child span of the current call. `server` names the remote side, if any. Returns undefined outside a call:
-   * background work is not traced.
-   */
+  /** Starts a child span of the current call, to a remote `server` if given. Undefined for background work. */
   begin(name: string, server?: string): Span | undefined;
 }
 

@@ -48,9 +48,7 @@ export class KvState {
     this.#sweeper = new Sweeper(db);
   }
 
-  /**
-   * Takes ownership of the database, and closes it on failure. Throws `corrupt` if it is not in the expected format.
-   */
+  /** Takes ownership of the database, and closes it on failure. Throws `corrupt` for an unexpected format. */
   static async open(db: RowDb): Promise<KvState> {
     try {
       await checkFormat(db);

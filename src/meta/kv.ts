@@ -23,10 +23,7 @@ export interface KeyValue {
   readonly version: number;
 }
 
-/**
- * The half-open key range [start, end). Without `end`, only the key `start`. An empty `start` or `end` means no bound
- * on that side. See `prefixRange`.
- */
+/** The keys in [start, end), where an empty bound is open. Without `end`, only `start`. See `prefixRange`. */
 export interface KeyRange {
   readonly start: Uint8Array;
   readonly end?: Uint8Array | undefined;

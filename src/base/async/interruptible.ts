@@ -49,9 +49,7 @@ export async function yieldTurn(signal?: AbortSignal): Promise<void> {
   refuseWhenCanceled(signal);
 }
 
-/**
- * Waits for work that may be shared with other callers. Throws `canceled` when the signal aborts; the work continues.
- */
+/** Waits for work that other callers may share. Throws `canceled` when the signal aborts; the work continues. */
 export async function unlessCanceled<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
   let cancel = () => {};

@@ -47,10 +47,7 @@ export const accountsLimits = {
   refreshTokenSeconds: 30 * 24 * 3600,
   /** How long after entering the password a login may create tokens that outlive it. */
   freshLoginSeconds: 3600,
-  /**
-   * How often the credentials of in-flight calls are rechecked, and how many consecutive inconclusive checks end a
-   * call. The total is under a minute.
-   */
+  /** Interval of credential rechecks for in-flight calls, and consecutive misses that end one: under a minute. */
   credentialsRecheckMilliseconds: 10_000,
   credentialsRechecksMissedCountMax: 4,
   /** Longest lifetime of a long-lived token that has an expiry: a hundred years. */

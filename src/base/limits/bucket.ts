@@ -60,9 +60,7 @@ export const bucketLimits = {
   bucketGarbageCountMax: 100_000,
   /** Size of the first read of an object's table of contents, unless the table is known to be longer. */
   bucketContentsReadBytes: 64 * kib,
-  /**
-   * One node scans the bucket for orphans this long after it starts or another node ends, and then at this interval.
-   */
+  /** One node scans the bucket for orphans this long after it starts or another ends, then at this interval. */
   bucketFirstOrphanScanMilliseconds: 30_000,
   bucketOrphanScanMilliseconds: 24 * 3_600_000,
   /** Maintenance interval of a read-only user of a bucket: effectively never. */

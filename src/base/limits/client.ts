@@ -23,10 +23,7 @@ export const clientLimits = {
   clientRetriesCount: 5,
   clientRetryMilliseconds: 100,
   clientRetryMillisecondsMax: 10_000,
-  /**
-   * Streams that the client cancels on one session before it opens a new one. Servers close a session after a thousand
-   * consecutive resets.
-   */
+  /** Streams canceled on one session before the client opens another. Servers close it after 1,000 in a row. */
   clientGivenUpStreamsCountMax: 500,
   /** Consecutive retries of a call that the server refused without processing it. */
   clientRefusalsCountMax: 16,
@@ -36,14 +33,9 @@ export const clientLimits = {
   clientTokenMillisecondsMax: 30_000,
   /** Concurrent transfers per client, whatever the server recommends. */
   clientTransfersCountMax: 64,
-  /**
-   * Concurrent transfers in a browser. Browsers open six connections per server, and short calls must not queue behind
-   * long ones.
-   */
+  /** Concurrent transfers in a browser, which has six connections per server. The rest stay free for short calls. */
   browserTransfersCount: 4,
-  /**
-   * Slowest upload rate that a browser client tolerates. It cannot observe progress, so this sets the whole timeout.
-   */
+  /** Slowest upload that a browser client tolerates. It cannot see progress, so this sets the whole timeout. */
   browserBytesPerSecondMin: 4 * kib,
   /** Digests per negotiation request. */
   negotiateCountMax: 8192,
@@ -78,9 +70,7 @@ export const clientLimits = {
   inlineManifestChunksCountMax: 8,
   /** Initial size of an upload part. */
   filePartBytes: 8 * mib,
-  /**
-   * For rereadable content, parts double up to this size (proxies limit it too) while each takes less than this time.
-   */
+  /** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
   filePartBytesMax: 256 * mib,
   filePartMilliseconds: 1000,
   /** Largest response that is not file content. */

@@ -11,10 +11,7 @@ export const clusterLimits = {
   nodeAwayMillisecondsMax: 15 * 60_000,
   /** Partitions queued for backfill on one node, so that it never idles waiting for a placement update. */
   backfillsAssignedCountMax: 24,
-  /**
-   * How long a new cluster waits for all initial members before its first placement, and how long a starting node waits
-   * for that placement.
-   */
+  /** How long a new cluster's first placement waits for all initial members, and a starting node waits for it. */
   bootstrapMillisecondsMax: 10_000,
   firstPlacementMillisecondsMax: 15_000,
   /** Blobs verified concurrently at another node's request. */

@@ -20,23 +20,14 @@ export const commandLimits = {
   syncTaskFilesCountMax: 1024,
   /** Tasks queued for each hashing thread. */
   hashTasksAheadCountMax: 3,
-  /**
-   * Attempts at reading a file that changes during the read, and rounds in which `sync` rereads files that changed
-   * before upload.
-   */
+  /** Attempts at a file that changes while read, and rounds in which `sync` rereads files changed before upload. */
   fileReadAttemptsCountMax: 3,
   syncRoundsCountMax: 3,
-  /**
-   * A file's timestamps are trusted only if it is read this long after its last change: a later change then alters
-   * them.
-   */
+  /** Timestamps are trusted only if a file is read this long after its last change, so that a new one shows. */
   fileTimeGranularityMilliseconds: 100,
   /** Assumed delay before the OS updates the timestamps of a modified memory-mapped file, if it does not report one. */
   writeDelayMillisecondsDefault: 70_000,
-  /**
-   * If more files or bytes than this may have changed despite unchanged timestamps, `sync` has the OS flush its
-   * buffers, with this timeout.
-   */
+  /** With more files or bytes whose timestamps may hide a change, `sync` has the OS flush, with this timeout. */
   doubtfulFilesCountMax: 1000,
   doubtfulFilesBytesMax: 64 * mib,
   writeOutMillisecondsMax: 2000,
@@ -44,9 +35,7 @@ export const commandLimits = {
   memoryFileBytesMax: gib,
   /** Longer paths are reported, since macOS rejects them. */
   portablePathBytesMax: 1024,
-  /**
-   * Debouncing of a watched directory: the quiet time that ends a burst of changes, and the longest delay of a scan.
-   */
+  /** Debouncing of a watched directory: the quiet time that ends a burst of changes, and the longest scan delay. */
   watchQuietMilliseconds: 100,
   watchBurstMillisecondsMax: 2000,
   /** Backoff while a watch cannot reach the server. */

@@ -16,9 +16,7 @@ export const connectionsLimits = {
   connectionsCountMax: 16_384,
   /** Upper bound on the default number of worker threads. */
   defaultWorkersCountMax: 4,
-  /**
-   * Consecutive failed worker starts after which a server with no workers left gives up, and the backoff between them.
-   */
+  /** Consecutive failed worker starts after which a server without workers gives up, and their backoff. */
   workerStartsCountMax: 5,
   workerStartPauseMilliseconds: { first: 100, most: 30_000 },
   /** Longest preamble that passes the peer address of a forwarded connection to the main thread. */
@@ -51,10 +49,7 @@ export const connectionsLimits = {
   sessionMemoryMebibytesMax: 1024,
   /** A request or response body that makes no progress for this long is aborted. */
   stalledBodyMillisecondsMax: 300_000,
-  /**
-   * Lingering close: after an early error the server drains the request, so that the client receives the response. It
-   * stops after this long without data.
-   */
+  /** After an early error the server drains the request so that the response arrives, until it is idle this long. */
   lingerSilentMilliseconds: 5_000,
   /** Total duration of a lingering close. */
   lingerMillisecondsMax: 60_000,

@@ -19,10 +19,7 @@ export const filesLimits = {
   storedFileBytesMax: 64 * 1024 * gib,
   /** Largest manifest node: a 24-byte header and 512 rows of 72 bytes. */
   manifestNodeBytesMax: 24 + 512 * 72,
-  /**
-   * Chunks up to this size, which includes all content-defined chunks, are buffered in memory before they are stored,
-   * budget permitting.
-   */
+  /** Chunks up to this size (all content-defined ones) are buffered in memory before storing, budget permitting. */
   bufferedChunkBytesMax: 4 * mib,
   /** Bytes of a chunk that an upload may buffer without a grant from the memory budget. */
   bufferedChunkBytesMin: 64 * kib,
@@ -68,10 +65,7 @@ export const filesLimits = {
   commitRetryMilliseconds: { first: 1, most: 32 },
   /** GC roots whose references are marked per event loop turn. */
   rootsPerTurnCountMax: 16,
-  /**
-   * If a watch has not reached a revision after this long, the revision is assumed to have changed only keys of another
-   * application in a shared etcd.
-   */
+  /** A revision that a watch has not reached after this long is attributed to another user of a shared etcd. */
   foreignRevisionMilliseconds: 500,
   /** Longest tree name, and longest name of its source host, in UTF-8. */
   namedTreeNameBytesMax: 255,

@@ -16,10 +16,7 @@ export const gcLimits = {
   collectionMilliseconds: 24 * hour,
   /** Blobs that GC checks and deletes per batch. An upload of one of them waits for the whole batch. */
   gcBatchCountMax: 1000,
-  /**
-   * Background work runs in slices of about this length and pauses in between. In total it gets wall time divided by
-   * `backgroundTimeDivisor`.
-   */
+  /** Length of one slice of background work. All such work gets wall time divided by `backgroundTimeDivisor`. */
   backgroundStretchMilliseconds: 4,
   backgroundTimeDivisor: 16,
   backgroundRestMillisecondsMax: 200,
@@ -44,9 +41,7 @@ export const gcLimits = {
   staleKeyRecordsPauseMilliseconds: 60 * second,
   /** How long the tombstone of a deleted key is kept, in case a node missed the delete. */
   deletedKeyMilliseconds: 7 * 24 * hour,
-  /**
-   * Cache keys and aliases written since the last explicit delete that are tracked. Beyond this, the next reads all.
-   */
+  /** Cache keys and aliases tracked since the last explicit delete. Beyond this, the next delete reads them all. */
   referencesRememberedCountMax: 100_000,
   /** How often the metadata's LevelDB tables are reread to detect corruption on disk. */
   tableCheckMilliseconds: 24 * hour,

@@ -7,19 +7,13 @@ export const healthLimits = {
   /** Interval of the readiness checks. The etcd probe runs less often, since it costs a write to etcd's log. */
   healthCheckMilliseconds: 1000,
   etcdProbeMilliseconds: 5000,
-  /**
-   * A report waits this long for a check, then uses its last result. A check that runs longer than
-   * `healthStaleMilliseconds` is reported as unknown.
-   */
+  /** How long a report waits for a check before using its last result, and after how long the check is unknown. */
   healthWaitMillisecondsMax: 1000,
   healthStaleMilliseconds: 5000,
   /** Timeout and concurrency of a health report's requests to other nodes. */
   healthPeerMillisecondsMax: 4000,
   healthPeersConcurrencyMax: 32,
-  /**
-   * A report probes the bucket if no write has succeeded for this long. The probe is as large as the failed write, up
-   * to `bucketProbeBytesMax`.
-   */
+  /** A report probes the bucket after this long without a good write, at the failed write's size up to this. */
   bucketProbeMilliseconds: 10_000,
   bucketProbeBytesMax: mib,
   /** A node reports it when its heartbeats have failed for this long. A coordinator failover takes less. */

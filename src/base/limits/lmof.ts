@@ -4,9 +4,7 @@ const kib = 1024;
 const mib = 1024 * kib;
 
 export const lmofLimits = {
-  /**
-   * Largest body of a version 1 upload (JSON with Base64), and the largest file that fits in a response of that size.
-   */
+  /** Largest body of a version 1 upload (JSON with Base64), and the largest file that fits such a response. */
   lmofJsonBytesMax: 32 * mib,
   lmofJsonContentBytesMax: 24 * mib,
   /** Largest other body, and largest metadata before the file content in version 2. */

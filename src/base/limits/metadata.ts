@@ -13,10 +13,7 @@ export const metadataLimits = {
   kvOperationBytes: 96,
   /** Keys that one delete may remove, since they form one write batch. */
   kvDeletedCountMax: 10_000,
-  /**
-   * A page of a range read ends at this many keys, or after this many bytes. The last value may exceed that, but the
-   * page still fits `responseBytesMax`.
-   */
+  /** Keys and bytes that end a page of a range read. Even with its last value, a page fits `responseBytesMax`. */
   kvPageCountMax: 1000,
   kvPageBytesMax: mib,
   /** Old metadata revisions stay readable for at least this long, and at most twice as long. */
@@ -36,10 +33,7 @@ export const metadataLimits = {
   kvRetryMilliseconds: { first: 20, most: 1000 },
   /** Timeout of a status request to an etcd member, which blocks other calls. */
   etcdStatusMillisecondsMax: 2000,
-  /**
-   * Largest page accepted from etcd, which has no limit of its own. Covers `kvPageBytesMax`; larger pages are fetched
-   * in several requests.
-   */
+  /** Largest page accepted from etcd, which has no limit. Covers `kvPageBytesMax`; larger pages are split. */
   etcdPageBytesMax: 4 * mib,
   /** Largest transaction response from etcd: a full page for every range that it may contain. */
   etcdResponseBytesMax: 320 * mib,

@@ -48,9 +48,7 @@ export const raftLimits = {
   /** Retry interval for bootstrapping or joining a group, and the timeout of the handshake with a peer. */
   raftJoinMilliseconds: 200,
   raftHelloMillisecondsMax: 1000,
-  /**
-   * How often a leaderless node searches for members at other addresses, and a moved node announces its new address.
-   */
+  /** How often a leaderless node searches for members at other addresses, and a moved node announces its own. */
   raftAddressMilliseconds: 500,
   /** Entries by which a learner may lag and still be promoted to voter. */
   raftVoterLagMax: 1000,

@@ -39,10 +39,7 @@ export const replicationLimits = {
   joinsPerChangeCountMax: 24,
   /** Lost partitions abandoned per placement update. */
   lossesPerChangeCountMax: 3,
-  /**
-   * Anti-entropy: approximate period in which a node compares each of its partitions with the other replicas, and the
-   * longest pause between two partitions.
-   */
+  /** Anti-entropy: the period in which a node compares all its partitions, and the longest pause between two. */
   antiEntropyMilliseconds: 7 * 24 * 3600 * 1000,
   antiEntropyPauseMillisecondsMax: 3600 * 1000,
   /**
@@ -51,9 +48,7 @@ export const replicationLimits = {
    */
   tombstonesPerShardCount: { usually: 1024, whileStale: 16_384 },
   tombstoneReadsConcurrencyMax: 64,
-  /**
-   * Interval at which a changing store increments its generation, and the timeout of the last increment at shutdown.
-   */
+  /** How often a changing store increments its generation, and the timeout of the last increment at shutdown. */
   generationMilliseconds: 1000,
   generationCloseMillisecondsMax: 1000,
   /** Interval of the scan for stray blobs: those that a node stored before it joined and that belong on other nodes. */
@@ -65,9 +60,7 @@ export const replicationLimits = {
   pendingDeletesCountMax: 64,
   pendingDeleteMilliseconds: 60_000,
   pendingDeleteWaitMilliseconds: 2000,
-  /**
-   * Concurrent cluster-wide holds. Each keeps a call open to every other node, and a connection allows only so many.
-   */
+  /** Concurrent cluster-wide holds. Each keeps a call open to every other node, and those calls are limited. */
   holdsSharedCountMax: 64,
   /** How long a new hold waits for all nodes to acknowledge it. */
   holdSharedMillisecondsMax: 1000,

@@ -18,10 +18,7 @@ export const rpcLimits = {
   fastPathPooledBufferBytesMin: 64 * kib,
   fastPathPooledBufferBytesMax: 4 * mib + 512 * kib,
   fastPathPoolBytesMax: 18 * mib,
-  /**
-   * Responses up to this size are copied into one buffer with their envelope header. The pool keeps at most
-   * `fastPathPoolCountMax` such buffers idle.
-   */
+  /** Responses up to this size are copied next to their envelope header; the pool keeps this many idle buffers. */
   fastPathCopiedBytesMax: 16 * kib,
   fastPathPoolCountMax: 256,
   /** Payload of one Download message. */

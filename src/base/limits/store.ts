@@ -17,9 +17,7 @@ export const storeLimits = {
   checksumPageBlocks: 4096,
   /** Checksum pages cached per open blob. A table that fits is read whole. */
   checksumPagesCountMax: 8,
-  /**
-   * Granularity of cached sub-block checksums, so that a range read need not verify all of its first and last block.
-   */
+  /** Granularity of cached checksums within a block, so that a range need not verify its edge blocks in full. */
   blockPieceBytes: 4 * kib,
   /** Open files of large blobs cached per thread, and memory for their checksums. */
   openLargeFilesCountMax: 256,
@@ -28,9 +26,7 @@ export const storeLimits = {
   openLargeFileIdleMilliseconds: 60_000,
   /** Spool buffer of one write. At least `packedBlobBytesMax`. */
   spoolBufferBytes: 64 * kib,
-  /**
-   * Pieces of a large blob from this size are written directly. Smaller ones are coalesced up to `spoolBufferBytes`.
-   */
+  /** Pieces of a large blob from this size are written directly; smaller ones go through the spool buffer. */
   spoolBufferedBytesMax: 32 * kib,
   /** Bytes of a large blob written before a background sync starts. */
   syncAheadBytes: 16 * mib,
@@ -81,9 +77,7 @@ export const storeLimits = {
   promptReadCreditMillisecondsMax: 20,
   promptReadPauseMillisecondsMin: 10,
   promptReadPauseMillisecondsMax: 1000,
-  /**
-   * A write on a worker thread that lasts this long subscribes to be notified if another write stores the same blob.
-   */
+  /** After this long, a worker thread's write asks to be notified if another write stores the same blob. */
   sharedStoredPollMilliseconds: 50,
   /** Segments that each worker thread keeps open for reading. */
   sharedSegmentsCountMax: 256,

@@ -78,9 +78,7 @@ export class MultipartReader {
     }
   }
 
-  /**
-   * Consumes up to and including the delimiter, or all that cannot be part of one. Undefined if more input is needed.
-   */
+  /** Consumes through the delimiter, or all that cannot be part of one. Undefined if more input is needed. */
   #take(end = this.#bytes.indexOf(this.#delimiter)): Uint8Array | undefined {
     const bytes = this.#bytes;
     if (end >= 0) {

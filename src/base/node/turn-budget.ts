@@ -17,10 +17,7 @@ export class TurnBudget {
     this.#countMax = countMax;
   }
 
-  /**
-   * Requests `count` units of work, in FIFO order. Returns undefined if the caller may proceed immediately, and
-   * otherwise a promise to wait for.
-   */
+  /** Requests `count` units of work, in FIFO order. Returns a promise only if the caller has to wait. */
   take(count: number): Promise<void> | undefined {
     if (this.#waiting.length === 0 && this.#fits(count)) {
       this.#use(count);

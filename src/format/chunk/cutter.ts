@@ -30,9 +30,7 @@ export class StreamCutter {
     this.#cutter = cutter;
   }
 
-  /**
-   * Must be iterated to the end. The results are views of `bytes`, except for one that starts with the buffered byte.
-   */
+  /** Must be iterated to the end. Yields views of `bytes`, except for a piece that starts with the held byte. */
   *push(bytes: Uint8Array): Generator<Piece> {
     for (let from = 0; from < bytes.length; ) {
       const held = this.#held;

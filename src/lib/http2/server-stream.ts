@@ -32,8 +32,6 @@ export interface ServerStream {
   write(bytes: Uint8Array, sent?: () => void): void;
   /** Ends the response. `sent` is called when all of it has been sent, unless the stream closes first. */
   end(trailers: HeaderBlock | undefined, sent?: () => void): void;
-  /**
-   * Resets the stream immediately. After a complete response, `noError` only asks the peer to stop sending its request.
-   */
+  /** Resets the stream immediately. After a complete response, `noError` only asks the peer to stop sending. */
   reset(code: ErrorCode): void;
 }

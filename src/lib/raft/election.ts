@@ -73,9 +73,7 @@ export function hasLeaderLease(state: RaftState): boolean {
   return state.leader !== noNode && state.electionElapsed < state.options.electionTicks;
 }
 
-/**
- * Handles a vote request of this term, or a pre-vote of a later one. Learners vote too: they may have been promoted.
- */
+/** Handles a vote request of this term, or a pre-vote of a later one. Learners vote: they may be voters by now. */
 export function handleVoteRequest(state: RaftState, request: VoteRequest): void {
   const { from, term, pre } = request;
   learnCommit(state, request);

@@ -3,10 +3,7 @@
 import type { Configuration } from './configuration.js';
 import type { NodeId } from './node-id.js';
 
-/**
- * `noop` opens a leader's term, `command` is for the state machine, `config` changes the membership, and `version`
- * raises the cluster version.
- */
+/** `noop` opens a term, `command` is for the state machine, `config` and `version` change the group's state. */
 export type EntryKind = 'noop' | 'command' | 'config' | 'version';
 
 export interface Entry {

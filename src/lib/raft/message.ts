@@ -65,9 +65,7 @@ export interface HeartbeatResponse extends Envelope {
   readonly versionMax: number;
 }
 
-/**
- * Offers a snapshot to a follower whose next entries are compacted. Its host fetches it before stepping the message.
- */
+/** Offers a snapshot to a follower that needs compacted entries. Its host fetches it before stepping the offer. */
 export interface SnapshotOffer extends Envelope {
   readonly type: 'snapshot';
   readonly snapshot: GroupState;

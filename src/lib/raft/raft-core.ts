@@ -225,9 +225,7 @@ export class RaftCore {
     }
   }
 
-  /**
-   * Appends a command to the leader's log. It has succeeded when the entry applied at the returned index has the returned term.
-   */
+  /** Appends a command. It has succeeded once the entry applied at the returned index has the returned term. */
   propose(data: Uint8Array, version: number): Proposed {
     return this.#proposeEntry('command', version, data);
   }

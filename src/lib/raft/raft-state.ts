@@ -15,9 +15,7 @@ export interface FollowerRole {
   readonly name: 'follower';
 }
 
-/**
- * With `pre`, the node is a pre-candidate: it checks that it could win before it disrupts the group with a new term.
- */
+/** With `pre`, the node is a pre-candidate: it checks that it could win before it starts a disruptive new term. */
 export interface CandidateRole {
   readonly name: 'candidate';
   readonly pre: boolean;

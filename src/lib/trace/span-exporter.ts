@@ -17,9 +17,7 @@ export interface SpanExporterDeps {
   readonly version: string;
   readonly clock: Clock;
   readonly random: Random;
-  /**
-   * Called with an error when export starts to fail, and without one when it recovers, with the count of dropped spans.
-   */
+  /** Called with an error when export starts failing, and with the count of dropped spans when it recovers. */
   readonly onTrouble: (error: CairnError | undefined, lostCount: number) => void;
 }
 

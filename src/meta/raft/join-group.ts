@@ -97,10 +97,7 @@ export async function requestJoin(
   }
 }
 
-/**
- * Requests this node's configured role until it has it. The leader refuses to promote a learner until it has caught up,
- * and to demote the last voter.
- */
+/** Requests the configured role until granted. The leader will not promote a lagging node or demote the last voter. */
 export async function requestRole(
   { options, context, versionMax }: JoinContext,
   group: () => Group,

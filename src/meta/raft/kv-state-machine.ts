@@ -118,9 +118,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     return Math.max(this.state.durableIndex, this.#initialIndex());
   }
 
-  /**
-   * The bootstrap state, or the snapshot that this node joined with, counts as an entry although it was never applied.
-   */
+  /** The bootstrap state, or the snapshot that this node joined with, counts as an entry that was never applied. */
   #initialIndex(): number {
     return this.state.appliedIndex === 0 ? this.#group.index : 0;
   }

@@ -26,10 +26,7 @@ export class LeaderCalls {
     this.#deps = deps;
   }
 
-  /**
-   * Calls `here` if this node leads, otherwise `there`. Retries until a deadline while the call cannot have taken
-   * effect.
-   */
+  /** Calls `here` on the leader, otherwise `there`. Retries until a deadline if the call cannot have had effect. */
   async call<T>(
     here: () => Promise<T>,
     there: (client: PeerClient, options: CallOptions) => Promise<T>,

@@ -86,10 +86,7 @@ export interface FollowAddressesDeps extends OwnAddressDeps {
   readonly change: (changes: readonly MemberRequest[]) => Promise<unknown>;
 }
 
-/**
- * While there is no leader, probes the hints for members. Also keeps this node's recorded address current. Never
- * rejects.
- */
+/** Probes the hints for members while leaderless, and keeps this node's recorded address current. Never rejects. */
 export async function followAddresses(deps: FollowAddressesDeps): Promise<void> {
   const { context, group, hints, addresses, hasLeader, change, logger } = deps;
   const { self, signal, clock } = context;

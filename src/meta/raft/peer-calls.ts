@@ -53,10 +53,7 @@ export async function bootstrapGroup(
   }
 }
 
-/**
- * Polls these addresses until a member of a group responds. Throws `failed_precondition` if it requires a secret that
- * this node does not have.
- */
+/** Polls the addresses until a group member responds. Throws `failed_precondition` if this node lacks the secret. */
 export async function findGroup(
   context: PeerContext,
   bootstrap: Bootstrap,

@@ -49,9 +49,7 @@ export interface PeerHost {
   /** Whether `hello` currently requires the group's secret. Throws `unavailable` while the node cannot know. */
   isClosed(): Promise<boolean>;
   receive(message: Message): void;
-  /**
-   * Leader only. `unavailable` means that it was not proposed; after `timeout` it may have been or still be applied.
-   */
+  /** Leader only. `unavailable` means that it was not proposed; after `timeout` the outcome is unknown. */
   proposeHere(command: Uint8Array): Promise<KvOutcome>;
   changeMembers(changes: readonly MemberRequest[]): Promise<Group>;
   raiseVersion(version: number): Promise<void>;

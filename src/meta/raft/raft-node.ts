@@ -379,10 +379,7 @@ export class RaftNode implements PeerHost {
     return this.#replacedListeners.add(listener);
   }
 
-  /**
-   * Calls back when no leader has been known for `raftCutOffTicks`, immediately if that is already so. Returns a
-   * function that unsubscribes.
-   */
+  /** Calls back once leaderless for `raftCutOffTicks`, immediately if already so. Returns an unsubscribe function. */
   onCutOff(listener: () => void): () => void {
     if (this.#leaderlessTicks >= limits.raftCutOffTicks) listener();
     return this.#cutOffListeners.add(listener);

@@ -33,9 +33,7 @@ export class SliceDecoder {
     this.#bytesOfGroup = bytesOfGroup;
   }
 
-  /**
-   * The blob size that the slice claims. Verified once `end` returns, if the range reaches or exceeds the blob's end.
-   */
+  /** The blob size that the slice claims. Verified once `end` returns, if the range reaches the blob's end. */
   get claimedSize(): number | undefined {
     return this.#size;
   }

@@ -33,10 +33,7 @@ export class SubtreeHasher {
     return SubtreeHasher.#loading;
   }
 
-  /**
-   * Hashes the subtree of these bytes (at most `subtreeBytesMax`), which start at offset `start` in their blob. Set
-   * `isRoot` if they are the whole blob.
-   */
+  /** Hashes a subtree of at most `subtreeBytesMax` at offset `start` of its blob. `isRoot` if it is the blob. */
   hash(bytes: Uint8Array, start: number, isRoot: boolean): Uint8Array {
     assert(bytes.length <= subtreeBytesMax && start % chunkBytes === 0, 'a subtree that fits');
     this.#memory.set(bytes, at.bytes);
