@@ -34,7 +34,7 @@ it('keeps a blob, and a tree with its files, from being deleted', async () => {
   await pins.add({ name: 'release', blob: hashOf('alone'), kind: 'blob' }, present);
   const remove = (hash: BlobHash) => store.delete([hash]);
   for (const hash of [digest.hash, hashOf('in the tree'), hashOf('alone')]) {
-    const message = expect.stringContaining('needed by the pin "release"');
+    const message = expect.stringContaining('referenced by the pin "release"');
     await expect(remove(hash)).rejects.toMatchObject({ code: 'failed_precondition', message });
   }
   expect(await remove(hashOf('loose'))).toEqual([true]);
