@@ -1,4 +1,4 @@
-// The frame of the page: the sections beside the one that is shown, or the way in.
+// The root component: the sidebar and the current view, or the login form.
 
 import type { ComponentChildren } from 'preact';
 import { AccountsView } from './accounts/accounts-view.js';
@@ -6,7 +6,7 @@ import { LoginView } from './accounts/login-view.js';
 import { BlobView } from './blobs/blob-view.js';
 import { BlobsView } from './blobs/blobs-view.js';
 import { ClusterView } from './cluster/cluster-view.js';
-import { QuestionDialog } from './components/confirm-dialog.js';
+import { ConfirmDialog } from './components/confirm-dialog.js';
 import { Failure } from './components/failure.js';
 import { NoticeLine } from './components/notice-line.js';
 import { Sidebar } from './components/sidebar.js';
@@ -27,7 +27,7 @@ import { UploadPanel } from './uploads/upload-panel.js';
 export function App() {
   const texts = useTexts();
   const state = useCell(sessionState);
-  const place = useCell(route);
+  const current = useCell(route);
   if (state.kind === 'opening') return <p class="quiet waiting">{texts.loading}</p>;
   if (state.kind === 'failed') {
     return (
@@ -39,19 +39,19 @@ export function App() {
   if (state.kind === 'closed') return <LoginView hasEnded={state.hasEnded} />;
   return (
     <>
-      <Sidebar section={sectionOf(place)} session={state.session} />
+      <Sidebar section={sectionOf(current)} session={state.session} />
       <main tabIndex={-1}>
         <NoticeLine />
-        {viewOf(place)}
+        {viewOf(current)}
       </main>
       <UploadPanel />
-      <QuestionDialog />
+      <ConfirmDialog />
       <iframe name={savingFrame} title={texts.download} hidden />
     </>
   );
 }
 
-/** By the first name of their places. */
+/** Maps the first segment of a route to its sidebar section. */
 const sectionsOf: Readonly<Record<string, Section>> = {
   ...{ tree: 'trees', trees: 'trees', changes: 'trees', blob: 'blobs', blobs: 'blobs' },
   ...{ store: 'store', cluster: 'cluster', accounts: 'accounts' },

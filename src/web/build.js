@@ -1,5 +1,5 @@
-// The second half of `npm run build`: makes the page that the server serves, in dist/web. Does nothing if nothing has changed, so
-// that `npm start` stays quick.
+// The second step of `npm run build`: bundles the web UI into dist/web. Skipped if no source has changed, which keeps
+// `npm start` fast.
 
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,11 +10,11 @@ const root = dirname(fileURLToPath(import.meta.url));
 const project = join(root, '../..');
 const made = join(project, 'dist/web');
 
-/** When the last of these files was changed, which are all that the page may be made from. */
+/** Returns the latest modification time of all files that the bundle can depend on. */
 function changedAt() {
-  const rooms = ['web', 'client', 'base', 'lib/blake3', 'format', 'gen'];
-  const sources = rooms.flatMap((room) =>
-    readdirSync(join(project, 'src', room), { recursive: true, withFileTypes: true }).map((entry) =>
+  const modules = ['web', 'client', 'base', 'lib/blake3', 'format', 'gen'];
+  const sources = modules.flatMap((module) =>
+    readdirSync(join(project, 'src', module), { recursive: true, withFileTypes: true }).map((entry) =>
       join(entry.parentPath, entry.name),
     ),
   );
@@ -26,11 +26,11 @@ async function build() {
   const common = {
     configFile: false,
     root,
-    // A proxy may have the server below a path.
+    // Relative URLs, because a proxy may mount the server under a path prefix.
     base: './',
     logLevel: 'warn',
   };
-  // One script for the page, and one for its worker, are there sooner than many small ones.
+  // One bundle for the UI and one for its worker load faster than many small chunks.
   const output = {
     codeSplitting: false,
     entryFileNames: 'ui/[name]-[hash].js',
@@ -43,7 +43,7 @@ async function build() {
     worker: { format: 'es', rolldownOptions: { output } },
     build: { ...how, emptyOutDir: true, rolldownOptions: { output } },
   });
-  // The browser asks for this one by its name, and looks for changes by itself.
+  // The service worker needs a stable name without a hash. The browser checks it for updates.
   await bundle({
     ...common,
     build: {

@@ -1,16 +1,16 @@
-// Starts the page.
+// The web UI's entry point.
 
 import { render } from 'preact';
 import { App } from './app.js';
-import { lendCredentials } from './content/content-url.js';
+import { shareTokenWithWorker } from './content/content-url.js';
 import { applyPreferences } from './state/preferences.js';
-import { followAddress } from './state/route.js';
+import { followUrl } from './state/route.js';
 import { openSession } from './state/session.js';
 import { guardUploads } from './uploads/uploads.js';
 
 applyPreferences();
-followAddress();
-lendCredentials();
+followUrl();
+shareTokenWithWorker();
 guardUploads();
 render(<App />, document.body);
 void openSession();

@@ -1,4 +1,4 @@
-// Somebody watches in the browser how a cluster loses a server, and heals.
+// The web UI's cluster view while a node fails and recovers.
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 
 describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
-  it('shows that a server is killed, and what it missed until it has all copies again', () =>
+  it('shows a killed node as offline, and its replicas as stale until they are repaired', () =>
     withDirectory(async (directory) => {
       buildPage();
       const group = await RaftProcesses.start(join(directory, 'group'), 3, { program: installedCairn });

@@ -1,4 +1,4 @@
-// What the web UI promises about logins and previews, in the full Chromium, which has a login dialog of its own.
+// Logins and previews in the web UI. Uses the full Chromium, which has a native login dialog.
 
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
@@ -11,7 +11,7 @@ import { browserPath, buildPage, openPage, startBrowser } from '../support/open-
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 
-/** Fills the browser's own dialog with ann's password whenever it opens. Returns the paths that it has opened for. */
+/** Fills in ann's password whenever the native login dialog opens. Returns the paths that triggered it. */
 async function fillDialogs(page: Page): Promise<string[]> {
   const paths: string[] = [];
   const tools = await page.context().newCDPSession(page);
@@ -44,7 +44,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     { name: 'in a new browser', visitsFirst: [] },
     // The browser then sends the password with every request below the directory of that path.
     { name: 'in a browser that has cached the password', visitsFirst: ['/metrics'] },
-  ])('logs in by its own form alone, and logs out, $name', ({ visitsFirst }) =>
+  ])('logs in and out through its own form only, $name', ({ visitsFirst }) =>
     withDirectory(async (directory) => {
       const { server, url } = await serve(undefined, { data: join(directory, 'data') });
       const client = connect(url);
@@ -88,7 +88,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     }),
   );
 
-  it('plays a short film only from checked bytes, and says in Chinese what needs a blob', async () => {
+  it('verifies a small video before playing it, and translates what references a blob into Chinese', async () => {
     const { server, url } = await serve(new MemoryStore());
     const files = new FileClient({ addresses: [url] });
     const { chunks } = await files.upload('film.webm', 'some frames');

@@ -1,4 +1,4 @@
-// The page in a real browser, by somebody who has never seen it.
+// The web UI in a real browser, from a new user's point of view.
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,14 +15,14 @@ import { uploadTree } from '../support/upload-tree.js';
 
 const dayMilliseconds = 24 * 3600 * 1000;
 
-/** What keeps people from using the page who do not see it well, or have no mouse. */
-async function barriersOn(page: Page): Promise<string[]> {
+/** Returns the accessibility violations that axe finds. */
+async function accessibilityViolations(page: Page): Promise<string[]> {
   await page.evaluate(axe.source);
   const { violations } = (await page.evaluate('axe.run()')) as axe.AxeResults;
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
 }
 
-describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
+describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
   beforeAll(async () => {
     buildPage();
@@ -37,13 +37,13 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
     await page.getByRole('button', { name: 'Dismiss' }).click();
   };
 
-  it('takes a folder, and gives back a file of it as it was yesterday', () =>
+  it('uploads a folder, and downloads yesterday’s version of a file', () =>
     withDirectory(async (directory) => {
-      const folder = join(directory, 'notes');
+      const folder = join(directory, 'diary');
       await mkdir(join(folder, 'plans'), { recursive: true });
       await writeFile(join(folder, 'plans/garden.txt'), 'Plant beans.');
       await writeFile(join(folder, 'empty'), '');
-      // The server's clock, and not the browser's.
+      // Fakes only the server's clock, not the browser's.
       vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - dayMilliseconds });
       const { server, url } = await serve(undefined, { data: join(directory, 'data') });
       try {
@@ -55,7 +55,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         await writeFile(join(folder, 'plans/garden.txt'), 'Plant peas instead.');
         await uploadFolder(page, folder, '31 B sent, 0 B already stored');
 
-        await page.getByRole('link', { name: 'notes' }).click();
+        await page.getByRole('link', { name: 'diary' }).click();
         await page.getByRole('link', { name: 'plans' }).click();
         await page.getByRole('link', { name: 'garden.txt' }).click();
         await page.getByText('Plant peas instead.').waitFor();
@@ -75,20 +75,20 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
       }
     }));
 
-  it('deletes a folder of more files than a list has, and none beside it', () =>
+  it('deletes a folder with more than one page of files, and nothing outside it', () =>
     withDirectory(async (directory) => {
       const { server, url } = await serve(undefined, { data: join(directory, 'data') });
       try {
         const files = new FileClient({ addresses: [url] });
-        const inside = Array.from({ length: 130 }, (_, i) => `notes/${i % 2 ? 'old/' : ''}${i}.txt`);
-        const beside = ['notes.txt', 'notes2/a.txt'];
+        const inside = Array.from({ length: 130 }, (_, i) => `diary/${i % 2 ? 'old/' : ''}${i}.txt`);
+        const beside = ['diary.txt', 'diary2/a.txt'];
         await Promise.all([...inside, ...beside].map((name) => files.upload(name, Buffer.from(name))));
         const { page, complaints } = await openPage(browser, url);
-        await page.getByRole('link', { name: 'notes', exact: true }).click();
+        await page.getByRole('link', { name: 'diary', exact: true }).click();
         await page.getByRole('button', { name: 'Delete folder' }).click();
         await page.getByRole('dialog').getByText('130 files').waitFor();
         await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-        await page.getByRole('link', { name: 'notes.txt' }).waitFor();
+        await page.getByRole('link', { name: 'diary.txt' }).waitFor();
         expect((await files.list()).files.map(({ file_name: name }) => name)).toEqual(beside);
         expect(complaints).toEqual([]);
         await page.context().close();
@@ -97,7 +97,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
       }
     }));
 
-  it('goes on with an upload when the server is back', () =>
+  it('resumes an upload when the server is back', () =>
     withDirectory(async (directory) => {
       const data = join(directory, 'data');
       const lost = await serve(undefined, { data });
@@ -120,13 +120,13 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
       }
     }));
 
-  it('lets in who has an account, shows texts as texts, and is fit for everybody', () =>
+  it('requires a login, escapes untrusted text, and passes the accessibility checks', () =>
     withDirectory(async (directory) => {
       const { server, url } = await serve(undefined, { data: join(directory, 'data') });
       const client = connect(url);
       const name = '<img src=x onerror=alert(1)>';
       const film = "Ann's film.webm";
-      // So large that the browser fetches it by itself.
+      // Large enough that the browser streams it.
       const frames = 'no film '.repeat(2 ** 21 + 1);
       try {
         const hash = await uploadTree(client, {
@@ -151,12 +151,14 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         await page.getByRole('link', { name }).click();
         await page.getByRole('link', { name: 'a.txt' }).click();
         await page.getByText('<b>bold</b>').waitFor();
-        // What the browser fetches by itself gets credentials from a worker.
+        // The service worker adds credentials to the browser's own requests.
         await page.waitForFunction('navigator.serviceWorker.controller !== null');
-        const asked = page.waitForResponse((answer) => answer.url().includes('/blobs/') && answer.status() === 206);
+        const rangeResponse = page.waitForResponse(
+          (response) => response.url().includes('/blobs/') && response.status() === 206,
+        );
         await page.getByRole('link', { name, exact: true }).click();
         await page.getByRole('link', { name: film }).click();
-        await asked;
+        await rangeResponse;
         await page.getByText('not verified against its digest').waitFor();
         const [download] = await Promise.all([
           page.waitForEvent('download'),
@@ -164,7 +166,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         ]);
         expect(download.suggestedFilename()).toBe(film);
         expect((await readFile(await download.path(), 'utf8')) === frames).toBe(true);
-        // The worker leaves trees alone that are opened by their addresses, with all that belongs to them.
+        // The service worker ignores a tree that is opened by its URL, including its subresources.
         const site = await page.context().newPage();
         await site.goto(`${url.replace('//', '//ann:correct%20horse@')}/trees/${hash}/`);
         expect(await site.evaluate('document.images[0].naturalWidth')).toBe(1);
@@ -175,7 +177,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
           await page.getByRole('heading', { name: section, level: 1 }).waitFor();
           for (const colorScheme of ['light', 'dark'] as const) {
             await page.emulateMedia({ colorScheme });
-            expect([section, colorScheme, await barriersOn(page)]).toEqual([section, colorScheme, []]);
+            expect([section, colorScheme, await accessibilityViolations(page)]).toEqual([section, colorScheme, []]);
           }
         }
         await page.getByRole('link', { name: 'Files', exact: true }).click();
@@ -188,7 +190,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         await page.getByLabel('Password').fill('correct horse');
         await page.getByRole('button', { name: 'Log in' }).click();
         await page.getByRole('link', { name: 'b.txt' }).waitFor();
-        // The next one to log in may be somebody else.
+        // Logging out clears the uploads, because the next user may be a different one.
         expect(await page.getByText('1 file stored').count()).toBe(0);
         expect(complaints).toEqual([]);
         await page.context().close();

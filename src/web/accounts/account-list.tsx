@@ -1,11 +1,11 @@
-// All accounts, for admins: what each is for, and its tokens.
+// The admin's table of all accounts and their roles, with the tokens of the selected account.
 
 import { useState } from 'preact/hooks';
 import type { AccountInfo, RoleName } from '../../client/services/account-client.js';
 import { Choice } from '../components/choice.js';
 import { Listing } from '../components/listing.js';
 import { Time } from '../components/time.js';
-import { ask } from '../state/confirmations.js';
+import { confirmAction } from '../state/confirmations.js';
 import { useList } from '../state/list.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
@@ -31,13 +31,13 @@ export function AccountList() {
   };
   const remove = async (name: string) => {
     const { removeTitle, removeText } = texts.accounts;
-    if (!(await ask({ title: removeTitle(name), text: removeText, action: texts.remove }))) return;
+    if (!(await confirmAction({ title: removeTitle(name), text: removeText, action: texts.remove }))) return;
     await (await blobs.accounts()).removeAccount(name);
     if (name === shown) setShown(own!);
   };
   const roleOf = ({ name, roles: has }: AccountInfo) => {
     const [role = 'reader'] = has;
-    // Nodes are accounts of other servers, which nobody makes one of by hand.
+    // Node accounts belong to other servers, so their role is not editable.
     if (!roles.some((each) => each === role)) return texts.accounts.roles[role as RoleName];
     return (
       <Choice

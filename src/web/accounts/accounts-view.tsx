@@ -1,4 +1,4 @@
-// Who may come in: for admins all accounts, for everybody their own tokens.
+// The accounts section. Admins see all accounts; other users see only their own tokens.
 
 import { PageHead } from '../components/page-head.js';
 import { useTexts } from '../state/preferences.js';

@@ -1,4 +1,4 @@
-// On a server that is open to all: what that means, and the account that closes it.
+// Shown while the server has no accounts: a warning, and the form that creates the first admin.
 
 import { useTexts } from '../state/preferences.js';
 import { logIn, useSession } from '../state/session.js';

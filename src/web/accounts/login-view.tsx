@@ -1,4 +1,4 @@
-// The way in, where there are accounts.
+// The login form, shown if the server has accounts.
 
 import { useState } from 'preact/hooks';
 import { CairnError } from '../../client/browser.js';

@@ -1,4 +1,4 @@
-// The fields of a new account.
+// The form that creates an account.
 
 import { submitted } from '../components/form.js';
 import { attempt } from '../state/notice.js';
@@ -6,7 +6,7 @@ import { useTexts } from '../state/preferences.js';
 
 export interface NewAccountFormProps {
   readonly action: string;
-  /** Without them the account is an admin. */
+  /** The roles to offer. If omitted, the account is an admin. */
   readonly roles?: readonly ('reader' | 'writer' | 'admin')[];
   readonly onSubmit: (account: {
     readonly name: string;

@@ -1,11 +1,11 @@
-// The tokens of one account. What makes a new one work is shown once.
+// The tokens of one account. A new token's secret is shown only once.
 
 import { useState } from 'preact/hooks';
 import type { OperationName, TokenInfo } from '../../client/services/account-client.js';
 import { submitted } from '../components/form.js';
 import { Listing } from '../components/listing.js';
 import { Time } from '../components/time.js';
-import { ask } from '../state/confirmations.js';
+import { confirmAction } from '../state/confirmations.js';
 import { useList } from '../state/list.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
@@ -36,7 +36,7 @@ export function Tokens({ account }: { readonly account: string }) {
   };
   const revoke = async ({ id, label }: TokenInfo) => {
     const { revokeTitle, revokeText, revoke: action } = texts.accounts;
-    if (!(await ask({ title: revokeTitle(label || id), text: revokeText, action }))) return;
+    if (!(await confirmAction({ title: revokeTitle(label || id), text: revokeText, action }))) return;
     await (await blobs.accounts()).revokeToken(account, id);
     list.reload();
   };

@@ -1,4 +1,4 @@
-// One blob: what it holds, and what keeps it.
+// Details of one blob: its content and what references it.
 
 import { toDigest } from '../../base/digest.js';
 import { CairnError, formatHash, parseHash } from '../../client/browser.js';
@@ -10,7 +10,7 @@ import { Time } from '../components/time.js';
 import { blobContent } from '../content/content.js';
 import { saveContent } from '../content/content-url.js';
 import { Viewer } from '../content/viewer.js';
-import { ask } from '../state/confirmations.js';
+import { confirmAction } from '../state/confirmations.js';
 import { useLoaded } from '../state/loaded.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
@@ -18,7 +18,7 @@ import { goTo, hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
 
-/** `text` is what somebody took for a digest. */
+/** `text` comes from the URL and may not be a valid digest. */
 export function BlobView({ text }: { readonly text: string }) {
   const texts = useTexts();
   const format = useFormat();
@@ -49,8 +49,12 @@ export function BlobView({ text }: { readonly text: string }) {
   const name = formatHash(digest.hash);
   const content = blobContent(session, digest, name.replace('blake3:', ''));
   const remove = async () => {
-    const isMeant = await ask({ title: texts.blobs.deleteTitle, text: texts.blobs.deleteText, action: texts.delete });
-    if (!isMeant) return;
+    const isConfirmed = await confirmAction({
+      title: texts.blobs.deleteTitle,
+      text: texts.blobs.deleteText,
+      action: texts.delete,
+    });
+    if (!isConfirmed) return;
     await blobs.delete([digest.hash]);
     goTo('blobs');
   };

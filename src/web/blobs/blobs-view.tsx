@@ -1,4 +1,4 @@
-// Blobs by their digests: all of them in order, or those that begin with some digits.
+// Lists blobs in digest order, optionally filtered by a digest prefix.
 
 import { useState } from 'preact/hooks';
 import { type BlobHash, type Digest, hashHex } from '../../base/digest.js';
@@ -52,7 +52,7 @@ export function BlobsView() {
   );
 }
 
-/** `start` is what somebody has typed: the first digits of a digest, with or without `blake3:`. */
+/** `start` is user input: a digest prefix, with or without `blake3:`. */
 async function* blobsFrom(blobs: BlobClient, start: string, signal: AbortSignal): AsyncGenerator<Digest> {
   const digits = start
     .trim()
@@ -65,7 +65,7 @@ async function* blobsFrom(blobs: BlobClient, start: string, signal: AbortSignal)
   }
 }
 
-/** The last hash that comes before all that begin with these digits; undefined if there is none. */
+/** Returns the greatest hash that sorts before every hash with this prefix, or undefined if there is none. */
 function hashBefore(digits: string): BlobHash | undefined {
   const first = BigInt(`0x${digits.padEnd(64, '0')}`);
   return first === 0n ? undefined : parseHash((first - 1n).toString(16).padStart(64, '0'));

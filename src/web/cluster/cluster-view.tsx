@@ -1,4 +1,4 @@
-// The nodes, and what goes on between them, as it changes.
+// The cluster section: health, nodes, Raft status and traffic, refreshed by polling.
 
 import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
 import { Failure } from '../components/failure.js';
@@ -12,16 +12,16 @@ import { NodeCard } from './node-card.js';
 import { RaftGroup, type RaftStatus } from './raft-group.js';
 import { TrafficCharts } from './traffic-charts.js';
 
-const lookMilliseconds = 1000;
+const pollMilliseconds = 1000;
 
-/** As the file API tells it. */
+/** The response of `api/v1/rebalance/status`. */
 interface Rebalance {
   readonly status: 'idle' | 'running' | 'completed';
   readonly migrated_chunks: number;
   readonly total_chunks: number;
 }
 
-interface Look {
+interface ClusterState {
   readonly info: ServerClusterInfo;
   readonly nodes: readonly ServerNode[];
   readonly raft: RaftStatus;
@@ -31,20 +31,24 @@ interface Look {
 export function ClusterView() {
   const texts = useTexts();
   const session = useSession();
-  const { value, error, reload } = useLoaded((signal) => lookAt(session, signal), [session], lookMilliseconds);
+  const { value, error, reload } = useLoaded(
+    (signal) => loadClusterState(session, signal),
+    [session],
+    pollMilliseconds,
+  );
   return (
     <>
       <PageHead title={texts.sections.cluster} />
       {error && <Failure error={error} onRetry={reload} />}
       {value && <Summary {...value} />}
-      {value && <Zones nodes={value.nodes} steward={value.info.steward} onChanged={reload} />}
+      {value && <Zones nodes={value.nodes} coordinatorId={value.info.steward} onChanged={reload} />}
       {value && <RaftGroup status={value.raft} />}
       <TrafficCharts />
     </>
   );
 }
 
-async function lookAt(session: Session, signal: AbortSignal): Promise<Look> {
+async function loadClusterState(session: Session, signal: AbortSignal): Promise<ClusterState> {
   const cluster = await session.blobs.cluster();
   const dataOf = async <T,>(path: string) => {
     return (JSON.parse(await readText(session, path, signal)) as { readonly data: T }).data;
@@ -58,18 +62,18 @@ async function lookAt(session: Session, signal: AbortSignal): Promise<Look> {
   return { info, nodes, raft, rebalance };
 }
 
-function Summary({ info, nodes, rebalance }: Look) {
+function Summary({ info, nodes, rebalance }: ClusterState) {
   const texts = useTexts();
   const format = useFormat();
   const isAlone = nodes.length <= 1;
   const { state = 'unknown', conditions = [] } = info.health ?? {};
-  const [well, advice] = isAlone
+  const [healthy, advice] = isAlone
     ? [texts.cluster.alone, texts.cluster.aloneAdvice]
-    : [texts.cluster.well, texts.cluster.replicated];
+    : [texts.cluster.healthy, texts.cluster.replicated];
   return (
-    <div class={info.isHealthy ? 'summary' : 'summary unwell'} role="status">
+    <div class={info.isHealthy ? 'summary' : 'summary unhealthy'} role="status">
       <p>
-        <strong>{texts.sentence(state === 'ok' ? well : texts.cluster.unwell[state])}</strong>
+        <strong>{texts.sentence(state === 'ok' ? healthy : texts.cluster.unhealthy[state])}</strong>
         {state === 'ok' && advice}
       </p>
       <Conditions conditions={conditions} />
@@ -88,12 +92,12 @@ function Summary({ info, nodes, rebalance }: Look) {
 
 interface ZonesProps {
   readonly nodes: readonly ServerNode[];
-  readonly steward: string;
+  readonly coordinatorId: string;
   readonly onChanged: () => void;
 }
 
-/** Nodes of a zone fail together, so they stand together. */
-function Zones({ nodes, steward, onChanged }: ZonesProps) {
+/** Groups the nodes by zone (failure domain). */
+function Zones({ nodes, coordinatorId, onChanged }: ZonesProps) {
   const texts = useTexts();
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort();
   return (
@@ -108,7 +112,7 @@ function Zones({ nodes, steward, onChanged }: ZonesProps) {
                 <NodeCard
                   key={node.nodeId}
                   node={node}
-                  isSteward={nodes.length > 1 && node.nodeId === steward}
+                  isCoordinator={nodes.length > 1 && node.nodeId === coordinatorId}
                   onChanged={onChanged}
                 />
               ))}

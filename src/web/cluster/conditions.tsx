@@ -1,4 +1,4 @@
-// The health conditions of the cluster, each with its cause and what helps. The server words them, in English.
+// The cluster's health conditions, each with its cause and remedy. The server supplies the text, in English.
 
 import type { Condition } from '../../base/health.js';
 import { useTexts } from '../state/preferences.js';

@@ -1,18 +1,18 @@
-// Reads a server's metrics, and makes from two of them what has happened in between.
+// Parses a server's Prometheus metrics, and derives rates and latency quantiles from two samples.
 
-/** Sums over all methods and protocols since the server's start. */
+/** Counters since the server started, summed over all methods and protocols. */
 export interface Totals {
-  /** When they were read, in milliseconds that only grow. */
+  /** Sample time in milliseconds, on a monotonic clock. */
   readonly time: number;
   readonly calls: number;
   readonly bytesIn: number;
   readonly bytesOut: number;
   readonly lookups: Readonly<Record<Lookup, { readonly hits: number; readonly all: number }>>;
-  /** Calls that took at most so many seconds, by that number as it stands in the text. */
+  /** Cumulative latency histogram: call counts keyed by the `le` label, in seconds. */
   readonly within: ReadonlyMap<string, number>;
 }
 
-/** What is looked for: blobs, keys that build tools have chosen, and objects of a bucket in the cache on the disk. */
+/** The kinds of lookup: blobs, cache keys of build tools, and bucket objects in the local read cache. */
 export type Lookup = 'blobs' | 'keys' | 'cache';
 
 export interface Traffic {
@@ -20,10 +20,10 @@ export interface Traffic {
   readonly callsPerSecond: number;
   readonly bytesInPerSecond: number;
   readonly bytesOutPerSecond: number;
-  /** Seconds that half of the calls, and 95 of 100, took at most. Undefined when there were none. */
+  /** Median and 95th percentile latency, in seconds. Undefined if there were no calls. */
   readonly median: number | undefined;
-  readonly slow: number | undefined;
-  /** The part that was found, from 0 to 1. Undefined when nobody looked. */
+  readonly p95: number | undefined;
+  /** From 0 to 1. Undefined if there were no lookups. */
   readonly hitRates: Readonly<Record<Lookup, number | undefined>>;
 }
 
@@ -33,7 +33,7 @@ const lookupNames: Readonly<Record<string, Lookup>> = {
   cairn_bucket_cache_reads_total: 'cache',
 };
 
-/** `text` is in Prometheus' form. */
+/** `text` is in the Prometheus text format. */
 export function parseMetrics(text: string, time: number): Totals {
   let [calls, bytesIn, bytesOut] = [0, 0, 0];
   const lookups = { blobs: { hits: 0, all: 0 }, keys: { hits: 0, all: 0 }, cache: { hits: 0, all: 0 } };
@@ -58,7 +58,7 @@ export function parseMetrics(text: string, time: number): Totals {
   return { time, calls, bytesIn, bytesOut, lookups, within };
 }
 
-/** Undefined when the server was started anew in between. */
+/** Returns undefined if the server restarted between the samples. */
 export function trafficBetween(before: Totals, after: Totals): Traffic | undefined {
   const seconds = (after.time - before.time) / 1000;
   if (seconds <= 0 || after.calls < before.calls) return undefined;
@@ -74,7 +74,7 @@ export function trafficBetween(before: Totals, after: Totals): Traffic | undefin
     bytesInPerSecond: (after.bytesIn - before.bytesIn) / seconds,
     bytesOutPerSecond: (after.bytesOut - before.bytesOut) / seconds,
     median: quantile(within, 0.5),
-    slow: quantile(within, 0.95),
+    p95: quantile(within, 0.95),
     hitRates: { blobs: hitRate('blobs'), keys: hitRate('keys'), cache: hitRate('cache') },
   };
 
@@ -85,15 +85,15 @@ export function trafficBetween(before: Totals, after: Totals): Traffic | undefin
 }
 
 interface Bucket {
-  /** Seconds. */
+  /** Upper bound in seconds. */
   readonly limit: number;
-  /** Calls that took at most so long. */
+  /** Cumulative count of calls up to `limit`. */
   readonly count: number;
 }
 
-/** As Prometheus does it: inside a bucket, times are taken to be spread evenly. */
-function quantile(buckets: readonly Bucket[], part: number): number | undefined {
-  const rank = part * (buckets.at(-1)?.count ?? 0);
+/** Interpolates linearly within a bucket, like Prometheus's `histogram_quantile`. */
+function quantile(buckets: readonly Bucket[], fraction: number): number | undefined {
+  const rank = fraction * (buckets.at(-1)?.count ?? 0);
   if (rank === 0) return undefined;
   const at = buckets.findIndex(({ count }) => count >= rank);
   const before = buckets[at - 1] ?? { limit: 0, count: 0 };

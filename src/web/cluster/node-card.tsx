@@ -1,4 +1,4 @@
-// One node: whether it is there, and how much room it has.
+// A card with one node's status and disk usage.
 
 import type { ServerNode } from '../../client/services/cluster-client.js';
 import { Time } from '../components/time.js';
@@ -9,11 +9,11 @@ import { useFormat } from '../state/use-format.js';
 
 export interface NodeCardProps {
   readonly node: ServerNode;
-  readonly isSteward: boolean;
+  readonly isCoordinator: boolean;
   readonly onChanged: () => void;
 }
 
-export function NodeCard({ node, isSteward, onChanged }: NodeCardProps) {
+export function NodeCard({ node, isCoordinator, onChanged }: NodeCardProps) {
   const texts = useTexts();
   const format = useFormat();
   const { blobs, may } = useSession();
@@ -43,7 +43,7 @@ export function NodeCard({ node, isSteward, onChanged }: NodeCardProps) {
       <p class="quiet">
         {texts.list([
           ...roles.map((role) => texts.cluster.roleNames[role]),
-          ...(isSteward ? [texts.cluster.coordinator] : []),
+          ...(isCoordinator ? [texts.cluster.coordinator] : []),
         ])}
       </p>
       {may('admin') && (

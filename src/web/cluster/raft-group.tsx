@@ -1,8 +1,8 @@
-// The nodes that agree on the metadata, and how far each of them is.
+// The members of the metadata Raft group and their replication lag.
 
 import { useTexts } from '../state/preferences.js';
 
-/** As the file API tells it. */
+/** The response of `api/v1/raft/status`. */
 export interface RaftStatus {
   readonly node_id: string;
   readonly state: 'Leader' | 'Follower' | 'Candidate' | 'Learner';

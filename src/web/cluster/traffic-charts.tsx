@@ -1,4 +1,4 @@
-// What the server behind this page has to do, from its own metrics, for as long as somebody looks.
+// Traffic charts for the server that serves this UI, sampled from its metrics while the view is open.
 
 import { useRef } from 'preact/hooks';
 import { systemClock } from '../../base/clock.js';
@@ -9,7 +9,7 @@ import { readText, useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
 import { type Lookup, parseMetrics, type Totals, type Traffic, trafficBetween } from './metrics.js';
 
-const lookMilliseconds = 2000;
+const pollMilliseconds = 2000;
 /** Five minutes. */
 const samplesCount = 150;
 
@@ -28,7 +28,7 @@ export function TrafficCharts() {
       return samples.current;
     },
     [session],
-    lookMilliseconds,
+    pollMilliseconds,
   );
   const now = traffic.at(-1);
   const charts = [
@@ -40,7 +40,7 @@ export function TrafficCharts() {
       perSecond((value) => format.number(value, 1)),
     ),
     chart(texts.cluster.latency, ({ median }) => median, milliseconds),
-    chart(texts.cluster.latency95, ({ slow }) => slow, milliseconds),
+    chart(texts.cluster.latency95, ({ p95 }) => p95, milliseconds),
     ...(['blobs', 'keys', 'cache'] as const).flatMap(hitRate),
   ];
   return (
@@ -52,7 +52,7 @@ export function TrafficCharts() {
     </section>
   );
 
-  /** None while nobody has looked for such things. */
+  /** Omits the chart until there has been a lookup of this kind. */
   function hitRate(lookup: Lookup) {
     const of = ({ hitRates }: Traffic) => hitRates[lookup];
     if (traffic.every((sample) => of(sample) === undefined)) return [];

@@ -1,14 +1,14 @@
-// How a number went, as a line, with its last value in words.
+// A sparkline with its current value.
 
 export interface ChartProps {
   readonly label: string;
-  /** The last value as people read it. */
+  /** The current value, formatted. */
   readonly value: string;
-  /** The oldest first. Undefined where nothing is known. */
+  /** Oldest first. Undefined marks a missing sample. */
   readonly values: readonly (number | undefined)[];
-  /** How many there will be when the chart is full. */
+  /** The number of samples in a full chart. */
   readonly countMax: number;
-  /** What the top of the chart stands for; the highest value, unless it is given. */
+  /** The maximum of the y axis. Defaults to the highest value. */
   readonly top?: number | undefined;
 }
 

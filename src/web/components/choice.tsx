@@ -1,4 +1,4 @@
-// One of a few values, with its name for those who do not see it.
+// A drop-down list with an accessible label.
 
 export interface ChoiceProps {
   readonly label: string;

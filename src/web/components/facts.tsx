@@ -1,4 +1,4 @@
-// What is known of one thing: names with their values.
+// A description list of an object's properties.
 
 import type { ComponentChildren } from 'preact';
 
@@ -8,7 +8,7 @@ export function Facts({ children }: { readonly children: ComponentChildren }) {
 
 export interface FactProps {
   readonly name: string;
-  /** A fact that is not known is left out. */
+  /** The row is omitted if this is empty. */
   readonly children: ComponentChildren;
 }
 

@@ -1,9 +1,9 @@
-// What went wrong, and what to do about it.
+// Displays an error with advice on what to do.
 
 import type { CairnError } from '../../client/browser.js';
 import { useTexts } from '../state/preferences.js';
 
-/** Codes that mean the same to people. */
+/** Error codes that share the text of another code. */
 const alike: Readonly<Record<string, string>> = {
   unavailable: 'unreachable',
   out_of_range: 'invalid_argument',

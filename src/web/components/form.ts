@@ -1,6 +1,6 @@
-// What somebody has typed into a form. The page sends it itself: its policy lets no form go anywhere.
+// Form handling. Scripts send the data, because the content security policy restricts native form submission.
 
-/** The fields by their names. */
+/** Cancels native submission and returns the form's fields by name. */
 export function submitted(event: Event): ReadonlyMap<string, string> {
   event.preventDefault();
   const fields = new FormData(event.currentTarget as HTMLFormElement);

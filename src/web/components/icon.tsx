@@ -1,4 +1,4 @@
-// The few signs that help to find something in a list. They say nothing that words beside them do not say.
+// Decorative icons for list entries. The adjacent text carries the same information.
 
 const paths = {
   folder: 'M1.5 4h4.6l1.6 1.8h6.8v7.2h-13z',

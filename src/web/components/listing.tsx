@@ -1,5 +1,4 @@
-// A table over a list that may be long: its rows, what stands there when it is empty, and the way to more. The arrow keys go from
-// the link of one row to that of the next.
+// A table for a paginated list, with an empty state and infinite scrolling. The arrow keys move the focus between rows.
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
@@ -9,18 +8,18 @@ import { Failure } from './failure.js';
 
 export interface ListingProps<T> {
   readonly list: List<T>;
-  /** What it is a list of, for those who do not see it. */
+  /** The table's accessible name. */
   readonly label: string;
   readonly columns: readonly Column[];
   readonly empty: ComponentChildren;
   readonly keyOf: (item: T) => string;
-  /** The cells of a row. */
+  /** Renders the cells of a row. */
   readonly row: (item: T) => ComponentChildren;
 }
 
 export interface Column {
   readonly name: string;
-  /** Numbers stand on the right; what is minor is left out where there is little room. */
+  /** `number` columns are right-aligned. `minor` columns are hidden on narrow screens. */
   readonly kind?: 'number' | 'minor' | 'minor number' | 'actions' | undefined;
 }
 
@@ -51,12 +50,12 @@ export function Listing<T>({ list, label, columns, empty, keyOf, row }: ListingP
         </table>
       )}
       {error && <Failure error={error} onRetry={list.reload} />}
-      {list.goesOn && <More list={list} />}
+      {list.hasMore && <More list={list} />}
     </>
   );
 }
 
-/** Fetches more as soon as it comes into view. */
+/** Loads the next page when the button scrolls into view. */
 function More<T>({ list: { more, isLoading } }: { readonly list: List<T> }) {
   const texts = useTexts();
   const button = useRef<HTMLButtonElement>(null);
@@ -66,7 +65,7 @@ function More<T>({ list: { more, isLoading } }: { readonly list: List<T> }) {
     });
     observer.observe(button.current!);
     return () => observer.disconnect();
-    // What was fetched may not have filled the view.
+    // Observe again after each load: the new rows may not have filled the viewport.
   }, [more, isLoading]);
   return (
     <button type="button" class="more" ref={button} onClick={more} disabled={isLoading}>

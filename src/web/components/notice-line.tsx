@@ -1,4 +1,4 @@
-// Tells what the last button has done, or why it has not.
+// Displays the outcome of the last user action.
 
 import { useCell } from '../state/cell.js';
 import { notice } from '../state/notice.js';
@@ -7,14 +7,14 @@ import { Failure } from './failure.js';
 
 export function NoticeLine() {
   const texts = useTexts();
-  const told = useCell(notice);
-  if (told === undefined) return null;
+  const current = useCell(notice);
+  if (current === undefined) return null;
   const close = () => {
     notice.value = undefined;
   };
   return (
     <div class="notice">
-      {typeof told === 'string' ? <p role="status">{told}</p> : <Failure error={told} />}
+      {typeof current === 'string' ? <p role="status">{current}</p> : <Failure error={current} />}
       <button type="button" class="link" onClick={close}>
         {texts.close}
       </button>

@@ -1,5 +1,5 @@
-// The head of every view: what it is, the way up, and what can be done here. After a change of place it gets the focus, so that
-// a screen reader begins there.
+// The header of every view: title, breadcrumbs and actions. The title takes the focus after navigation, so that a
+// screen reader starts there.
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
@@ -12,7 +12,7 @@ export interface Crumb {
 
 export interface PageHeadProps {
   readonly title: string;
-  /** From the top down, without this place itself. */
+  /** Breadcrumbs from the root down, excluding the current view. */
   readonly above?: readonly Crumb[] | undefined;
   readonly children?: ComponentChildren;
 }
@@ -20,12 +20,12 @@ export interface PageHeadProps {
 export function PageHead({ title, above = [], children }: PageHeadProps) {
   const texts = useTexts();
   const heading = useRef<HTMLHeadingElement>(null);
-  const place = [...above.map(({ name }) => name), title].join(' / ');
+  const path = [...above.map(({ name }) => name), title].join(' / ');
   useEffect(() => {
     document.title = `${title} · Cairn`;
-    // Who types in a field or chooses a language goes on there.
+    // Do not take the focus from an input field or the language selector.
     if (!document.activeElement?.matches('input, select')) heading.current?.focus({ preventScroll: true });
-  }, [place]);
+  }, [path]);
   return (
     <header class="page-head">
       <div class="place">

@@ -1,4 +1,4 @@
-// A field that narrows a list while somebody types.
+// A debounced search field that filters a list.
 
 import { useEffect, useState } from 'preact/hooks';
 import { systemClock } from '../../base/clock.js';
@@ -7,7 +7,7 @@ const pauseMilliseconds = 200;
 
 export interface SearchFieldProps {
   readonly label: string;
-  /** Called when nobody has typed for a moment. */
+  /** Called after a pause in typing. */
   readonly onSearch: (text: string) => void;
 }
 

@@ -1,4 +1,4 @@
-// The sections of the page, and what people choose for themselves.
+// Navigation links and user preferences.
 
 import { useCell } from '../state/cell.js';
 import { attempt } from '../state/notice.js';

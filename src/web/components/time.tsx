@@ -1,4 +1,4 @@
-// A moment: near ones by their day, and exactly for who asks.
+// A timestamp, with a relative day for recent times and the exact time in a tooltip.
 
 import { dateAt } from '../../base/clock.js';
 import { useFormat } from '../state/use-format.js';

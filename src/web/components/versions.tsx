@@ -1,4 +1,4 @@
-// The versions of something, the newest first, under the days when they were stored.
+// A version history, newest first, grouped by day.
 
 import type { ComponentChildren } from 'preact';
 import type { List } from '../state/list.js';
@@ -8,10 +8,10 @@ import { Failure } from './failure.js';
 
 export interface ShownVersion {
   readonly number: number;
-  /** When it was stored. */
+  /** When the version was stored. */
   readonly time: number;
   readonly href: string;
-  /** Whether this is the one that is looked at. */
+  /** True for the version being displayed. */
   readonly isShown: boolean;
 }
 
@@ -19,7 +19,7 @@ export interface VersionsProps<T> {
   readonly title: string;
   readonly list: List<T>;
   readonly versionOf: (item: T) => ShownVersion;
-  /** What more there is to say of a version, and what can be done with it. */
+  /** Renders the details and actions of a version. */
   readonly details: (item: T, index: number) => ComponentChildren;
 }
 
@@ -48,7 +48,7 @@ export function Versions<T>({ title, list, versionOf, details }: VersionsProps<T
         })}
       </ol>
       {list.error && <Failure error={list.error} onRetry={list.reload} />}
-      {list.goesOn && (
+      {list.hasMore && (
         <button type="button" class="more" onClick={list.more} disabled={list.isLoading}>
           {texts.more}
         </button>

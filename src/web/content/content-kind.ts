@@ -1,8 +1,8 @@
-// What the page can show of a file, by the ending of its name.
+// Chooses a preview type from the file extension.
 
 export type ContentKind = 'image' | 'audio' | 'video' | 'text' | 'unknown';
 
-const endings: Readonly<Record<Exclude<ContentKind, 'unknown'>, string>> = {
+const extensions: Readonly<Record<Exclude<ContentKind, 'unknown'>, string>> = {
   image: 'apng avif bmp gif ico jpeg jpg png svg webp',
   audio: 'aac flac m4a mp3 oga ogg opus wav weba',
   video: 'm4v mkv mov mp4 ogv webm',
@@ -13,16 +13,18 @@ const endings: Readonly<Record<Exclude<ContentKind, 'unknown'>, string>> = {
 };
 
 const kinds = new Map(
-  Object.entries(endings).flatMap(([kind, all]) => all.split(' ').map((ending) => [ending, kind as ContentKind])),
+  Object.entries(extensions).flatMap(([kind, all]) =>
+    all.split(' ').map((extension) => [extension, kind as ContentKind]),
+  ),
 );
 
 export function kindOfName(name: string): ContentKind {
   const [, last = ''] = /([^/]*)$/.exec(name) ?? [];
-  const ending = last.slice(last.lastIndexOf('.') + 1).toLowerCase();
-  return kinds.get(ending) ?? (/^(readme|license|changelog|dockerfile)$/i.test(last) ? 'text' : 'unknown');
+  const extension = last.slice(last.lastIndexOf('.') + 1).toLowerCase();
+  return kinds.get(extension) ?? (/^(readme|license|changelog|dockerfile)$/i.test(last) ? 'text' : 'unknown');
 }
 
-/** Browsers tell all other pictures by their bytes, whatever their type, and take none of this type for a page. */
+/** Only SVG needs its true type. Browsers sniff the other image formats, and never render `image/png` as HTML. */
 export function imageTypeOf(name: string): string {
   return /\.svg$/i.test(name) ? 'image/svg+xml' : 'image/png';
 }

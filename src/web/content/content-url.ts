@@ -1,17 +1,17 @@
-// Addresses of content for what the browser fetches by itself: films, and what is saved. Where there are accounts, such requests have
-// no credentials. For films a worker adds them; pages that came over plain HTTP from another machine have none. What is saved is the
-// answer to a form that has the token.
+// URLs for content that the browser fetches itself: streamed media and downloads. These requests carry no token, which
+// matters on a server with accounts. For media, a service worker adds the token (only in secure contexts). A download
+// is the response to a form post that contains the token.
 
 import { Cell, useCell } from '../state/cell.js';
-import { askServer, type Session, serverUrl, sessionState, useSession } from '../state/session.js';
+import { fetchFromServer, type Session, serverUrl, sessionState, useSession } from '../state/session.js';
 import type { Content } from './content.js';
 
 const workers = navigator.serviceWorker as ServiceWorkerContainer | undefined;
-/** Whether the worker is there. */
+/** True once the service worker controls this page. */
 const hasWorker: Cell<boolean> = new Cell(workers?.controller != null);
 
-/** To be called once. The worker asks this page for its token whenever it needs one. */
-export function lendCredentials(): void {
+/** Registers the service worker after login and serves its requests for the token. Call once. */
+export function shareTokenWithWorker(): void {
   workers?.addEventListener('controllerchange', () => {
     hasWorker.value = workers.controller !== null;
   });
@@ -22,26 +22,26 @@ export function lendCredentials(): void {
   sessionState.onChange(() => {
     const state = sessionState.value;
     if (state.kind !== 'open' || state.session.token === undefined) return;
-    // Without the worker everything works but films, which are then read as a whole.
+    // Without the worker, media cannot be streamed and is loaded in full instead.
     workers?.register(new URL('ui/credentials-worker.js', serverUrl), { scope: serverUrl }).catch(() => {});
   });
 }
 
-/** An address that the browser can fetch ranges of; undefined where it would have no credentials. */
+/** Returns a URL for the browser's own range requests, or undefined if they could not be authenticated. */
 export function useContentUrl({ path }: Content): string | undefined {
-  const isLent = useCell(hasWorker);
+  const isWorkerReady = useCell(hasWorker);
   const { token } = useSession();
   if (token === undefined) return path;
-  return isLent ? `${path}${path.includes('?') ? '&' : '?'}lend` : undefined;
+  return isWorkerReady ? `${path}${path.includes('?') ? '&' : '?'}lend` : undefined;
 }
 
-/** The frame that forms are sent to: their answers are saved, and nobody sees it. */
+/** The name of the hidden frame that download forms target. */
 export const savingFrame = 'saving';
 
-/** Has the browser save content as it comes, under the last part of its name. */
+/** Starts a streaming browser download, named after the last path segment of the content's name. */
 export async function saveContent(session: Session, { path, name }: Content): Promise<void> {
-  // The browser would save an error, too.
-  await askServer(session, path, { method: 'HEAD' });
+  // Check first, or the browser would save an error response as the file.
+  await fetchFromServer(session, path, { method: 'HEAD' });
   const fileName = name.slice(name.lastIndexOf('/') + 1) || name;
   const { token } = session;
   if (token === undefined) {

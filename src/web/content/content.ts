@@ -1,15 +1,15 @@
-// Bytes that somebody may look at or save: a version of a file, a file of a tree, a blob. What the page itself reads of them is
-// proven to be what their digests say.
+// Content that can be previewed or downloaded: a file version, a file in a tree, or a blob. `read` verifies the bytes
+// against their digests.
 
 import { type Digest, hashHex } from '../../base/digest.js';
 import { type FileDetails, parseHash } from '../../client/browser.js';
 import type { Session } from '../state/session.js';
 
 export interface Content {
-  /** Its last part is what it is saved as, and its ending says what it is. */
+  /** The last path segment is the download name. The extension selects the preview. */
   readonly name: string;
   readonly size: number;
-  /** Where the server has it, seen from the page. */
+  /** URL relative to the web UI. */
   readonly path: string;
   read(range: Range): AsyncIterable<Uint8Array>;
 }
@@ -31,10 +31,10 @@ export function blobContent({ blobs }: Session, digest: Digest, name: string): C
   return { name, size: digest.size, path: `blobs/${hashHex(digest.hash)}`, read };
 }
 
-/** So many bytes at a time are handed to the browser, which keeps them on the disk where they are many. */
-const handedBytes = 16 * 2 ** 20;
+/** Bytes are moved into `Blob`s in batches of this size, which lets the browser spill large content to disk. */
+const blobBatchBytes = 16 * 2 ** 20;
 
-/** All bytes of a range. */
+/** Reads a whole range into a `Blob`. */
 export async function readContent(content: Content, range: Range): Promise<Blob> {
   const handed: Blob[] = [];
   let pieces: BlobPart[] = [];
@@ -42,7 +42,7 @@ export async function readContent(content: Content, range: Range): Promise<Blob>
   for await (const piece of content.read(range)) {
     pieces.push(new Uint8Array(piece));
     bytes += piece.length;
-    if (bytes < handedBytes) continue;
+    if (bytes < blobBatchBytes) continue;
     handed.push(new Blob(pieces));
     pieces = [];
     bytes = 0;

@@ -1,6 +1,6 @@
-// A service worker for servers with accounts: it adds the page's token to requests that the browser makes for the page by itself. All
-// others it leaves alone: for a tree that is opened by its address, the browser asks for a password.
-// It keeps nothing, and so must import nothing: its file is loaded as it is.
+// A service worker for servers with accounts. It adds the web UI's token to the requests that the UI has marked, such
+// as those of media elements. Other requests pass through: for a tree opened by its URL, the browser prompts for a
+// password. The worker is stateless. It is loaded as a classic script, so it must not import anything.
 
 interface PageClient {
   postMessage(message: unknown, ports: readonly MessagePort[]): void;
@@ -22,7 +22,7 @@ interface WaitingEvent {
 interface RequestEvent {
   readonly request: Request;
   readonly clientId: string;
-  respondWith(answer: Promise<Response>): void;
+  respondWith(response: Promise<Response>): void;
 }
 
 interface Events {
@@ -36,15 +36,15 @@ const scope = globalThis as unknown as WorkerScope;
 scope.addEventListener('install', (event) => event.waitUntil(scope.skipWaiting()));
 scope.addEventListener('activate', (event) => event.waitUntil(scope.clients.claim()));
 scope.addEventListener('fetch', (event) => {
-  // The page marks its addresses.
-  if (new URL(event.request.url).searchParams.has('lend')) event.respondWith(answer(event));
+  // `useContentUrl` adds this parameter.
+  if (new URL(event.request.url).searchParams.has('lend')) event.respondWith(fetchWithToken(event));
 });
 
-async function answer({ request, clientId }: RequestEvent): Promise<Response> {
+async function fetchWithToken({ request, clientId }: RequestEvent): Promise<Response> {
   const page = await scope.clients.get(clientId);
   const token = page && (await tokenOf(page));
   const headers = new Headers(request.headers);
-  // As in own-login.ts.
+  // Must match own-login.ts.
   headers.set('x-requested-with', 'cairn');
   if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
   return fetch(request.url, { headers, signal: request.signal });

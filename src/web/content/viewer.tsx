@@ -1,4 +1,4 @@
-// Shows content, which the page reads by itself and checks. Only large audio and video is fetched by the browser, by ranges.
+// Previews content after reading and verifying it. Only large audio and video is streamed by the browser, unverified.
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Failure } from '../components/failure.js';
@@ -10,7 +10,7 @@ import { imageTypeOf, kindOfName } from './content-kind.js';
 import { useContentUrl } from './content-url.js';
 
 const imageBytesMax = 64 * 2 ** 20;
-/** Larger audio and video would take too long to load before it plays. */
+/** Larger media would take too long to load in full before playback. */
 const verifiedMediumBytesMax = 16 * 2 ** 20;
 const textBytesStep = 64 * 2 ** 10;
 
@@ -47,14 +47,14 @@ function Picture({ content }: { readonly content: Content }) {
   return <div class="viewer picture">{url === undefined ? texts.loading : <img src={url} alt={name} />}</div>;
 }
 
-/** An address for bytes, for as long as the component shows them. */
+/** Returns a URL for `bytes` that is valid while the component is mounted. */
 function useBlobUrl(bytes: Blob | undefined, type = ''): string | undefined {
   const [url, setUrl] = useState<string>();
   useEffect(() => {
     if (bytes === undefined) return setUrl(undefined);
     const typed = new Blob([bytes], { type });
     if (type === 'image/svg+xml') {
-      // Its scripts run when somebody opens it in a tab of its own. Under an address like this they may do nothing there.
+      // An SVG opened in its own tab runs its scripts. A data URL gives them an opaque origin.
       const reader = new FileReader();
       reader.onload = () => setUrl(reader.result as string);
       reader.readAsDataURL(typed);
@@ -85,7 +85,7 @@ function Medium({ content, kind }: MediumProps) {
   );
 }
 
-/** Plays when all of it is there. */
+/** Loads and verifies all of the content before playing it. */
 function WholeMedium({ content, kind }: MediumProps) {
   const texts = useTexts();
   const { value, error, reload } = useLoaded(
@@ -106,12 +106,12 @@ function Text({ content }: { readonly content: Content }) {
   const { value, error, reload } = useLoaded(
     async (signal) => {
       const bytes = await (await readContent(content, { start: 0, length, signal })).arrayBuffer();
-      // The last character of a part may be cut.
+      // The range may end in the middle of a character.
       return new TextDecoder().decode(bytes, { stream: length < content.size });
     },
     [content.path, length],
   );
-  // While more is on its way, what was there stays.
+  // Keep the previous text on screen while more is loading.
   const shown = useRef<string>();
   shown.current = value ?? shown.current;
   if (error) return <Failure error={error} onRetry={reload} />;

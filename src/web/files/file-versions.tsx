@@ -1,4 +1,4 @@
-// All versions of a file: to look at, to save, and to make the newest again.
+// A file's version history, with actions to view, download and restore each version.
 
 import { parseTime } from '../../base/clock.js';
 import type { FileDetails } from '../../client/browser.js';
@@ -14,7 +14,7 @@ import { useFormat } from '../state/use-format.js';
 
 export interface FileVersionsProps {
   readonly shown: FileDetails;
-  /** Called when an earlier version has become the newest. */
+  /** Called after an earlier version has been restored. */
   readonly onRestored: () => void;
 }
 

@@ -1,4 +1,4 @@
-// One file: what it holds, what is known of it, and its versions.
+// Details of one file: preview, properties and versions.
 
 import { parseTime } from '../../base/clock.js';
 import type { FileDetails } from '../../client/browser.js';
@@ -10,7 +10,7 @@ import { Time } from '../components/time.js';
 import { versionContent } from '../content/content.js';
 import { saveContent } from '../content/content-url.js';
 import { Viewer } from '../content/viewer.js';
-import { ask } from '../state/confirmations.js';
+import { confirmAction } from '../state/confirmations.js';
 import { useLoaded } from '../state/loaded.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
@@ -22,7 +22,7 @@ import { folderOf, foldersAbove, lastName } from './folders.js';
 
 export interface FileViewProps {
   readonly fileId: string;
-  /** Undefined: the newest. */
+  /** Undefined selects the latest version. */
   readonly version: number | undefined;
 }
 
@@ -38,7 +38,7 @@ export function FileView({ fileId, version }: FileViewProps) {
   const remove = async () => {
     const { total } = await files.versions(fileId, { pageSize: 1 });
     const text = texts.files.deleteText(total);
-    if (!(await ask({ title: texts.files.deleteTitle(lastName(name)), text, action: texts.delete }))) return;
+    if (!(await confirmAction({ title: texts.files.deleteTitle(lastName(name)), text, action: texts.delete }))) return;
     await files.delete(fileId);
     goTo('files', folderOf(name));
   };

@@ -1,4 +1,4 @@
-// The files of a folder: names are only names to the server, and a slash in them makes folders here.
+// Lists a folder. The server's namespace is flat; folders are name prefixes that end in a slash.
 
 import { useState } from 'preact/hooks';
 import { parseTime } from '../../base/clock.js';
@@ -16,20 +16,20 @@ import { type Session, useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
 import { ChooseFiles } from '../uploads/choose-files.js';
 import { DropTarget } from '../uploads/drop-target.js';
-import { storedTurn } from '../uploads/uploads.js';
+import { filesRevision } from '../uploads/uploads.js';
 import { DeleteFolder } from './delete-folder.js';
 import { foldersAbove, lastName } from './folders.js';
 import { InterruptedUpload } from './interrupted-upload.js';
 
 type Entry = FileEntry | { readonly folder_name: string };
 
-/** `folder` is empty, or has a slash at its end. */
+/** `folder` is empty or ends in a slash. */
 export function FolderView({ folder }: { readonly folder: string }) {
   const texts = useTexts();
   const session = useSession();
   const [start, setStart] = useState('');
-  const turn = useCell(storedTurn);
-  const list = useList(() => entriesBelow(session, folder + start), [session, folder, start, turn]);
+  const revision = useCell(filesRevision);
+  const list = useList(() => entriesBelow(session, folder + start), [session, folder, start, revision]);
   const above = foldersAbove(folder, texts.files.root);
   const columns: readonly Column[] = [
     { name: texts.name },

@@ -1,14 +1,14 @@
-// Folders, as the slashes in names make them.
+// Helpers that treat slashes in file names as folder separators.
 
 import type { Crumb } from '../components/page-head.js';
 import { hrefTo } from '../state/route.js';
 
-/** The folders on the way to a file or a folder, from the top down. */
+/** Returns the breadcrumbs for a file or folder, from the root down. */
 export function foldersAbove(name: string, root: string): Crumb[] {
   if (name === '') return [];
   const names = name.replace(/\/$/, '').split('/').slice(0, -1);
   const folders = names.map((each, index) => ({
-    // Two slashes may follow each other.
+    // Consecutive slashes give an empty segment.
     name: each || '/',
     href: hrefTo('files', `${names.slice(0, index + 1).join('/')}/`),
   }));
@@ -19,7 +19,7 @@ export function lastName(name: string): string {
   return name.replace(/\/$/, '').split('/').at(-1) || name;
 }
 
-/** Where a file lies: empty, or with a slash at its end. */
+/** Returns a file's folder, which is empty or ends in a slash. */
 export function folderOf(name: string): string {
   return name.slice(0, name.lastIndexOf('/') + 1);
 }

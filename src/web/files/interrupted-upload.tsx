@@ -1,4 +1,5 @@
-// Reminds of an upload that the page was closed over. The browser does not keep the files, so they have to be chosen again.
+// Reports an upload that was interrupted by closing the tab. The browser loses access to the files, so the user must
+// select them again.
 
 import { useCell } from '../state/cell.js';
 import { useTexts } from '../state/preferences.js';

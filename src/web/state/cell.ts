@@ -1,4 +1,4 @@
-// A value that components follow. What several components need to know lives in a few of these.
+// An observable value. State that several components share is kept in cells.
 
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Listeners } from '../../base/async/listeners.js';
@@ -21,19 +21,19 @@ export class Cell<T> {
     this.#listeners.emit();
   }
 
-  /** Returns the function that ends this. */
+  /** Returns a function that unsubscribes the listener. */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener);
   }
 }
 
-/** The value of a cell. The component is drawn again whenever it changes. */
+/** Returns the cell's value, and re-renders the component when it changes. */
 export function useCell<T>(cell: Cell<T>): T {
   const [, redraw] = useState({});
   const { value } = cell;
   useLayoutEffect(() => {
     const stop = cell.onChange(() => redraw({}));
-    // It may have changed since the component was drawn.
+    // The value may have changed between rendering and subscribing.
     if (!Object.is(cell.value, value)) redraw({});
     return stop;
   }, [cell]);

@@ -1,29 +1,29 @@
-// Questions that have to be answered before something is done that cannot be undone.
+// State of the dialog that confirms irreversible actions.
 
 import { Cell } from './cell.js';
 
-export interface Question {
+export interface Confirmation {
   readonly title: string;
   readonly text: string;
-  /** What the button says that does it. */
+  /** The label of the confirm button. */
   readonly action: string;
 }
 
-export interface OpenQuestion extends Question {
-  answer(isYes: boolean): void;
+export interface OpenConfirmation extends Confirmation {
+  close(isConfirmed: boolean): void;
 }
 
-export const question: Cell<OpenQuestion | undefined> = new Cell<OpenQuestion | undefined>(undefined);
+export const confirmation: Cell<OpenConfirmation | undefined> = new Cell<OpenConfirmation | undefined>(undefined);
 
-/** Resolves to whether it may be done. */
-export function ask(asked: Question): Promise<boolean> {
-  question.value?.answer(false);
+/** Resolves to true if the user confirms. Cancels any confirmation that is still open. */
+export function confirmAction(request: Confirmation): Promise<boolean> {
+  confirmation.value?.close(false);
   return new Promise((resolve) => {
-    question.value = {
-      ...asked,
-      answer(isYes) {
-        question.value = undefined;
-        resolve(isYes);
+    confirmation.value = {
+      ...request,
+      close(isConfirmed) {
+        confirmation.value = undefined;
+        resolve(isConfirmed);
       },
     };
   });

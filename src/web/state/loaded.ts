@@ -1,4 +1,4 @@
-// What a component asks the server for: once, or again and again while somebody looks.
+// A hook that loads a value from the server, once or by polling while the tab is visible.
 
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { sleep, systemClock } from '../../base/clock.js';
@@ -6,9 +6,9 @@ import { CairnError } from '../../client/browser.js';
 import { endSession } from './session.js';
 
 export interface Loaded<T> {
-  /** The last answer. With other keys it is forgotten. */
+  /** The latest result. Cleared when the keys change. */
   readonly value: T | undefined;
-  /** Why the last attempt has failed. */
+  /** The error of the latest attempt, if it failed. */
   readonly error: CairnError | undefined;
   reload(): void;
 }
@@ -24,21 +24,21 @@ interface State<T> {
   readonly error?: CairnError;
 }
 
-/** Loads anew when one of the keys changes, and with `everyMilliseconds` so long after each answer. */
+/** Reloads when one of the keys changes. With `everyMilliseconds`, also polls, waiting that long after each result. */
 export function useLoaded<T>(
   load: (signal: AbortSignal) => Promise<T>,
   keys: readonly unknown[],
   everyMilliseconds?: number,
 ): Loaded<T> {
   const [state, setState] = useState<State<T>>({});
-  const [turn, setTurn] = useState(0);
+  const [revision, setRevision] = useState(0);
   const lastKeys = useRef(keys);
   const isSame = lastKeys.current.every((key, index) => Object.is(key, keys[index]));
   useEffect(() => {
     lastKeys.current = keys;
     if (!isSame) setState({});
-    const left = new AbortController();
-    const { signal } = left;
+    const controller = new AbortController();
+    const { signal } = controller;
     const once = async () => {
       try {
         const value = await load(signal);
@@ -48,17 +48,17 @@ export function useLoaded<T>(
           setState(({ value }) => ({ ...(value !== undefined && { value }), error: toFailure(error) }));
       }
     };
-    const goOn = async () => {
+    const poll = async () => {
       await once();
       while (everyMilliseconds !== undefined && !signal.aborted) {
         await sleep(systemClock, everyMilliseconds, signal);
         if (!signal.aborted && !document.hidden) await once();
       }
     };
-    void goOn();
-    return () => left.abort();
-  }, [...keys, turn]);
-  const reload = useCallback(() => setTurn((last) => last + 1), []);
+    void poll();
+    return () => controller.abort();
+  }, [...keys, revision]);
+  const reload = useCallback(() => setRevision((last) => last + 1), []);
   const { value, error }: State<T> = isSame ? state : {};
   return { value, error, reload };
 }

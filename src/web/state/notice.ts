@@ -1,4 +1,4 @@
-// A line that tells what was done, or why not, until the next one.
+// The outcome of the last user action, shown until the next one.
 
 import type { CairnError } from '../../client/browser.js';
 import { Cell } from './cell.js';
@@ -6,7 +6,7 @@ import { toFailure } from './loaded.js';
 
 export const notice: Cell<string | CairnError | undefined> = new Cell<string | CairnError | undefined>(undefined);
 
-/** Does something that a button is for. A failure is shown, and false returned. */
+/** Runs a user action. On failure, displays the error and returns false. */
 export async function attempt(work: () => Promise<unknown>): Promise<boolean> {
   notice.value = undefined;
   try {

@@ -1,2 +1,2 @@
-/** Sent with every request of the page. The server then sends no Basic challenge, for which the browser would open its own dialog. */
+/** Sent with every request. Suppresses the server's Basic challenge, which would open the browser's login dialog. */
 export const ownLoginHeaders = { 'x-requested-with': 'cairn' } as const;

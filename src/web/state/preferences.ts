@@ -1,4 +1,4 @@
-// What people choose for themselves, kept in their browser: the language and the colours.
+// User preferences (language and theme), persisted in the browser.
 
 import { chinese } from '../text/chinese.js';
 import { english, type Texts } from '../text/english.js';
@@ -18,12 +18,12 @@ const ofBrowser: Language = navigator.language.startsWith('zh') ? 'zh' : 'en';
 export const language: Cell<Language> = new Cell(savedLanguage.read() ?? ofBrowser);
 export const theme: Cell<Theme> = new Cell(savedTheme.read() ?? 'system');
 
-/** All that the page says, in the language chosen. */
+/** Returns the strings of the selected language. */
 export function useTexts(): Texts {
   return languages[useCell(language)];
 }
 
-/** Has the document follow what is chosen. */
+/** Applies the preferences to the document, and saves them when they change. */
 export function applyPreferences(): void {
   const apply = () => {
     const { documentElement } = document;

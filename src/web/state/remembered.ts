@@ -1,8 +1,8 @@
-// What the browser keeps for the page between visits. It may refuse, as in a private window; then it is only for this visit.
+// Typed access to `localStorage`. If storage is unavailable, as in some private windows, nothing is persisted.
 
 export interface Remembered<T> {
   read(): T | undefined;
-  /** Undefined forgets it. */
+  /** Writing undefined removes the value. */
   write(value: T | undefined): void;
 }
 
@@ -22,7 +22,7 @@ export function remembered<T>(name: string): Remembered<T> {
         if (value === undefined) localStorage.removeItem(key);
         else localStorage.setItem(key, JSON.stringify(value));
       } catch {
-        // It is forgotten with the page.
+        // Storage is unavailable, so the value lasts only for this visit.
       }
     },
   };

@@ -1,9 +1,8 @@
-// Where in the page somebody is, as its address says behind the `#`: a section, and what is shown of it. So every place can be
-// bookmarked, and the browser's buttons work.
+// Hash-based routing. The URL fragment identifies the view, so bookmarks and the back button work.
 
 import { Cell } from './cell.js';
 
-/** A section, and names that mean something to it. */
+/** A view name followed by its arguments. */
 export type Route = readonly string[];
 
 function parseRoute(hash: string): Route {
@@ -11,7 +10,7 @@ function parseRoute(hash: string): Route {
   return parts.filter((part) => part !== '').map(decoded);
 }
 
-/** What somebody has typed there may be anything. */
+/** A hand-edited URL may contain invalid escapes. */
 function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
@@ -20,7 +19,7 @@ function decoded(part: string): string {
   }
 }
 
-/** The address of a place. Names may have any characters; empty ones are left out. */
+/** Returns the URL of a route. Segments are percent-encoded, and empty ones are dropped. */
 export function hrefTo(...route: Route): string {
   return `#/${route
     .filter((name) => name !== '')
@@ -30,8 +29,8 @@ export function hrefTo(...route: Route): string {
 
 export const route: Cell<Route> = new Cell<Route>([]);
 
-/** Follows the address of the page. */
-export function followAddress(): void {
+/** Keeps `route` in sync with the URL. */
+export function followUrl(): void {
   const follow = () => {
     route.value = parseRoute(location.hash);
   };
@@ -39,6 +38,6 @@ export function followAddress(): void {
   follow();
 }
 
-export function goTo(...place: Route): void {
-  location.hash = hrefTo(...place);
+export function goTo(...target: Route): void {
+  location.hash = hrefTo(...target);
 }

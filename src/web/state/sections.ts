@@ -1,4 +1,4 @@
-// The sections of the page, in the order in which they stand beside it.
+// The sections of the web UI, in sidebar order.
 
 export const sections = ['files', 'trees', 'blobs', 'store', 'cluster', 'accounts'] as const;
 export type Section = (typeof sections)[number];

@@ -1,5 +1,5 @@
-// Whom the page calls the server as, and the clients for it. A login is a token that the server has made for this browser, as
-// `cairn login` has one: all tabs can use it, and it ends by itself.
+// The login session and its API clients. As with `cairn login`, logging in creates an expiring token. All tabs of the
+// browser share it.
 
 import { type BlobClient, CairnError, connect, type ErrorCode, FileClient } from '../../client/browser.js';
 import { Cell, useCell } from './cell.js';
@@ -9,38 +9,38 @@ import { remembered } from './remembered.js';
 export interface Session {
   readonly blobs: BlobClient;
   readonly files: FileClient;
-  /** Undefined where there are no accounts. */
+  /** Undefined if the server has no accounts. */
   readonly account: string | undefined;
-  /** Undefined where there are no accounts. */
+  /** Undefined if the server has no accounts. */
   readonly token: string | undefined;
   may(operation: 'write' | 'delete' | 'admin'): boolean;
 }
 
 export type SessionState =
   | { readonly kind: 'opening' }
-  /** Somebody has to log in. `hasEnded`: there was a login. */
+  /** A login is required. `hasEnded` is true if a previous login expired or was revoked. */
   | { readonly kind: 'closed'; readonly hasEnded: boolean }
   | { readonly kind: 'failed'; readonly error: CairnError }
   | { readonly kind: 'open'; readonly session: Session };
 
 interface Login {
   readonly token: string;
-  /** By which it is revoked. */
+  /** The token's id, used to revoke it. */
   readonly id: string;
 }
 
 const loginSeconds = 12 * 3600;
 const savedLogin = remembered<Login>('login');
 
-/** The server's address: a proxy may have it below a path. */
+/** The server's base URL, including any path prefix of a proxy. */
 export const serverUrl: string = new URL('./', location.href).href;
 
 export const sessionState: Cell<SessionState> = new Cell<SessionState>({ kind: 'opening' });
 
-/** Only for components that are shown to those who are in. */
+/** Only for components that are rendered while the session is open. */
 export function useSession(): Session {
   const state = useCell(sessionState);
-  if (state.kind !== 'open') throw new Error('nobody is in');
+  if (state.kind !== 'open') throw new Error('no open session');
   return state.session;
 }
 
@@ -65,17 +65,17 @@ export async function openSession(): Promise<void> {
   }
 }
 
-/** A password that the browser has cached does not count, because logging out could not end it. */
+/** Ignores Basic credentials that the browser has cached, because logging out cannot clear them. */
 async function findSelf(token: string | undefined) {
   const client = connect(serverUrl, { token, headers: { ...ownLoginHeaders, 'cairn-ignore-basic': '1' } });
   return (await client.accounts()).self();
 }
 
-/** To be called when the server does not know the caller any more. */
+/** Call when the server rejects the session's credentials. */
 export function endSession(): void {
   const { value: state } = sessionState;
   const login = savedLogin.read();
-  // In another tab somebody may have logged in since.
+  // Another tab may have logged in since.
   if (state.kind === 'open' && login !== undefined && login.token !== state.session.token) void openSession();
   else closeSession();
 }
@@ -86,7 +86,7 @@ function closeSession(): void {
   sessionState.value = { kind: 'closed', hasEnded };
 }
 
-/** Fails with `unauthenticated` if name and password do not belong together. */
+/** Fails with `unauthenticated` if the user name or password is wrong. */
 export async function logIn(user: string, password: string): Promise<void> {
   const client = connect(serverUrl, { user, password, headers: ownLoginHeaders });
   try {
@@ -102,7 +102,7 @@ export async function logOut({ blobs }: Session): Promise<void> {
   const login = savedLogin.read();
   savedLogin.write(undefined);
   sessionState.value = { kind: 'closed', hasEnded: false };
-  // It is forgotten here in any case, and ends by itself.
+  // Best effort: the token is already removed locally, and it expires anyway.
   if (login !== undefined) await (await blobs.accounts()).revokeToken(undefined, login.id).catch(() => {});
 }
 
@@ -112,16 +112,16 @@ const codes: Readonly<Record<number, ErrorCode>> = {
   404: 'not_found',
 };
 
-/** What the server answers where the clients have no call for it. */
-export async function askServer({ token }: Session, path: string, request: RequestInit): Promise<Response> {
+/** Sends an authenticated request to an endpoint that the API clients do not cover. */
+export async function fetchFromServer({ token }: Session, path: string, request: RequestInit): Promise<Response> {
   const headers = { ...ownLoginHeaders, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
-  const answer = await fetch(path, { headers, ...request }).catch((cause: unknown) => {
+  const response = await fetch(path, { headers, ...request }).catch((cause: unknown) => {
     throw new CairnError('unavailable', 'the server cannot be reached', { cause });
   });
-  if (answer.ok) return answer;
-  throw new CairnError(codes[answer.status] ?? 'unavailable', `${path}: ${answer.status} ${answer.statusText}`);
+  if (response.ok) return response;
+  throw new CairnError(codes[response.status] ?? 'unavailable', `${path}: ${response.status} ${response.statusText}`);
 }
 
 export async function readText(session: Session, path: string, signal: AbortSignal): Promise<string> {
-  return (await askServer(session, path, { signal })).text();
+  return (await fetchFromServer(session, path, { signal })).text();
 }

@@ -1,4 +1,4 @@
-// The formats of the language that is chosen.
+// Formatters for the selected language.
 
 import * as format from '../text/format.js';
 import { useCell } from './cell.js';

@@ -1,4 +1,4 @@
-// The blobs that are known to be damaged, and what needs them.
+// Lists the blobs that are known to be damaged, and what references them.
 
 import { formatHash } from '../../client/browser.js';
 import { Listing } from '../components/listing.js';

@@ -1,4 +1,4 @@
-// What each name costs, shared with others and alone. The server looks through all names for that, so it is asked by a button.
+// Total and exclusive storage use per name. The server scans all names for this, so it loads only on request.
 
 import { useState } from 'preact/hooks';
 import type { NameUsage } from '../../client/services/retention-client.js';
@@ -10,16 +10,16 @@ import { useFormat } from '../state/use-format.js';
 
 export function NameCosts() {
   const texts = useTexts();
-  const [turn, setTurn] = useState(0);
+  const [revision, setRevision] = useState(0);
   return (
     <section>
       <header class="page-head">
         <h2>{texts.store.costs}</h2>
-        <button type="button" onClick={() => setTurn(turn + 1)}>
+        <button type="button" onClick={() => setRevision(revision + 1)}>
           {texts.store.measure}
         </button>
       </header>
-      {turn === 0 ? <p class="quiet">{texts.store.costsAdvice}</p> : <Costs key={turn} />}
+      {revision === 0 ? <p class="quiet">{texts.store.costsAdvice}</p> : <Costs key={revision} />}
     </section>
   );
 }

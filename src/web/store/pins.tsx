@@ -1,10 +1,10 @@
-// What is kept by pins, whatever else is deleted.
+// Lists the pins, which protect data from deletion.
 
 import { formatHash } from '../../client/browser.js';
 import type { Pin } from '../../client/services/retention-client.js';
 import { Listing } from '../components/listing.js';
 import { Time } from '../components/time.js';
-import { ask } from '../state/confirmations.js';
+import { confirmAction } from '../state/confirmations.js';
 import { useList } from '../state/list.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
@@ -22,7 +22,7 @@ export function Pins() {
   );
   const remove = async ({ name, hash }: Pin) => {
     const { unpinTitle, unpinText } = texts.store;
-    if (!(await ask({ title: unpinTitle(name), text: unpinText, action: texts.remove }))) return;
+    if (!(await confirmAction({ title: unpinTitle(name), text: unpinText, action: texts.remove }))) return;
     await (await blobs.retention()).unpin(name, hash);
     list.reload();
   };

@@ -1,4 +1,4 @@
-// What the store holds, whether it is whole, what names cost, and what is pinned.
+// The store section: totals, scrubbing status, usage by name, and pins.
 
 import { Fact, Facts } from '../components/facts.js';
 import { Failure } from '../components/failure.js';
@@ -12,7 +12,7 @@ import { DamagedBlobs } from './damaged-blobs.js';
 import { NameCosts } from './name-costs.js';
 import { Pins } from './pins.js';
 
-const lookMilliseconds = 5000;
+const pollMilliseconds = 5000;
 
 export function StoreView() {
   const texts = useTexts();
@@ -20,12 +20,12 @@ export function StoreView() {
   const { blobs } = useSession();
   const { value, error, reload } = useLoaded(
     async (signal) => {
-      // A server whose blobs are in an object store does not look at old ones itself.
-      const looked = (await blobs.scrub()).state({ signal }).catch(() => undefined);
-      return { usage: await blobs.usage({ signal }), scrub: await looked };
+      // Not every server reports a scrubbing status.
+      const scrubState = (await blobs.scrub()).state({ signal }).catch(() => undefined);
+      return { usage: await blobs.usage({ signal }), scrub: await scrubState };
     },
     [blobs],
-    lookMilliseconds,
+    pollMilliseconds,
   );
   const { usage, scrub } = value ?? {};
   const checked =

@@ -1,4 +1,4 @@
-// The server says in English what needs a blob. A reason that is not listed here stays as it is.
+// Translates the server's English description of what references a blob. Unknown descriptions stay in English.
 
 const name = '("(?:[^"\\\\]|\\\\.)*")';
 

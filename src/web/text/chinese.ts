@@ -180,10 +180,10 @@ export const chinese: Texts = {
   },
 
   cluster: {
-    well: '所有节点正常',
+    healthy: '所有节点正常',
     alone: '此服务器单独运行',
     aloneAdvice: '它自己保存所有数据块。多台服务器可以互相保存副本。',
-    unwell: { degraded: '请求正常，但有问题需要处理', unknown: '状态不完全可知', failing: '部分请求失败' },
+    unhealthy: { degraded: '请求正常，但有问题需要处理', unknown: '状态不完全可知', failing: '部分请求失败' },
     states: { degraded: '降级', unknown: '未知', failing: '故障' },
     replicated: '所有副本齐全。',
     noZone: '未设区域',

@@ -191,10 +191,10 @@ export const english = {
   },
 
   cluster: {
-    well: 'All nodes are healthy',
+    healthy: 'All nodes are healthy',
     alone: 'This is a single-node deployment',
     aloneAdvice: 'This server stores all blobs. Add servers to replicate them.',
-    unwell: {
+    unhealthy: {
       degraded: 'Requests succeed, but something needs attention',
       unknown: 'The cluster’s health is not fully known',
       failing: 'Some requests are failing',
@@ -239,7 +239,7 @@ export const english = {
   accounts: {
     open: 'No accounts exist',
     openAdvice:
-      'Anyone who can reach this server has full access. The first account is an admin, and creating it makes authentication mandatory.',
+      'Every client that can reach this server has full access. The first account is an admin, and creating it makes authentication mandatory.',
     first: 'Create the first account',
     add: 'Add account',
     name: 'Name',

@@ -1,4 +1,4 @@
-// Numbers, sizes and times as people read them, in their language.
+// Locale-aware formatting of numbers, sizes and times.
 
 import { parseTime, systemClock } from '../../base/clock.js';
 
@@ -26,7 +26,7 @@ export function formatClock(time: number, language: string): string {
   return new Intl.DateTimeFormat(language, { hour: '2-digit', minute: '2-digit' }).format(time);
 }
 
-/** `today`, `yesterday`, or a date; the days are those of the reader. */
+/** `today`, `yesterday`, or a date, in the local time zone. */
 export function formatDay(time: number, language: string, now: number = systemClock.now()): string {
   const days = daysBetween(time, now);
   if (days === 0 || days === 1) return new Intl.RelativeTimeFormat(language, { numeric: 'auto' }).format(-days, 'day');
@@ -41,7 +41,7 @@ export function formatTime(time: number, language: string, now?: number): string
   return `${formatDay(time, language, now)}${between}${formatClock(time, language)}`;
 }
 
-/** With everything, for whoever wants to know exactly. */
+/** The full date and time, with the time zone. */
 export function formatExactly(time: number, language: string): string {
   return new Intl.DateTimeFormat(language, { dateStyle: 'full', timeStyle: 'long' }).format(time);
 }
@@ -50,12 +50,12 @@ function yearOf(time: number): string {
   return new Intl.DateTimeFormat('en', { year: 'numeric' }).format(time);
 }
 
-/** How many midnights lie between them. */
+/** Counts the local midnights between two times. */
 function daysBetween(earlier: number, later: number): number {
   return Math.round((noonOf(later) - noonOf(earlier)) / dayMilliseconds);
 }
 
-/** Noon of the same day here, as if it were UTC: summer time changes no distance between two noons. */
+/** Returns noon UTC of the local date, so that daylight saving time does not affect the distance between days. */
 function noonOf(time: number): number {
   const parts = new Intl.DateTimeFormat('en-CA', { year: 'numeric', month: '2-digit', day: '2-digit' }).format(time);
   return parseTime(`${parts}T12:00:00Z`);

@@ -1,4 +1,4 @@
-// In what two versions of a named tree differ.
+// The differences between two versions of a named tree.
 
 import type { TreeChange } from '../../format/tree/diff-trees.js';
 import { Listing } from '../components/listing.js';
@@ -11,7 +11,7 @@ import { useFormat } from '../state/use-format.js';
 
 export interface ChangesViewProps {
   readonly name: string;
-  /** Numbers of versions. */
+  /** Version numbers. */
   readonly from: string;
   readonly to: string;
 }

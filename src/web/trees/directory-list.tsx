@@ -1,4 +1,4 @@
-// What lies in a directory of a tree.
+// Lists one directory of a tree.
 
 import type { StoredTree } from '../../client/blobs/stored-tree.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';

@@ -1,4 +1,4 @@
-// A file of a tree.
+// Details of one file in a tree.
 
 import { formatHash } from '../../client/browser.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';

@@ -1,5 +1,5 @@
-// The versions of a named tree by the day. Beside a file they tell which of them have the same bytes, so that the one before a change
-// is found at a glance, and can be saved at once.
+// The version history of a named tree. If a file is selected, each version shows whether that file is identical there
+// and offers it for download.
 
 import { useEffect, useState } from 'preact/hooks';
 import { hashesEqual } from '../../base/digest.js';
@@ -43,7 +43,7 @@ export function TreeVersions({ named, path, file }: TreeVersionsProps) {
         isShown: version === named.version,
       })}
       details={(tree, index) => {
-        if (file !== undefined) return <FileThen tree={tree} path={path} shown={file} />;
+        if (file !== undefined) return <FileInVersion tree={tree} path={path} shown={file} />;
         const older = list.items[index + 1];
         return (
           older && (
@@ -58,28 +58,28 @@ export function TreeVersions({ named, path, file }: TreeVersionsProps) {
   );
 }
 
-interface FileThenProps {
+interface FileInVersionProps {
   readonly tree: NamedTree;
   readonly path: string;
   readonly shown: FileItem;
 }
 
-/** What became of a file in another version. */
-function FileThen({ tree, path, shown }: FileThenProps) {
+/** Shows the selected file as of another version. */
+function FileInVersion({ tree, path, shown }: FileInVersionProps) {
   const texts = useTexts();
   const format = useFormat();
   const session = useSession();
   const [found, setFound] = useState<FileItem | 'none'>();
   useEffect(() => {
-    let isLeft = false;
-    const look = async () => {
+    let isUnmounted = false;
+    const lookUp = async () => {
       const place = await (await session.blobs.tree(tree.tree)).find(path);
-      if (!isLeft) setFound(place?.kind === 'file' ? place : 'none');
+      if (!isUnmounted) setFound(place?.kind === 'file' ? place : 'none');
     };
-    // What cannot be looked up is left empty: the version itself can still be opened.
-    look().catch(() => {});
+    // If the lookup fails, leave the entry blank. The version can still be opened.
+    lookUp().catch(() => {});
     return () => {
-      isLeft = true;
+      isUnmounted = true;
     };
   }, [tree, path]);
   if (found === undefined) return null;

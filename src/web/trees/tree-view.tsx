@@ -1,9 +1,9 @@
-// A named tree as it was in one of its versions: a directory of it, or a file.
+// A directory or file in one version of a named tree.
 
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { Failure } from '../components/failure.js';
 import { type Crumb, PageHead } from '../components/page-head.js';
-import { ask } from '../state/confirmations.js';
+import { confirmAction } from '../state/confirmations.js';
 import { useLoaded } from '../state/loaded.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
@@ -15,9 +15,9 @@ import { TreeVersions } from './tree-versions.js';
 
 export interface TreeViewProps {
   readonly name: string;
-  /** A number, or undefined for the newest. */
+  /** A version number, or undefined for the latest. */
   readonly version: string | undefined;
-  /** Empty for the whole tree. */
+  /** Empty for the root. */
   readonly path: string;
 }
 
@@ -40,14 +40,14 @@ export function TreeView({ name, version, path }: TreeViewProps) {
   const { named, tree, place } = value;
   const file = place?.kind === 'file' ? place : undefined;
   const remove = async (reference: string, text: string) => {
-    if (!(await ask({ title: texts.trees.deleteTitle(reference), text, action: texts.delete }))) return;
+    if (!(await confirmAction({ title: texts.trees.deleteTitle(reference), text, action: texts.delete }))) return;
     await (await blobs.namedTrees()).delete(reference);
     goTo('trees');
   };
   const title = path === '' ? name : path.slice(path.lastIndexOf('/') + 1);
   return (
     <>
-      <PageHead title={title} above={placesAbove(named, path, texts.sections.trees)}>
+      <PageHead title={title} above={crumbsAbove(named, path, texts.sections.trees)}>
         {path === '' && session.may('delete') && (
           <button
             type="button"
@@ -68,7 +68,7 @@ export function TreeView({ name, version, path }: TreeViewProps) {
   );
 }
 
-function placesAbove({ name, version }: NamedTree, path: string, root: string): Crumb[] {
+function crumbsAbove({ name, version }: NamedTree, path: string, root: string): Crumb[] {
   const names = path.split('/').slice(0, -1);
   const directories = names.map((each, index) => ({
     name: each,

@@ -1,4 +1,4 @@
-// All trees that have names, each with its newest version.
+// Lists the named trees with their latest versions.
 
 import { Icon } from '../components/icon.js';
 import { type Column, Listing } from '../components/listing.js';

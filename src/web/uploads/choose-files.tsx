@@ -1,4 +1,4 @@
-// Buttons that let people choose what to upload.
+// Buttons that open the file and folder pickers.
 
 import { useRef } from 'preact/hooks';
 import { useTexts } from '../state/preferences.js';
@@ -25,7 +25,7 @@ function Chooser({ label, folder, isForFolders = false }: ChooserProps) {
   const field = useRef<HTMLInputElement>(null);
   const take = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) => {
     addUpload(folder, chosenFiles(currentTarget.files ?? [], folder));
-    // The same files may be chosen again.
+    // Reset the input, so that selecting the same files again fires a change event.
     currentTarget.value = '';
   };
   return (

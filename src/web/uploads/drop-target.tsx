@@ -1,4 +1,4 @@
-// Takes files that are dropped anywhere on the page, and says where they will go.
+// Accepts files dropped anywhere in the window, and shows their destination folder.
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { attempt } from '../state/notice.js';
@@ -9,7 +9,7 @@ import { addUpload } from './uploads.js';
 export function DropTarget({ folder }: { readonly folder: string }) {
   const texts = useTexts();
   const [isOver, setOver] = useState(false);
-  /** Elements inside each other are entered one after the other. */
+  /** Nested elements each fire dragenter and dragleave, so count them. */
   const depth = useRef(0);
   useEffect(() => {
     const enter = (step: number) => (event: DragEvent) => {

@@ -1,16 +1,16 @@
-// Files that somebody has dropped or chosen, with the folders that they came in as the beginning of their names.
+// Turns dropped or selected files into named files. A name includes the file's relative folder path.
 
 export interface NamedFile {
   readonly name: string;
   readonly content: File;
 }
 
-/** Those of a file field, also one for whole folders. */
+/** Names the files of a file or directory input. */
 export function chosenFiles(files: Iterable<File>, folder: string): NamedFile[] {
   return [...files].map((content) => ({ name: folder + (content.webkitRelativePath || content.name), content }));
 }
 
-/** Everything in what was dropped. Must be called at once, since the browser forgets it after the event. */
+/** Lists dropped files recursively. Call synchronously in the event handler: `dropped` is invalid afterwards. */
 export async function droppedFiles(dropped: DataTransfer, folder: string): Promise<NamedFile[]> {
   const entries = [...dropped.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null);
   const files: NamedFile[] = [];
@@ -30,13 +30,13 @@ function fileOf(entry: FileSystemFileEntry): Promise<File> {
   return new Promise((resolve, reject) => entry.file(resolve, reject));
 }
 
-/** A reader gives some at a time, and none at the end. */
+/** `readEntries` returns the entries in batches, and an empty batch at the end. */
 async function entriesOf(directory: FileSystemDirectoryEntry): Promise<FileSystemEntry[]> {
   const reader = directory.createReader();
   const all: FileSystemEntry[] = [];
   for (;;) {
-    const some = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject));
-    if (some.length === 0) return all;
-    all.push(...some);
+    const batch = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject));
+    if (batch.length === 0) return all;
+    all.push(...batch);
   }
 }

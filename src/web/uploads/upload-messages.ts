@@ -1,30 +1,30 @@
-// What the page and the worker that uploads say to each other.
+// Messages between the web UI and its upload worker.
 
 import type { ErrorCode } from '../../client/browser.js';
 import type { NamedFile } from './named-file.js';
 
-/** The page says this once, when the worker is `ready`. To stop an upload, it ends the worker. */
-export interface UploadOrder {
+/** Sent once, after the worker reports `ready`. The UI stops an upload by terminating the worker. */
+export interface UploadRequest {
   readonly url: string;
   readonly token: string | undefined;
   readonly files: readonly NamedFile[];
 }
 
-export interface ToldError {
+export interface ErrorData {
   readonly code: ErrorCode;
   readonly message: string;
 }
 
 export type WorkerMessage = 'ready' | UploadReport;
 
-/** What has happened since the last report. */
+/** Progress since the previous report. */
 export interface UploadReport {
-  /** Bytes that the server has now, as they were sent, or there already. */
+  /** Bytes that were uploaded, and bytes that the server already had. */
   readonly sentBytes: number;
   readonly presentBytes: number;
-  /** Indexes of files that are stored. */
+  /** Indexes of the files that were stored. */
   readonly stored: readonly number[];
-  readonly failed: readonly { readonly index: number; readonly error: ToldError }[];
-  /** Only in the last report. `error`: why not all files could be tried. */
-  readonly end?: { readonly error: ToldError | undefined };
+  readonly failed: readonly { readonly index: number; readonly error: ErrorData }[];
+  /** Set only in the final report. `error` is set if the upload stopped before every file was attempted. */
+  readonly end?: { readonly error: ErrorData | undefined };
 }

@@ -1,4 +1,4 @@
-// How the uploads go: one card for each, whatever the number of its files.
+// Upload progress, with one card per upload.
 
 import { Failure } from '../components/failure.js';
 import { useCell } from '../state/cell.js';

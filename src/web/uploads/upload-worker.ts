@@ -1,12 +1,12 @@
-// Uploads in a thread of its own: it hashes the files, asks what the server lacks, and sends that, while the page stays quick.
+// The upload worker. It hashes the files and uploads what the server is missing, off the UI thread.
 
 import { systemClock } from '../../base/clock.js';
 import { CairnError, connect, FileClient, storeFiles } from '../../client/browser.js';
 import { ownLoginHeaders } from '../state/own-login.js';
-import type { ToldError, UploadOrder, UploadReport, WorkerMessage } from './upload-messages.js';
+import type { ErrorData, UploadReport, UploadRequest, WorkerMessage } from './upload-messages.js';
 
 interface WorkerScope {
-  onmessage: (event: { readonly data: UploadOrder }) => void;
+  onmessage: (event: { readonly data: UploadRequest }) => void;
   postMessage(message: WorkerMessage): void;
 }
 
@@ -14,32 +14,32 @@ const scope = globalThis as unknown as WorkerScope;
 const reportMilliseconds = 100;
 
 scope.onmessage = ({ data }) => void upload(data);
-// What comes before this module has loaded all others is lost.
+// Messages that arrive before the imports have loaded are lost, so the UI waits for this one.
 scope.postMessage('ready');
 
-async function upload({ url, token, files }: UploadOrder): Promise<void> {
+async function upload({ url, token, files }: UploadRequest): Promise<void> {
   const reports = new Reports();
   const options = { token, headers: ownLoginHeaders };
   const clients = { blobs: connect(url, options), files: new FileClient({ addresses: [url], ...options }) };
   const numbered = files.map((file, index) => ({ ...file, index }));
-  let error: ToldError | undefined;
+  let error: ErrorData | undefined;
   try {
     await storeFiles(clients, numbered, {
-      onFile: ({ index }, failure) => reports.file(index, failure && told(failure)),
+      onFile: ({ index }, failure) => reports.file(index, failure && toErrorData(failure)),
       onBytes: (bytes, how) => reports.bytes(bytes, how),
     });
   } catch (failure) {
-    error = told(failure);
+    error = toErrorData(failure);
   }
   reports.send({ error });
 }
 
-/** Gathers what happens, since the page need not know of each of ten thousand files by itself. */
+/** Coalesces progress events, so that the UI does not get a message per file. */
 class Reports {
   #next = emptyReport();
   #sentAt = systemClock.monotonic();
 
-  file(index: number, error: ToldError | undefined): void {
+  file(index: number, error: ErrorData | undefined): void {
     if (error === undefined) this.#next.stored.push(index);
     else this.#next.failed.push({ index, error });
     this.#sendSoon();
@@ -66,11 +66,11 @@ function emptyReport() {
     sentBytes: 0,
     presentBytes: 0,
     stored: [] as number[],
-    failed: [] as { readonly index: number; readonly error: ToldError }[],
+    failed: [] as { readonly index: number; readonly error: ErrorData }[],
   };
 }
 
-function told(error: unknown): ToldError {
+function toErrorData(error: unknown): ErrorData {
   return error instanceof CairnError
     ? { code: error.code, message: error.message }
     : { code: 'internal', message: String(error) };

@@ -1,4 +1,4 @@
-// One upload: the files that somebody has dropped or chosen together. It can be paused, and goes on with what is left.
+// One upload: a set of files that were dropped or selected together. It can be paused and resumed.
 
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../client/browser.js';
@@ -7,26 +7,26 @@ import { Cell } from '../state/cell.js';
 import { endSession, serverUrl } from '../state/session.js';
 import type { NamedFile } from './named-file.js';
 import { Rate } from './rate.js';
-import type { UploadOrder, UploadReport, WorkerMessage } from './upload-messages.js';
+import type { UploadReport, UploadRequest, WorkerMessage } from './upload-messages.js';
 
 export interface UploadProgress {
   readonly state: 'waiting' | 'running' | 'paused' | 'over' | 'broken';
-  /** Bytes of all files, and those that the server has by now. */
+  /** The size of all files. `sentBytes + presentBytes` of them are on the server. */
   readonly totalBytes: number;
   readonly sentBytes: number;
   readonly presentBytes: number;
   readonly storedCount: number;
-  /** Some of those that could not be stored, and how many there are. */
+  /** The first `failuresShownMax` failures. `failedCount` counts all of them. */
   readonly failures: readonly { readonly name: string; readonly message: string }[];
   readonly failedCount: number;
   readonly bytesPerSecond: number | undefined;
-  /** Why it is broken. */
+  /** Set in the `broken` state. */
   readonly error: CairnError | undefined;
 }
 
 const failuresShownMax = 50;
 
-/** Whether the upload has stopped because the server does not answer. It will go on by itself. */
+/** True if the upload stopped because the server is unreachable. Such an upload resumes automatically. */
 export function hasLostServer({ state, error }: UploadProgress): boolean {
   return state === 'broken' && error !== undefined && isBrokenConnection(error);
 }
@@ -38,7 +38,7 @@ export class Upload {
   #worker: Worker | undefined;
 
   constructor(
-    /** Where the files go; empty or with a slash at its end. */
+    /** The destination folder: empty, or ending in a slash. */
     readonly folder: string,
     readonly files: readonly NamedFile[],
   ) {
@@ -51,11 +51,11 @@ export class Upload {
     });
   }
 
-  /** Begins, or goes on: what the server has by now is found out again, and not sent. */
+  /** Starts or resumes the upload. Data that the server already has is not sent again. */
   start(token: string | undefined): void {
     const files = this.#left;
     const doneBytes = files.reduce((bytes, { content }) => bytes - content.size, this.progress.value.totalBytes);
-    // What was counted of files that are not whole will be counted anew.
+    // Discard the progress of incomplete files. The worker reports it again.
     const sentBytes = Math.min(this.progress.value.sentBytes, doneBytes);
     this.#change({ state: 'running', error: undefined, sentBytes, presentBytes: doneBytes - sentBytes });
     this.#rate.reset();
@@ -63,7 +63,7 @@ export class Upload {
     this.#worker = worker;
     const done = new Set<number>();
     worker.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
-      if (data === 'ready') return worker.postMessage({ url: serverUrl, token, files } satisfies UploadOrder);
+      if (data === 'ready') return worker.postMessage({ url: serverUrl, token, files } satisfies UploadRequest);
       for (const index of [...data.stored, ...data.failed.map((one) => one.index)]) done.add(index);
       this.#left = files.filter((_, index) => !done.has(index));
       this.#take(data, files);
@@ -72,7 +72,7 @@ export class Upload {
       event.preventDefault();
       const error = event.message
         ? new CairnError('internal', event.message)
-        : new CairnError('unavailable', 'the program for uploads did not come: if that lasts, load the page again');
+        : new CairnError('unavailable', 'the upload worker failed to load; reload the page if this persists');
       this.#end('broken', error);
     };
   }

@@ -1,5 +1,5 @@
-// All uploads of this page. They go one after the other, and on by themselves when a server is back that was lost. The browser
-// remembers what was not finished when the page was closed.
+// The upload queue. Uploads run one at a time, and resume automatically when the server is reachable again. If the tab
+// is closed during an upload, the next visit shows a reminder.
 
 import { systemClock } from '../../base/clock.js';
 import { Cell } from '../state/cell.js';
@@ -8,21 +8,21 @@ import { sessionState } from '../state/session.js';
 import type { NamedFile } from './named-file.js';
 import { hasLostServer, Upload } from './upload.js';
 
-/** An upload that the page was closed over. */
+/** An upload that was unfinished when the tab was closed. */
 export interface Interrupted {
   readonly folder: string;
   readonly count: number;
 }
 
-/** Pause before an upload that has lost the server tries again. */
+/** Delay before retrying an upload that lost its connection. */
 const pauseMilliseconds = 5000;
 
 export const uploads: Cell<readonly Upload[]> = new Cell<readonly Upload[]>([]);
 
-/** Goes up whenever files were stored, so that lists are read again. */
-export const storedTurn: Cell<number> = new Cell(0);
+/** Incremented when files may have changed, to make listings reload. */
+export const filesRevision: Cell<number> = new Cell(0);
 
-/** The account that the uploads are of; undefined where there are none. */
+/** The account that owns the uploads. Undefined if the server has no accounts. */
 let owner: string | undefined;
 
 const memory = remembered<Interrupted>('interrupted');
@@ -38,19 +38,19 @@ export function addUpload(folder: string, files: readonly NamedFile[]): void {
     if (next === state) return;
     state = next;
     if (next !== 'waiting' && next !== 'running') {
-      storedTurn.value += 1;
+      filesRevision.value += 1;
       startNext();
     }
-    if (hasLostServer(upload.progress.value)) goOnLater(upload);
+    if (hasLostServer(upload.progress.value)) resumeLater(upload);
   });
   uploads.value = [...uploads.value, upload];
   startNext();
 }
 
-function goOnLater(upload: Upload): void {
+function resumeLater(upload: Upload): void {
   systemClock.after(pauseMilliseconds, () => {
     if (!hasLostServer(upload.progress.value) || !uploads.value.includes(upload)) return;
-    if (uploads.value.some(isRunning)) goOnLater(upload);
+    if (uploads.value.some(isRunning)) resumeLater(upload);
     else resumeUpload(upload);
   });
 }
@@ -84,8 +84,8 @@ function startNext(): void {
   if (next !== undefined) resumeUpload(next);
 }
 
-/** Uploads belong to the account that began them. When its login has ended by itself, it may come back to them. */
-function dropOfOthers(): void {
+/** Drops the uploads on logout or a change of account. They survive an expired login, so that the user can resume. */
+function dropOnAccountChange(): void {
   const state = sessionState.value;
   if (state.kind === 'open') {
     const { account } = state.session;
@@ -112,18 +112,18 @@ function remember(): void {
   memory.write({ folder: first.folder, count });
 }
 
-/** Has the browser ask before it closes the page over an upload, and then remember it. */
+/** Prompts before the tab is closed during an upload, and records unfinished uploads. */
 export function guardUploads(): void {
-  sessionState.onChange(dropOfOthers);
+  sessionState.onChange(dropOnAccountChange);
   addEventListener('beforeunload', (event) => {
     if (uploads.value.some(isRunning)) event.preventDefault();
   });
-  // Where no files are taken, the browser would show a dropped one in place of the page.
+  // Without this, a file dropped on a view with no drop target would replace the page.
   for (const name of ['dragover', 'drop'] as const) {
     addEventListener(name, (event) => {
       if (event.dataTransfer?.types.includes('Files')) event.preventDefault();
     });
   }
-  // Not before: another tab would call an upload interrupted that goes on here.
+  // Record only on pagehide. Otherwise another tab would report a running upload as interrupted.
   addEventListener('pagehide', remember);
 }

@@ -9,6 +9,6 @@ it.each([
   ['a.b/README', 'text'],
   ['archive.tar', 'unknown'],
   ['jpg/none', 'unknown'],
-])('takes %s for %s', (name, kind) => {
+])('classifies %s as %s', (name, kind) => {
   expect(kindOfName(name)).toBe(kind);
 });

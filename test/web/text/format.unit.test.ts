@@ -10,7 +10,7 @@ describe('formatBytes', () => {
     [150 * 1024, '150 KiB'],
     [1000 * 1024 ** 2, '1 GiB'],
     [3.25 * 1024 ** 4, '3.3 TiB'],
-  ])('writes %d as %s', (bytes, text) => {
+  ])('formats %d as %s', (bytes, text) => {
     expect(formatBytes(bytes, 'en')).toBe(text);
   });
 });
@@ -25,7 +25,7 @@ describe('formatDay', () => {
     ['2026-03-29T00:00:00', 'yesterday', '昨天'],
     ['2026-03-28T23:59:00', 'Sat, Mar 28', '3月28日周六'],
     ['2025-12-31T12:00:00', 'Dec 31, 2025', '2025年12月31日'],
-  ])('calls %s %s, and in Chinese %s', (time, english, chinese) => {
+  ])('formats %s as %s, and in Chinese as %s', (time, english, chinese) => {
     expect([formatDay(at(time), 'en', now), formatDay(at(time), 'zh-CN', now)]).toEqual([english, chinese]);
   });
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Rate } from '../../../src/web/uploads/rate.js';
 
-it('goes by the last seconds', () => {
+it('measures the rate over a sliding window', () => {
   const rate = new Rate();
   expect(rate.perSecond).toBeUndefined();
   rate.add(0, 0);
