@@ -1,14 +1,14 @@
-// Checks names and digests where they enter the library, since JavaScript has no compiler that does. Each function converts a value
-// or throws `invalid_argument` with the name of the argument.
+// Validates names and digests at the library boundary, since JavaScript callers are not type-checked. Each function
+// converts a value or throws `invalid_argument` with the argument's name.
 
 import { type BlobHash, type Digest, hashLength, parseHash, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { ExpectedBlob } from '../base/expected-blob.js';
 
-/** A hash with the blob's size. The hash may be text. */
+/** A hash and the blob's size. The hash may be a string. */
 export type DigestInput = Digest | { readonly hash: BlobHash | string; readonly size: number };
 
-/** A blob's name: its hash as bytes or as text (`blake3:<64 hex digits>`, or the digits alone), or its digest. */
+/** Identifies a blob: a hash as bytes, a hash as a string (`blake3:<64 hex digits>`, prefix optional), or a digest. */
 export type HashInput = BlobHash | string | DigestInput;
 
 export function wrongArgument(name: string, problem: string): CairnError {
@@ -26,14 +26,14 @@ export function stringArgument(value: string, name: string): string {
   throw wrongType(name, 'a string', value);
 }
 
-/** Accepts an iterable or an async iterable of items. Strings and bytes are iterable, too, but are one item. */
+/** Accepts an iterable or async iterable. Rejects strings and byte arrays, which are iterable but are single items. */
 export function checkSequence(value: unknown, name: string): void {
   const isObject = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
   if (isObject && (Symbol.asyncIterator in value || Symbol.iterator in value)) return;
   throw wrongType(name, 'an array or another iterable', value);
 }
 
-/** Converts each element of an array; errors name it as `name[index]`. */
+/** Converts each element of an array. Errors refer to it as `name[index]`. */
 export function arrayArgument<In, Out>(
   values: readonly In[],
   name: string,
@@ -44,7 +44,7 @@ export function arrayArgument<In, Out>(
     try {
       return convert(value, name);
     } catch {
-      // Arrays have thousands of elements, so the exact name is built only for the one that fails.
+      // Arrays can be large, so build the indexed name only for the element that fails.
       return convert(value, `${name}[${index}]`);
     }
   });
@@ -64,7 +64,7 @@ export function digestArgument(value: DigestInput, name: string): Digest {
   return toDigest(hash, size);
 }
 
-/** A hash, with the size if the value has one. */
+/** Returns the hash, and the size if the value has one. */
 export function blobArgument(value: HashInput | ExpectedBlob, name: string): Digest | ExpectedBlob {
   const hasSize = hasHash(value) && value.size !== undefined;
   return hasSize ? digestArgument(value as DigestInput, name) : { hash: hashArgument(value as HashInput, name) };
@@ -92,7 +92,7 @@ function bareHash(value: unknown, name: string): BlobHash {
     }
   }
   if (!ArrayBuffer.isView(value)) {
-    throw wrongType(name, 'a hash as bytes or as text (formatHash makes text that survives JSON)', value);
+    throw wrongType(name, 'a hash as bytes or a string (use formatHash to store a hash in JSON)', value);
   }
   if (value.byteLength !== hashLength)
     throw wrongArgument(name, `must have ${hashLength} bytes, not ${value.byteLength}`);

@@ -1,6 +1,6 @@
-// The client of blobs and trees, in Node and in browsers. All methods may be called
-// concurrently, share one connection and take an AbortSignal. They fail with a `CairnError`,
-// or with what the caller's own source threw; `unavailable` if the server cannot be reached.
+// The blob and tree client, for Node and browsers. Methods may be called concurrently, share the client's connections
+// and accept an AbortSignal. They reject with a `CairnError` (`unavailable` if the server is unreachable) or with the
+// error thrown by the caller's source.
 
 import type { Transport } from '@connectrpc/connect';
 import { interruptible, refuseWhenCanceled } from '../base/async/interruptible.js';
@@ -15,7 +15,7 @@ import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import { arrayArgument, blobArgument, type HashInput, hashArgument, isExactDigest } from './arguments.js';
 import { batchRead, batchWrite } from './blobs/batch.js';
-import { packBlobs, packedParts } from './blobs/blob-pack.js';
+import { asCollectable, packBlobs } from './blobs/blob-pack.js';
 import { download } from './blobs/download.js';
 import { type MissingOptions, negotiate } from './blobs/negotiate.js';
 import {
@@ -43,54 +43,56 @@ export interface CallOptions {
 }
 
 export interface DeleteOptions extends CallOptions {
-  /** Also delete blobs that are needed. What needs them can then not be read any more. */
+  /** Also deletes referenced blobs. The files and trees that reference them become unreadable. */
   readonly force?: boolean | undefined;
-  /** Leaves blobs alone that are kept for their own sake. */
+  /** Deletes only collectable blobs, and skips standalone ones. */
   readonly partsOnly?: boolean | undefined;
 }
 
 export interface StatOptions extends CallOptions {
-  /** Parts count as absent. */
+  /** Reports collectable blobs as absent. */
   readonly withoutParts?: boolean | undefined;
-  /** Parts count, and are held for the caller. */
+  /** Reports collectable blobs as present, and adds them to the caller's hold (`RetentionClient.holdParts`). */
   readonly asParts?: boolean | undefined;
-  /** Between nodes: a client of the asking one relies on the answer. */
+  /** For calls between nodes: a client depends on the result, so blobs that are being deleted count as absent. */
   readonly reliedOn?: boolean | undefined;
 }
 
 export interface ListAfterOptions extends CallOptions {
+  /** Starts the listing after this hash. */
   readonly after?: HashInput | undefined;
-  /** How many digests the first answer brings, if only few are wanted; later answers bring as many as they can. */
+  /** The size of the first page, for callers that need only a few digests. Later pages have the maximum size. */
   readonly firstCount?: number | undefined;
+  /** Lists only collectable blobs. */
   readonly partsOnly?: boolean | undefined;
 }
 
 export interface PutOptions extends CallOptions {
-  /** The digest, if it is known. A stream is then sent as it comes; otherwise it is first held in memory. */
+  /** The expected digest. If it includes the size, a stream is uploaded without being buffered in memory. */
   readonly expect?: HashInput | ExpectedBlob | undefined;
   readonly onSent?: ((bytes: number) => void) | undefined;
-  /** Stores the blob as a part, which goes when nothing needs it. */
+  /** Stores a collectable blob, which is garbage-collected once nothing references it. */
   readonly asPart?: boolean | undefined;
-  /** As in `UploadOptions`. */
+  /** The minimum number of replicas to wait for. See `UploadOptions.copiesMin`. */
   readonly copiesMin?: number | undefined;
 }
 
 export type PutResult = Pick<WriteResult, 'digest' | 'existed'>;
 
 export interface StoredStat extends BlobStat {
-  /** The blob's bytes were right at this time or later, in Unix time; undefined if the server has not looked yet. */
+  /** The blob was verified at or after this time (Unix milliseconds). Undefined if it has not been scrubbed yet. */
   readonly checkedSince: number | undefined;
 }
 
 export interface LocatedStat extends StoredStat {
-  /** The blob's own file on the server's disk, if it has one and the caller is on the same machine. */
+  /** The blob's file on the server. Set only if the blob has its own file and the caller is on the same machine. */
   readonly localPath: string | undefined;
 }
 
 export interface TreeCheck {
-  /** Whether every node and every file of the tree is there. */
+  /** True if the server has every node and file of the tree. */
   readonly complete: boolean;
-  /** Some of what is missing. What lies below a missing node is not known. */
+  /** A sample of the missing blobs. The descendants of a missing node cannot be checked. */
   readonly missing: readonly Digest[];
 }
 
@@ -104,14 +106,14 @@ export class BlobClient {
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
   #services: Promise<Services> | undefined;
-  #provenRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
+  #verifiedRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
 
   constructor({ connection, hashEngine }: BlobClientDeps) {
     this.#connection = connection;
     this.#hashEngine = hashEngine;
   }
 
-  /** The generated clients, which are loaded when the first one is needed. */
+  /** The generated RPC clients, loaded on first use. */
   protected services(): Promise<Services> {
     this.#services ??= Promise.all([import('./services/services.js'), this.generated()]).then(
       ([{ createServices }, transport]) => createServices(transport),
@@ -119,7 +121,7 @@ export class BlobClient {
     return this.#services;
   }
 
-  /** The transport of the generated clients. */
+  /** The transport for the generated RPC clients. */
   protected async generated(): Promise<Transport> {
     const { transportOver } = await import('./grpc/connect-transport.js');
     return transportOver(this.#connection);
@@ -129,7 +131,7 @@ export class BlobClient {
     return (await this.services()).blobs;
   }
 
-  /** Those of the digests that the server lacks, in order. A blob of another size counts as missing. */
+  /** Returns the digests that the server is missing, in order. A blob with a different size counts as missing. */
   async missing<Input extends HashInput>(digests: readonly Input[], options: MissingOptions = {}): Promise<Input[]> {
     const { call } = this.#connection;
     if (Array.isArray(digests) && digests.every(isExactDigest))
@@ -140,7 +142,7 @@ export class BlobClient {
     return digests.filter((_, i) => sized[i] === undefined || missing.has(digestKey(sized[i])));
   }
 
-  /** Looks up the sizes that the caller has not given; undefined where there is no such blob. */
+  /** Looks up the sizes that the caller omitted. An entry is undefined if that lookup finds no blob. */
   async #withSizes(digests: readonly HashInput[], signal: AbortSignal | undefined): Promise<(Digest | undefined)[]> {
     const blobs = arrayArgument(digests, 'digests', blobArgument);
     const bare = blobs.filter(({ size }) => size === undefined).map(({ hash }) => hash);
@@ -151,14 +153,14 @@ export class BlobClient {
   }
 
   /**
-   * Stores one blob: bytes, text as UTF-8, a stream of either, or a file of a web page, which is not held in memory as a whole. Throws
-   * `digest_mismatch` if the bytes are not what was expected, and `too_large` for a stream of unknown digest beyond
-   * `unnamedSourceBytesMax`.
+   * Stores one blob from bytes, a string (as UTF-8), a stream of either, or a `Blob`, which is read incrementally.
+   * Throws `digest_mismatch` if the content does not match `expect`, and `too_large` if a stream with an unknown digest
+   * exceeds `unnamedSourceBytesMax`.
    */
   async put(source: ContentInput, { expect, ...options }: PutOptions = {}): Promise<PutResult> {
     const content = source instanceof Blob ? source : sourceArgument(source, 'source');
     const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
-    // Bytes in memory wait only for the connection, which ends its own calls.
+    // In-memory bytes wait only on the connection, which cancels its own calls when it is closed.
     if (content instanceof Uint8Array) return this.#hashAndPut(content, expected, options);
     return this.pending.run(options.signal, (signal) => this.#hashAndPut(content, expected, { ...options, signal }));
   }
@@ -173,8 +175,8 @@ export class BlobClient {
     }
     if (expect?.size !== undefined) return this.#put(source, toDigest(expect.hash, expect.size), options);
     const { signal } = options;
-    const isAtHand = source instanceof Blob || source instanceof Uint8Array;
-    const whole = isAtHand ? source : await collect(interruptible(source, signal), limits.unnamedSourceBytesMax);
+    const isRereadable = source instanceof Blob || source instanceof Uint8Array;
+    const whole = isRereadable ? source : await collect(interruptible(source, signal), limits.unnamedSourceBytesMax);
     const digest =
       whole instanceof Blob
         ? await this.#digestOfFile(whole, signal)
@@ -204,7 +206,7 @@ export class BlobClient {
     }
     const { signal, onSent, copiesMin } = how;
     const pack = packBlobs([{ digest, bytes: source }]);
-    const wanted = asPart ? packedParts(pack) : pack;
+    const wanted = asPart ? asCollectable(pack) : pack;
     const [outcome] = await batchWrite(this.#connection.call, wanted, { signal, copiesMin });
     if (outcome instanceof CairnError) throw outcome;
     onSent?.(source.length);
@@ -212,8 +214,9 @@ export class BlobClient {
   }
 
   /**
-   * Stores small blobs that are in memory, as many in one call as fit. For each, in order: whether it was there before, or why it
-   * was not stored. None may be larger than `batchedBlobBytesMax`. `unavailable` or `timeout` when the server does not answer.
+   * Stores small in-memory blobs in batches. Each blob must be at most `batchedBlobBytesMax`. Returns, for each blob in
+   * order, whether it already existed or the error that prevented storing it. Throws `unavailable` or `timeout` if the
+   * server does not respond.
    */
   async putSmall(
     given: readonly { readonly digest: HashInput; readonly bytes: BytesInput }[],
@@ -233,12 +236,12 @@ export class BlobClient {
         bytes += blobs[end]!.bytes.length;
         if (bytes > limits.batchWriteBytesMax) break;
       }
-      const some = blobs.slice(start, end);
-      const pack = asParts ? packedParts(packBlobs(some)) : packBlobs(some);
+      const batch = blobs.slice(start, end);
+      const pack = asParts ? asCollectable(packBlobs(batch)) : packBlobs(batch);
       const written = await batchWrite(this.#connection.call, pack, { signal, copiesMin }).catch((error: unknown) => {
         const failure = toCairnError(error);
         if (isBrokenConnection(failure) || wasClosed()) throw failure;
-        return some.map(() => failure);
+        return batch.map(() => failure);
       });
       outcomes.push(...written);
       start = end;
@@ -247,8 +250,8 @@ export class BlobClient {
   }
 
   /**
-   * Stores many blobs, sending only what the server lacks. Rejects for errors that concern them all
-   * (`unavailable`, `no_space`, …); a blob that fails alone is reported to `onOutcome` and counted.
+   * Stores many blobs, uploading only those that the server is missing. Rejects on errors that affect all blobs
+   * (`unavailable`, `no_space`, …). The failure of a single blob is reported to `onOutcome` and counted.
    */
   putMany<Item extends PutItem, Pack extends PutPack = never>(
     items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
@@ -258,7 +261,7 @@ export class BlobClient {
     const calls: PutCalls = {
       missing: (digests, signal) => negotiate(this.#connection.call, digests, { signal, asParts, copiesMin }),
       batchWrite: (pack, signal) =>
-        batchWrite(this.#connection.call, asParts ? packedParts(pack) : pack, { signal, copiesMin }),
+        batchWrite(this.#connection.call, asParts ? asCollectable(pack) : pack, { signal, copiesMin }),
       upload: (digest, source, how) => this.#connection.upload(digest, source, { ...how, asParts, copiesMin }),
       concurrency: () => this.#connection.concurrency(),
     };
@@ -266,27 +269,28 @@ export class BlobClient {
   }
 
   /**
-   * The bytes of a blob or of a range of it; the download resumes if the connection breaks. Throws `not_found` if there
-   * is no such blob, `out_of_range` if the range lies outside it, `corrupt` if a whole blob is not what its digest
-   * says. The last piece of a whole blob comes only after that check; of a range only the length is checked. With `verify`
-   * every piece is proven before it comes, and `corrupt` is thrown at the first that is not.
+   * Streams a blob or a range of it, resuming if the connection breaks. Throws `not_found` if the blob does not exist,
+   * `out_of_range` if the range is outside it, and `corrupt` if the content does not match the digest.
+   *
+   * A whole blob is verified before its last piece is yielded; for a range, only the length is checked. With `verify`,
+   * every piece is verified before it is yielded, for ranges too.
    */
   async *get(blob: HashInput, { verify, ...options }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
     const { signal } = options;
     const { digest, range } = await this.#resolve(blob, options);
     const { read, readSlice } = this.#connection;
-    if (verify) yield* (await this.#proofs()).provenRange(readSlice, digest, range, signal);
+    if (verify) yield* (await this.#proofs()).verifiedRange(readSlice, digest, range, signal);
     else yield* download(read, this.#hashEngine, digest, range, signal);
   }
 
-  /** What `get` brings, in one piece of memory. */
+  /** Like `get`, but returns the content in one buffer. */
   bytes(blob: HashInput, options?: ReadOptions): Promise<Uint8Array> {
     return collect(this.get(blob, options), Number.POSITIVE_INFINITY);
   }
 
   /**
-   * A range of a blob as a slice: with the proof that its bytes are the blob's, for others who know the digest.
-   * Every piece has been checked. Fails as `get` does, but if the connection breaks, so does the slice.
+   * Streams a range as a slice: the bytes plus a proof that a third party can verify against the digest. Every piece is
+   * checked. Fails like `get`, but does not resume if the connection breaks.
    */
   async *slice(blob: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
     const { digest, range } = await this.#resolve(blob, options);
@@ -295,18 +299,18 @@ export class BlobClient {
   }
 
   /**
-   * The bytes of a file, or of a range of it, by the digest of its manifest, which `FileClient.info` tells.
-   * All of them are proven. Throws `invalid_argument` if the blob is no manifest, and otherwise fails as `get` does.
+   * Streams a file or a range of it, given its manifest digest (see `FileClient.info`). All bytes are verified. Throws
+   * `invalid_argument` if the blob is not a manifest, and otherwise fails like `get`.
    */
   async *getFile(manifest: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
     const { manifestFile } = await import('./blobs/manifest-file.js');
     yield* manifestFile(this, hashArgument(manifest, 'manifest'), options);
   }
 
-  /** Loaded when the first proof is needed, and remembered, since each `import` takes a while. */
+  /** Loads the module on first use and caches it, because every dynamic `import` is slow. */
   #proofs(): Promise<typeof import('./blobs/proven-range.js')> {
-    this.#provenRange ??= import('./blobs/proven-range.js');
-    return this.#provenRange;
+    this.#verifiedRange ??= import('./blobs/proven-range.js');
+    return this.#verifiedRange;
   }
 
   async #resolve(
@@ -318,15 +322,15 @@ export class BlobClient {
     return { digest, range: resolveRange(digest.size, start, length) };
   }
 
-  /** The whole digest of a blob known by its hash. Throws `not_found` if there is none. */
+  /** Returns a blob's digest (hash and size). Throws `not_found` if the blob does not exist. */
   async digestOf(blob: HashInput, { signal }: CallOptions = {}): Promise<Digest> {
     const hash = hashArgument(blob, 'hash');
     const [found] = await this.#statOnce([hash], false, { signal });
-    if (found === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
+    if (found === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
     return decodeDigest({ blake3: hash, sizeBytes: BigInt(found.size) });
   }
 
-  /** For each digest, in order: the verified bytes, or undefined if there is no such blob. Meant for small blobs. */
+  /** Reads small blobs in batches. Returns each blob's verified bytes in order, or undefined if it does not exist. */
   async readBatch(blobs: readonly HashInput[], { signal }: CallOptions = {}): Promise<(Uint8Array | undefined)[]> {
     const digests = await this.#withSizes(blobs, signal);
     const small = digests
@@ -351,7 +355,7 @@ export class BlobClient {
     }
   }
 
-  /** For each hash, in order: the blob's size, or undefined if there is no such blob. */
+  /** Returns each blob's size in order, or undefined if it does not exist. */
   stat(hashes: readonly HashInput[], options: StatOptions = {}): Promise<(StoredStat | undefined)[]> {
     return this.statAll(hashes, false, options);
   }
@@ -385,7 +389,7 @@ export class BlobClient {
     });
   }
 
-  /** Every blob, in order of hash, or those after a hash. Changes made meanwhile may or may not be seen. */
+  /** Lists blobs in hash order. The listing is not a snapshot: concurrent changes may or may not appear. */
   async *list({ signal, after: last, firstCount, partsOnly = false }: ListAfterOptions = {}): AsyncGenerator<Digest> {
     const after = last === undefined ? undefined : hashArgument(last, 'after');
     const blobs = await this.#blobs();
@@ -403,7 +407,7 @@ export class BlobClient {
     } while (pageToken !== '');
   }
 
-  /** How many blobs there are, and the sum of their sizes, about; the sum is undefined if the server does not tell. */
+  /** Returns the approximate number and total size of blobs. `bytes` is undefined for 0.1.0 servers. */
   async usage({ signal }: CallOptions = {}): Promise<{ readonly blobs: number; readonly bytes: number | undefined }> {
     const blobs = await this.#blobs();
     const { totalCount, totalBytes } = await called(blobs.list({ pageSize: 1 }, signal && { signal }), signal);
@@ -411,8 +415,8 @@ export class BlobClient {
   }
 
   /**
-   * For each hash, in order: whether the blob was there. Throws `failed_precondition` if a
-   * version of a file, an upload, a named tree or a pin needs one of them, unless `force` is set.
+   * Deletes blobs and returns, in order, whether each existed. Unless `force` is set, throws `failed_precondition` if a
+   * file version, upload, named tree or pin references one of them.
    */
   async delete(
     hashes: readonly HashInput[],
@@ -428,7 +432,7 @@ export class BlobClient {
     return all;
   }
 
-  /** For each hash, in order: whether the blob is there. Fails as `delete` would without `force`, and deletes nothing. */
+  /** A dry run of `delete` without `force`: returns whether each blob exists, and fails where `delete` would. */
   async checkDelete(hashes: readonly HashInput[], { signal }: CallOptions = {}): Promise<boolean[]> {
     const blobs = await this.#blobs();
     const all: boolean[] = [];
@@ -438,23 +442,26 @@ export class BlobClient {
     return all;
   }
 
-  /** Whether the server has all of a tree. With `asParts`, parts count, but are not held. Throws `not_found` if it lacks the root. */
+  /**
+   * Checks whether the server has every blob of a tree. With `asParts`, collectable blobs count as present, but are not
+   * held. Throws `not_found` if the root is missing.
+   */
   async checkTree(root: HashInput, { signal, asParts }: MissingOptions = {}): Promise<TreeCheck> {
-    const question = encodeBytes(hashArgument(root, 'root'));
-    const envelope = asParts ? withFlag2(question) : question;
-    const answer = this.#connection.call('/cairn.v1.TreeService/CheckTree', envelope, signal);
-    return decodeTreeCheck(await called(answer, signal));
+    const request = encodeBytes(hashArgument(root, 'root'));
+    const envelope = asParts ? withFlag2(request) : request;
+    const response = this.#connection.call('/cairn.v1.TreeService/CheckTree', envelope, signal);
+    return decodeTreeCheck(await called(response, signal));
   }
 
-  /** Trees that have names. */
+  /** Returns the client for named trees. */
   async namedTrees(): Promise<NamedTreeClient> {
     const { NamedTreeClient } = await import('./services/named-tree-client.js');
     return new NamedTreeClient(await this.generated());
   }
 
   /**
-   * A tree by its digest, or by the name that the server knows it by: `docs`, `docs@3`, `docs@2026-01-05`. A name is
-   * looked up once, so everything read afterwards belongs to one tree. Throws `not_found` if there is no such tree.
+   * Opens a tree by digest or by name: `docs`, `docs@3`, `docs@2026-01-05`. The name is resolved once, so all later
+   * reads see the same version. Throws `not_found` if the tree does not exist.
    */
   async tree(reference: HashInput, { signal }: CallOptions = {}): Promise<StoredTree> {
     const { StoredTree } = await import('./blobs/stored-tree.js');
@@ -467,7 +474,7 @@ export class BlobClient {
     return (await (await this.namedTrees()).find(reference, { signal })).tree;
   }
 
-  /** Ends the connection. Pending calls reject with `canceled`. */
+  /** Closes the connections. Pending calls reject with `canceled`. */
   close(): void {
     this.pending.close();
     this.#connection.close();
@@ -479,14 +486,14 @@ function isAfter(hash: Uint8Array, other: Uint8Array): boolean {
   return false;
 }
 
-/** Copies every piece, which `slice` of a Buffer would not do. */
+/** Concatenates a stream. Copies each piece with `new Uint8Array`, because `Buffer.slice` does not copy. */
 async function collect(source: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   let length = 0;
   for await (const piece of source) {
     length += piece.length;
     if (length > bytesMax)
-      throw new CairnError('too_large', `a stream of unknown digest has more than ${bytesMax} bytes`);
+      throw new CairnError('too_large', `a stream with an unknown digest exceeds ${bytesMax} bytes`);
     pieces.push(new Uint8Array(piece));
   }
   return concatBytes(pieces);

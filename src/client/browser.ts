@@ -1,4 +1,4 @@
-// The entry of the library for browsers, with the same names as the one for Node. Nothing that it loads needs Node.
+// The library's entry point for browsers. It uses the same names as the Node entry point, and loads no Node modules.
 
 export { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../base/digest.js';
 export { CairnError, type ErrorCode } from '../base/errors.js';

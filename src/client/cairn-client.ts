@@ -24,12 +24,15 @@ export class CairnClient extends ManagingClient {
     this.#random = random;
   }
 
-  /** Like `stat`, with the place of each blob's bytes on the disk. */
+  /** Like `stat`, but also returns each blob's path on the server's disk. */
   locate(hashes: readonly HashInput[], { signal }: CallOptions = {}): Promise<(LocatedStat | undefined)[]> {
     return this.statAll(hashes, true, { signal });
   }
 
-  /** The server's metadata, for admins. It can be used until this client is closed. `withAccounts`: see `RemoteKvParts`. */
+  /**
+   * Returns the server's metadata store, valid until this client is closed. Requires the admin role. With
+   * `withAccounts`, `range` also returns accounts, including their password hashes.
+   */
   async metadata({ withAccounts }: { readonly withAccounts?: boolean } = {}): Promise<KvStore> {
     const { RemoteKv } = await import('./services/remote-kv.js');
     return new RemoteKv({
@@ -42,19 +45,19 @@ export class CairnClient extends ManagingClient {
     });
   }
 
-  /** Files of numbered blocks. */
+  /** Returns the client for numbered files, which consist of blocks. */
   async blocks(): Promise<BlockClient> {
     const { BlockClient } = await import('./services/block-client.js');
     return new BlockClient(await this.generated());
   }
 
-  /** Live streams. */
+  /** Returns the client for live streams. */
   async streams(): Promise<StreamClient> {
     const { StreamClient } = await import('./services/stream-client.js');
     return new StreamClient(await this.#reconnecting());
   }
 
-  /** What happens on the server, or in its cluster. */
+  /** Returns the client for server and cluster events. */
   async events(): Promise<EventClient> {
     const { EventClient } = await import('./services/event-client.js');
     return new EventClient(await this.#reconnecting());
@@ -64,7 +67,7 @@ export class CairnClient extends ManagingClient {
     return { transport: await this.generated(), clock: this.#clock, random: this.#random, pending: this.pending };
   }
 
-  /** The number of concurrent transfers that suits this server best. */
+  /** Returns the number of concurrent transfers that the server recommends. */
   recommendedConcurrency(): Promise<number> {
     return this.#connection.concurrency();
   }

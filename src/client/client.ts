@@ -1,4 +1,4 @@
-// The entry of the library for Node: `import { connect } from 'cairn'`. The one for browsers is browser.ts.
+// The library's entry point for Node: `import { connect } from 'cairn'`. Browsers use browser.ts.
 
 export { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../base/digest.js';
 export { CairnError, type ErrorCode } from '../base/errors.js';

@@ -1,5 +1,5 @@
-// Checks content where it enters the library. Bytes are taken in any of JavaScript's forms, and text is encoded as UTF-8. Anything else
-// is refused with `invalid_argument` and the name of the argument, so that no value is stored as something that it is not.
+// Validates content at the library boundary. Accepts any binary type, and encodes strings as UTF-8. Anything else
+// throws `invalid_argument` with the argument's name, so that no value is silently coerced and stored.
 
 import type { BlobSource } from '../base/blob-store.js';
 import { slicesOf } from '../base/bytes.js';
@@ -22,23 +22,23 @@ export function isBytesInput(value: unknown): value is BytesInput {
   return ArrayBuffer.isView(value) || typeof value === 'string' || isArrayBuffer(value);
 }
 
-/** Not by `instanceof`, which fails for a buffer of another realm, such as an iframe or a test runner's sandbox. */
+/** Avoids `instanceof`, which fails for buffers from another realm, such as an iframe or a test runner's sandbox. */
 function isArrayBuffer(value: unknown): value is ArrayBuffer {
   return Object.prototype.toString.call(value) === '[object ArrayBuffer]';
 }
 
-/** Bytes are not copied. */
+/** Does not copy binary input. */
 export function bytesArgument(value: BytesInput, name: string): Uint8Array {
   if (value instanceof Uint8Array) return value;
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   if (isArrayBuffer(value)) return new Uint8Array(value);
   if (typeof value !== 'string') throw wrongType(name, 'bytes or a string', value);
   if (/\p{Surrogate}/u.test(value))
-    throw wrongArgument(name, 'has half of a surrogate pair, which UTF-8 cannot encode');
+    throw wrongArgument(name, 'contains an unpaired surrogate, which UTF-8 cannot encode');
   return encoder.encode(value);
 }
 
-/** Bytes, or a stream that throws at the first piece of a wrong type. */
+/** Returns bytes, or a stream that throws at the first piece of an invalid type. */
 export function sourceArgument(value: ContentInput, name: string): BlobSource {
   if (isBytesInput(value)) return bytesArgument(value, name);
   if (value instanceof Blob) return slicesOf(value);
@@ -46,10 +46,10 @@ export function sourceArgument(value: ContentInput, name: string): BlobSource {
     throw wrongType(name, 'bytes, a string, a Blob or a stream', value);
   }
   const stream = value as Partial<NodeStreamState>;
-  // It would look like an empty one.
+  // A consumed stream would otherwise be stored as empty content.
   if (stream.readableEnded && stream.readableDidRead)
-    throw wrongArgument(name, 'was read to its end already: open it again');
-  // A Node stream that was opened with an encoding has decoded its bytes. Only valid UTF-8 comes back as the same bytes.
+    throw wrongArgument(name, 'has already been consumed: open it again');
+  // A Node stream with an encoding yields decoded text. Only valid UTF-8 round-trips to the same bytes.
   const encoding = stream.readableEncoding;
   if (typeof encoding === 'string' && !/^utf-?8$/i.test(encoding)) {
     throw wrongArgument(name, `decodes its bytes as ${encoding}: open it without an encoding`);
@@ -57,18 +57,18 @@ export function sourceArgument(value: ContentInput, name: string): BlobSource {
   return { [Symbol.asyncIterator]: () => new CheckedPieces(value, name, typeof encoding === 'string') };
 }
 
-/** The same, always as pieces. */
+/** Like `sourceArgument`, but always returns an iterable. */
 export function piecesArgument(value: ContentInput, name: string): Iterable<Uint8Array> | AsyncIterable<Uint8Array> {
   const source = sourceArgument(value, name);
   return source instanceof Uint8Array ? [source] : source;
 }
 
-/** Not a generator, because `return` must reach the source also while a `next` is pending. */
+/** Not a generator, because `return` must reach the source even while a `next` is pending. */
 class CheckedPieces implements AsyncIterator<Uint8Array> {
   readonly #pieces: Iterator<BytesInput> | AsyncIterator<BytesInput>;
   readonly #name: string;
   readonly #isDecoded: boolean;
-  /** The first half of a surrogate pair that ended the last piece. */
+  /** A high surrogate left over from the end of the previous piece. */
   #carried = '';
 
   constructor(source: Iterable<BytesInput> | AsyncIterable<BytesInput>, name: string, isDecoded: boolean) {
@@ -81,7 +81,7 @@ class CheckedPieces implements AsyncIterator<Uint8Array> {
     const { done, value } = await this.#pieces.next();
     try {
       if (!done && typeof value === 'string') return { value: this.#encode(value) };
-      // Throws, since the second half will not come.
+      // Throws, because the low surrogate can no longer follow.
       if (this.#carried !== '') bytesArgument(this.#carried, this.#name);
       return done ? { done, value: undefined } : { value: bytesArgument(value, this.#name) };
     } catch (error) {
@@ -97,7 +97,10 @@ class CheckedPieces implements AsyncIterator<Uint8Array> {
 
   #encode(piece: string): Uint8Array {
     if (this.#isDecoded && piece.includes('\ufffd')) {
-      throw wrongArgument(this.#name, 'has U+FFFD, which replaces invalid UTF-8: open the stream without an encoding');
+      throw wrongArgument(
+        this.#name,
+        'contains U+FFFD, which replaces invalid UTF-8: open the stream without an encoding',
+      );
     }
     const text = this.#carried + piece;
     const end = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;

@@ -1,10 +1,10 @@
-// The library's `digestBlob`, which takes what `put` takes in memory.
+// The library's `digestBlob`, which accepts the same in-memory input as `put`.
 
 import type { Digest } from '../base/digest.js';
 import { digestBlob as digestBytes } from '../lib/blake3/hasher.js';
 import { type BytesInput, bytesArgument } from './content-argument.js';
 
-/** The digest of bytes, or of text as UTF-8. Throws `invalid_argument` for anything else. */
+/** Computes the digest of bytes, or of a string as UTF-8. Throws `invalid_argument` for any other type. */
 export function digestBlob(bytes: BytesInput): Digest {
   return digestBytes(bytesArgument(bytes, 'bytes'));
 }

@@ -1,4 +1,4 @@
-// Blobs and trees, and what the owners of a server need to look after it, in Node and in browsers.
+// The blob client plus the administration APIs, for Node and browsers.
 
 import { BlobClient } from './blob-client.js';
 import type { AccountClient } from './services/account-client.js';
@@ -8,31 +8,31 @@ import type { RetentionClient } from './services/retention-client.js';
 import type { ScrubClient } from './services/scrub-client.js';
 
 export class ManagingClient extends BlobClient {
-  /** Accounts and tokens of the server. */
+  /** Returns the client for accounts and tokens. */
   async accounts(): Promise<AccountClient> {
     const { AccountClient } = await import('./services/account-client.js');
     return new AccountClient(async () => (await this.services()).accounts);
   }
 
-  /** The nodes of the server's cluster. */
+  /** Returns the client for the cluster's nodes. */
   async cluster(): Promise<ClusterClient> {
     const { ClusterClient } = await import('./services/cluster-client.js');
     return new ClusterClient(await this.generated());
   }
 
-  /** The members of the Raft group that keeps the server's metadata, if one does. */
+  /** Returns the client for the membership of the metadata Raft group, if there is one. */
   async members(): Promise<MemberClient> {
     const { MemberClient } = await import('./services/member-client.js');
     return new MemberClient(await this.generated());
   }
 
-  /** What the server keeps, and why. */
+  /** Returns the client for pins, holds, leases and garbage collection. */
   async retention(): Promise<RetentionClient> {
     const { RetentionClient } = await import('./services/retention-client.js');
     return new RetentionClient(await this.generated());
   }
 
-  /** How the server looks at old blobs, and what it has found. */
+  /** Returns the client for scrubbing and damaged blobs. */
   async scrub(): Promise<ScrubClient> {
     const { ScrubClient } = await import('./services/scrub-client.js');
     return new ScrubClient(await this.generated());

@@ -1,5 +1,5 @@
-// A client's connections to a server at any of several addresses. Each address has one connection
-// for calls and one for transfers, so that no question waits behind the bytes of blobs.
+// The client transport for Node, with failover between addresses. Each address has one connection for small calls and
+// one for transfers, to avoid head-of-line blocking behind blob data.
 
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
@@ -8,25 +8,25 @@ import { limits } from '../base/limits.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { upload } from './blobs/upload.js';
 import {
-  type Answer,
   type GrpcCalls,
   GrpcConnection,
   type KnownProtocol,
+  type ResponseStream,
   type StreamedCall,
 } from './grpc/grpc-connection.js';
 import { readRange, readSlice } from './grpc/read-range.js';
 import { closedError } from './pending-calls.js';
 import { type Address, addressOf } from './transport/address.js';
-import { Attempts, isForOthers } from './transport/attempts.js';
+import { Attempts, needsOtherServer } from './transport/attempts.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import type { ConnectOptions } from './transport/connect-options.js';
 import { isBrokenConnection } from './transport/error-codes.js';
-import { isRepeatable } from './transport/methods.js';
+import { isIdempotent } from './transport/methods.js';
 import { TransportLease } from './transport-lease.js';
 
 export interface ClientTransport extends BlobConnection, GrpcCalls {}
 
-/** `urls` are in order of preference: if one does not answer, the next is asked. */
+/** `urls` are in order of preference. */
 export function openNodeTransport(
   urls: string | readonly string[],
   options: ConnectOptions = {},
@@ -37,16 +37,16 @@ export function openNodeTransport(
   const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
     options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
-  const mayRepeat = (method: string, failure: CairnError) =>
-    failedToConnect(failure) || isForOthers(failure) || (isRepeatable(method) && isBrokenConnection(failure));
+  const mayRetry = (method: string, failure: CairnError) =>
+    failedToConnect(failure) || needsOtherServer(failure) || (isIdempotent(method) && isBrokenConnection(failure));
   const openAt = async (server: Server, call: StreamedCall) => {
     const wasClosed = attempts.pending.begin();
-    return leavingWhenBroken(await server.open(call), () => attempts.leave(server), wasClosed);
+    return leaveOnFailure(await server.open(call), () => attempts.leave(server), wasClosed);
   };
   const open: GrpcCalls['open'] = (call) =>
     attempts.call((server) => openAt(server, call), {
-      mayRepeat: (failure) =>
-        (call.envelopes instanceof Uint8Array || call.envelopes.canRepeat) && mayRepeat(call.method, failure),
+      mayRetry: (failure) =>
+        (call.envelopes instanceof Uint8Array || call.envelopes.canRepeat) && mayRetry(call.method, failure),
       signal: call.signal,
     });
   return {
@@ -56,10 +56,10 @@ export function openNodeTransport(
         check?.(message);
         return message;
       };
-      return attempts.call(attempt, { mayRepeat: (failure) => mayRepeat(method, failure), signal });
+      return attempts.call(attempt, { mayRetry: (failure) => mayRetry(method, failure), signal });
     },
     ...transfersOver(open),
-    concurrency: () => attempts.call(({ lease }) => lease.concurrency(), { mayRepeat: isBrokenConnection }),
+    concurrency: () => attempts.call(({ lease }) => lease.concurrency(), { mayRetry: isBrokenConnection }),
     close() {
       attempts.pending.close();
       for (const { calls, transfers } of servers) {
@@ -70,7 +70,7 @@ export function openNodeTransport(
   };
 }
 
-/** What moves blobs, each with one of these calls. */
+/** Builds the blob transfer operations on top of `open`. */
 export function transfersOver(
   open: GrpcCalls['open'],
 ): Pick<ClientTransport, 'open' | 'upload' | 'read' | 'readSlice'> {
@@ -94,33 +94,36 @@ class Server {
     this.lease = new TransportLease(this.calls.call, clock);
   }
 
-  open(call: StreamedCall): Promise<Answer> {
+  open(call: StreamedCall): Promise<ResponseStream> {
     const wantsToken = call.method.startsWith('/zako.v1.transport.Transport/');
     return this.transfers.open(call, wantsToken ? (session) => this.lease.headersFor(session) : undefined);
   }
 }
 
-/** The same answer. `leave` is called when it breaks off, so that who goes on with it does so at another server. */
-function leavingWhenBroken(answer: Answer, leave: () => void, wasClosed: () => boolean): Answer {
+/** Wraps a response to call `leave` if it is interrupted, so that the caller resumes on another server. */
+function leaveOnFailure(response: ResponseStream, leave: () => void, wasClosed: () => boolean): ResponseStream {
   const watched = async <T>(message: Promise<T>): Promise<T> => {
     try {
       return await message;
     } catch (error) {
-      // Callers resume after a broken connection, and must not take this for one.
+      // Callers resume after a broken connection, so a closed client must not look like one.
       if (wasClosed()) throw closedError(error);
-      if (error instanceof CairnError && (isBrokenConnection(error) || isForOthers(error))) leave();
+      if (error instanceof CairnError && (isBrokenConnection(error) || needsOtherServer(error))) leave();
       throw error;
     }
   };
   return {
-    next: () => watched(answer.next()),
-    only: () => watched(answer.only()),
-    giveUp: () => answer.giveUp(),
+    next: () => watched(response.next()),
+    only: () => watched(response.only()),
+    giveUp: () => response.giveUp(),
   };
 }
 
-/** A name without a port is more likely to be another argument in the wrong place. */
+/** Requires a scheme or a port. A bare name is more likely a misplaced argument. */
 function checkedAddressOf(text: string): Address {
   if (/:\/\/|:\d+$/.test(text)) return addressOf(text);
-  throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no server address: expected http://HOST:PORT`);
+  throw new CairnError(
+    'invalid_argument',
+    `${JSON.stringify(text)} is not a server address: expected http://HOST:PORT`,
+  );
 }

@@ -1,24 +1,24 @@
-// A node's connections to another node of its cluster. The node's token is all that their calls need. No call is repeated: callers
-// have other nodes to ask, and want to know soon.
+// The transport between cluster nodes, authenticated by the node token alone. Calls fail fast without retries, because
+// callers can try another node.
 
 import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Span, Tracer } from '../base/tracer.js';
-import { type Answer, GrpcConnection, type KnownProtocol, type StreamedCall } from './grpc/grpc-connection.js';
+import { GrpcConnection, type KnownProtocol, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
 import { addressOf } from './transport/address.js';
 import type { ConnectOptions } from './transport/connect-options.js';
 
 export interface PeerTransportOptions extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {
-  /** The token that this node presents now. */
+  /** Returns this node's current token. */
   readonly token: () => Promise<string>;
   readonly clock: Clock;
-  /** Told of the calls, so that they can be followed to the other node. */
+  /** Creates a span for each call, and propagates it to the other node. */
   readonly tracer?: Tracer | undefined;
 }
 
-/** Connects with the first call. Throws `invalid_argument` for an address that is not valid. */
+/** Connects on the first call. Throws `invalid_argument` for an invalid address. */
 export function openPeerTransport(
   url: string,
   { token, clock, tracer, ...credentials }: PeerTransportOptions,
@@ -36,13 +36,13 @@ export function openPeerTransport(
   const openOn = async (connection: GrpcConnection, call: StreamedCall) => {
     const span = tracer?.begin(call.method.slice(1), address.host);
     try {
-      const answer = await connection.open(call, async () => ({ ...span?.headers, 'x-cairn-node': await token() }));
-      return span === undefined ? answer : endingWith(answer, span);
+      const response = await connection.open(call, async () => ({ ...span?.headers, 'x-cairn-node': await token() }));
+      return span === undefined ? response : endingWith(response, span);
     } catch (error) {
       span?.end(error);
       if (errorCode(error) !== 'unauthenticated') throw error;
-      // One of the two has not heard of a new key yet, their clocks are far apart, or they do not share their metadata.
-      throw new CairnError('unavailable', `${address.host} does not know this node: do their clocks agree?`, {
+      // One node has not seen a new signing key yet, the clocks are skewed, or the nodes use different metadata.
+      throw new CairnError('unavailable', `${address.host} rejected this node's token: are their clocks in sync?`, {
         cause: error,
       });
     }
@@ -58,8 +58,8 @@ export function openPeerTransport(
   };
 }
 
-/** The same answer, with which the span ends. */
-function endingWith(answer: Answer, span: Span): Answer {
+/** Wraps a response so that the span ends with it. */
+function endingWith(response: ResponseStream, span: Span): ResponseStream {
   const taken = async <T>(message: Promise<T>, isLast: (message: T) => boolean): Promise<T> => {
     try {
       const given = await message;
@@ -71,10 +71,10 @@ function endingWith(answer: Answer, span: Span): Answer {
     }
   };
   return {
-    next: () => taken(answer.next(), (message) => message === undefined),
-    only: () => taken(answer.only(), () => true),
+    next: () => taken(response.next(), (message) => message === undefined),
+    only: () => taken(response.only(), () => true),
     giveUp() {
-      answer.giveUp();
+      response.giveUp();
       span.end();
     },
   };

@@ -1,5 +1,5 @@
-// Lets `close()` of a client end the calls that are pending, whatever they wait for: a response, a retry, or the caller's own source.
-// Calls that begin later are not affected.
+// Lets a client's `close()` cancel its pending calls, whether they wait for a response, a retry or the caller's source.
+// Later calls are not affected.
 
 import { CairnError } from '../base/errors.js';
 
@@ -14,23 +14,23 @@ export function closedError(cause?: unknown): CairnError {
 }
 
 export class PendingCalls {
-  /** Not listeners of one AbortSignal, because Node warns when a signal has more than ten. */
+  /** Not listeners on one AbortSignal, because Node warns when a signal has more than ten. */
   readonly #callbacks = new Set<() => void>();
   #closeCount = 0;
 
-  /** Returns a function that tells whether the client was closed since. */
+  /** Returns a function that reports whether the client has been closed since this call. */
   begin(): () => boolean {
     const before = this.#closeCount;
     return () => this.#closeCount !== before;
   }
 
-  /** Calls back when the client is closed. Returns a function that cancels this. */
+  /** Registers a callback for `close`. Returns a function that unregisters it. */
   onClose(callback: () => void): () => void {
     this.#callbacks.add(callback);
     return () => this.#callbacks.delete(callback);
   }
 
-  /** A signal that aborts with the caller's, and when the client is closed. */
+  /** Returns a signal that aborts when the caller's signal does or the client is closed. */
   link(signal: AbortSignal | undefined): LinkedSignal {
     const linked = new AbortController();
     const forward = () => linked.abort(signal?.reason);
@@ -46,7 +46,7 @@ export class PendingCalls {
     };
   }
 
-  /** Runs work with a linked signal. Rejects with `canceled` as soon as the client is closed, even if the work ignores the signal. */
+  /** Runs `work` with a linked signal. Rejects with `canceled` on close, even if `work` ignores the signal. */
   run<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const stopListening = this.onClose(() => reject(closedError()));

@@ -1,6 +1,6 @@
-// A `BlobStore` whose blobs are on a server, over a `CairnClient`. It differs from a local store in two things:
-//   - a handle does not keep a blob that is deleted: reading on gives `not_found`;
-//   - the calls do not tell how durable a write is, so `durability` has to say what the server promises.
+// A `BlobStore` backed by a server, through a `CairnClient`. It differs from a local store in two ways:
+//   - an open handle does not keep a deleted blob readable: further reads throw `not_found`;
+//   - responses do not report durability, so the caller supplies the server's guarantee in `durability`.
 
 import type {
   BlobHandle,
@@ -27,7 +27,7 @@ import type { CairnClient } from './cairn-client.js';
 export interface RemoteStoreDeps {
   /** Closed with the store. */
   readonly client: CairnClient;
-  /** What the server promises for an answered write. */
+  /** The server's guarantee for an acknowledged write. */
   readonly durability: Durability;
 }
 
@@ -60,8 +60,11 @@ export class RemoteStore implements BlobStore {
       digest,
       localPath: found.localPath,
       read: async ({ start, end }) => {
-        assert(open && start >= 0 && start <= end && end <= digest.size, 'a read of an open handle, inside the blob');
-        assert(end - start <= limits.readBytesMax, 'a read no longer than readBytesMax');
+        assert(
+          open && start >= 0 && start <= end && end <= digest.size,
+          'reads use an open handle and stay inside the blob',
+        );
+        assert(end - start <= limits.readBytesMax, 'reads are at most readBytesMax long');
         this.#refuseWhenClosed();
         return collect(this.#client.get(digest, { start, length: end - start }));
       },
@@ -71,7 +74,7 @@ export class RemoteStore implements BlobStore {
     };
   }
 
-  /** For each digest, in order, the bytes of a small blob, or undefined if there is none. */
+  /** Returns each small blob's bytes in order, or undefined if it does not exist. */
   async readMany(digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]> {
     this.#refuseWhenClosed();
     return this.#client.readBatch(digests);
@@ -150,6 +153,6 @@ export class RemoteStore implements BlobStore {
 async function collect(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const all: Uint8Array[] = [];
   for await (const piece of pieces) all.push(piece);
-  // A piece is a view into a message; the caller gets bytes of its own.
+  // Copy even a single piece, because it is a view into a larger message.
   return all.length === 1 ? new Uint8Array(all[0]!) : concatBytes(all);
 }

@@ -1,7 +1,7 @@
-// The token that the Transport service requires, and the number of concurrent transfers that suits the server best. A
-// token belongs to the first session that presents it, and expires if no session does so in time. So each session asks
-// for one, and a token that was not presented soon enough is replaced. The address in the answer is not followed: a
-// client stays with the one it was given, which is known to reach the server through whatever lies between.
+// Obtains the token that the Transport service requires, and the server's recommended concurrency. A token is bound to
+// the first session that presents it, and expires if it is not presented in time. So each session requests its own, and
+// stale unused tokens are replaced. The address in the response is ignored, because the configured one is known to work
+// through any proxy or NAT.
 
 import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';
@@ -33,30 +33,30 @@ export class TransportLease {
     return (await this.#get()).concurrency;
   }
 
-  /** The headers that a call of the Transport service on this session needs, beside an account's credentials. */
+  /** Returns the headers that a Transport call on this session needs in addition to the account's credentials. */
   async headersFor(session: object): Promise<Readonly<Record<string, string>>> {
     for (;;) {
-      const asked = this.#get();
-      const lease = await asked;
+      const pending = this.#get();
+      const lease = await pending;
       const age = this.clock.monotonic() - lease.grantedAt;
       if (lease.session === session || (lease.session === undefined && age <= limits.clientTokenMillisecondsMax)) {
         lease.session = session;
         return { 'x-cairn-transport-token': lease.token };
       }
-      if (this.#lease === asked) this.#lease = undefined;
+      if (this.#lease === pending) this.#lease = undefined;
     }
   }
 
-  /** Concurrent callers share one question. */
+  /** Concurrent callers share one request. */
   #get(): Promise<Lease> {
-    this.#lease ??= this.#ask().catch((error: unknown) => {
+    this.#lease ??= this.#request().catch((error: unknown) => {
       this.#lease = undefined;
       throw toCairnError(error);
     });
     return this.#lease;
   }
 
-  async #ask(): Promise<Lease> {
+  async #request(): Promise<Lease> {
     const method = '/zako.v1.cas.ContentAddressableStorage/GetTransportDetails';
     const details = decodeTransportDetails(await this.call(method, encodeBytes(supportedProtocols)));
     return {

@@ -1,4 +1,4 @@
-// The library as JavaScript calls it: input is converted rightly, or refused by name.
+// The library called from untyped JavaScript: input is converted correctly, or rejected with the argument's name.
 
 import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
@@ -25,7 +25,7 @@ afterAll(async () => {
   await served.server.close();
 });
 
-/** What the compiler would not let through. */
+/** Bypasses the type checker. */
 const untyped = (value: unknown) => value as never;
 const decoded = (bytes: Buffer, encoding: BufferEncoding) =>
   Readable.from([bytes], { objectMode: false }).setEncoding(encoding);
@@ -39,11 +39,11 @@ describe.each([
   { name: 'a string', make: () => content },
   { name: 'an ArrayBuffer', make: copy },
   { name: 'a Uint16Array', make: () => new Uint16Array(copy()) },
-  { name: 'a DataView of a part', make: () => new DataView(new Uint8Array([0, ...bytes]).buffer, 1) },
-  { name: 'bytes of another realm', make: () => runInNewContext(`new Uint8Array([${[...bytes]}]).buffer`) },
+  { name: 'a DataView with an offset', make: () => new DataView(new Uint8Array([0, ...bytes]).buffer, 1) },
+  { name: 'bytes from another realm', make: () => runInNewContext(`new Uint8Array([${[...bytes]}]).buffer`) },
   { name: 'a Blob', make: () => new Blob([content]) },
   { name: 'a stream of text', make: () => Readable.from(['né ', '', '😀!!!!']) },
-  { name: 'text cut inside a character', make: () => [content.slice(0, 4), content.slice(4)] },
+  { name: 'text split inside a character', make: () => [content.slice(0, 4), content.slice(4)] },
   { name: 'a stream with the encoding UTF-8', make: () => decoded(bytes, 'utf8') },
   { name: 'a web stream', make: () => new Blob([content]).stream() },
 ])('$name', ({ name, make }) => {
@@ -59,7 +59,7 @@ describe.each([
   });
 
   it('is stored as a file', async () => {
-    // On a server of its own, since the file would keep the blob that the other tests delete.
+    // Use a separate server, because the file would reference the blob that the other tests delete.
     const own = await serve(new MemoryStore());
     const named = new FileClient({ addresses: [own.url] });
     const [batched] = await named.uploadBatch([{ name, content: make() }]);
@@ -85,7 +85,7 @@ it('stores text as files, records and blocks', async () => {
   expect(await blocks.stat(1)).toMatchObject({ bytes: 6 });
 });
 
-it('takes digests as text', async () => {
+it('accepts digests as strings', async () => {
   const stored = (await client.put('named')).digest;
   const [name, absent] = [formatHash(stored.hash), formatHash(digestBlob('absent').hash)];
   for (const form of [name, name.slice('blake3:'.length), stored, stored.hash, { hash: name, size: 5 }]) {
@@ -116,7 +116,7 @@ it('takes digests as text', async () => {
   expect(await (await client.namedTrees()).set('tree', tree)).toMatchObject({ version: 1 });
 });
 
-it('tells why a blob of putMany failed', async () => {
+it('reports why a blob of putMany failed', async () => {
   const summary = await client.putMany([{ digest: digestBlob('this'), open: () => 'that' }]);
   expect(summary).toMatchObject({ failedCount: 1, firstError: { code: 'digest_mismatch' } });
 });
@@ -127,10 +127,10 @@ it.each<[says: string, call: () => Promise<unknown>]>([
   ['source must be', () => client.put(untyped(Promise.resolve(bytes)))],
   ['a piece of source must be', () => client.put(untyped([1, 2, 3]))],
   ['a piece of source must be', () => client.put(Readable.from([{ id: 1 }]), { expect: digestBlob('row') })],
-  ['source has half of a surrogate', () => client.put('\ud83d')],
-  ['a piece of source has half of a surrogate', () => client.put(['a\ud83d'])],
+  ['source contains an unpaired surrogate', () => client.put('\ud83d')],
+  ['a piece of source contains an unpaired surrogate', () => client.put(['a\ud83d'])],
   ['source decodes its bytes as latin1', () => client.put(decoded(bytes, 'latin1'))],
-  ['a piece of source has U+FFFD', () => client.put(decoded(Buffer.from('né!', 'latin1'), 'utf8'))],
+  ['a piece of source contains U+FFFD', () => client.put(decoded(Buffer.from('né!', 'latin1'), 'utf8'))],
   ['expect must be', () => client.put(bytes, { expect: 'hello' })],
   ['digest must be', () => client.bytes(untyped(undefined))],
   ['digest.hash must be', () => client.bytes(JSON.parse(JSON.stringify(digest)))],
@@ -151,12 +151,12 @@ it.each<[says: string, call: () => Promise<unknown>]>([
   ['key must be', async () => (await client.streams()).append(untyped({}), [bytes])],
   ['a block must be', async () => (await client.blocks()).append(2, [untyped(5)])],
   ['blocks must be', async () => (await client.blocks()).append(2, untyped(bytes))],
-])('refuses with "%s"', async (says, call) => {
+])('rejects with "%s"', async (says, call) => {
   await expect(call()).rejects.toMatchObject({ code: 'invalid_argument', message: expect.stringContaining(says) });
   expect(await files.find('wrong')).toBeUndefined();
 });
 
-it('does not store what is no Blob as an empty file of a page', async () => {
+it('does not store a non-Blob as an empty file in browsers', async () => {
   const clients = { blobs: browser.connect(served.url), files: new browser.FileClient({ addresses: [served.url] }) };
   const errors: unknown[] = [];
   await browser.storeFiles(clients, [{ name: 'wrong', content: untyped('text') }], {
@@ -165,7 +165,7 @@ it('does not store what is no Blob as an empty file of a page', async () => {
   expect([errors, await files.find('wrong')]).toEqual([['invalid_argument'], undefined]);
 });
 
-it('refuses a stream that was read already, which would look like an empty one', async () => {
+it('rejects a consumed stream instead of storing it as empty', async () => {
   const stream = Readable.from([Buffer.from('read twice')]);
   await client.put(stream);
   await expect(client.put(stream)).rejects.toMatchObject({ code: 'invalid_argument' });
@@ -174,7 +174,7 @@ it('refuses a stream that was read already, which would look like an empty one',
   });
 });
 
-it('never stores a file that claims no size as an empty one', async () => {
-  // Other systems than Linux have no such file, and refuse it for that.
+it('never stores a non-empty file that reports size 0 as empty', async () => {
+  // Only Linux has this file. Other systems reject it as missing.
   await expect(files.uploadFile('version', '/proc/version')).rejects.toMatchObject({ code: 'invalid_argument' });
 });

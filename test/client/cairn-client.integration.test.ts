@@ -1,4 +1,4 @@
-// The client over a real server: every method, its limits, and its errors.
+// The client against a real server: every method, with its limits and errors.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Digest, emptyDigest, toDigest } from '../../src/base/digest.js';
@@ -49,7 +49,7 @@ async function* inPieces(bytes: Uint8Array, pieceBytes: number): AsyncGenerator<
 const sizes = [0, 1, 1000, limits.batchedBlobBytesMax, limits.batchedBlobBytesMax + 1, 5_000_000];
 
 describe('put and get', () => {
-  it.each(sizes)('brings %i bytes back as they were', async (size) => {
+  it.each(sizes)('round-trips %i bytes', async (size) => {
     const bytes = blob(size);
     const { digest, existed } = await client.put(bytes);
     expect(digest).toEqual(digestBlob(bytes));
@@ -60,7 +60,7 @@ describe('put and get', () => {
     expect((await client.put(inPieces(bytes, 300_000), { expect: digest })).existed).toBe(true);
   });
 
-  it('takes a stream with or without its digest', async () => {
+  it('accepts a stream with or without its digest', async () => {
     const bytes = blob(3_000_000);
     let sent = 0;
     const onSent = (count: number) => {
@@ -92,14 +92,14 @@ describe('put and get', () => {
     expect(await codeOf(read(client.get(digest, { start: 0, length: 2_000_001 })))).toBe('out_of_range');
   });
 
-  it('says not_found, by hash, by digest, and for no byte at all', async () => {
+  it('throws not_found by hash, by digest, and for an empty range', async () => {
     const absent = digestBlob(blob(100));
     expect(await codeOf(read(client.get(absent)))).toBe('not_found');
     expect(await codeOf(read(client.get(absent.hash)))).toBe('not_found');
     expect(await codeOf(read(client.get(absent, { start: 100 })))).toBe('not_found');
   });
 
-  it('refuses bytes that are not what was said, and stores nothing', async () => {
+  it('rejects content that does not match its digest, and stores nothing', async () => {
     for (const size of [100, 1_000_000]) {
       const bytes = blob(size);
       const said = digestBlob(blob(size, 7));
@@ -111,7 +111,7 @@ describe('put and get', () => {
     }
   });
 
-  it('finds out when the server sends other bytes', async () => {
+  it('detects wrong bytes from the server', async () => {
     const bytes = blob(1_000_000);
     const { digest } = await client.put(bytes);
     const open = store.open.bind(store);
@@ -137,7 +137,7 @@ describe('put and get', () => {
     expect(await codeOf(client.readBatch([digest]))).toBe('corrupt');
   });
 
-  it('passes on what the source throws', async () => {
+  it('rethrows errors from the source', async () => {
     async function* failing() {
       yield blob(100_000);
       throw new Error('the cable is loose');
@@ -149,7 +149,7 @@ describe('put and get', () => {
 });
 
 describe('missing', () => {
-  it('answers in order over several messages, a wrong size included', async () => {
+  it('keeps the order across several requests, and counts a wrong size as missing', async () => {
     const present: Digest[] = [];
     for (let i = 1; i <= 20; i++) present.push((await client.put(blob(10, i))).digest);
     const asked = Array.from({ length: limits.negotiateCountMax * 2 + 100 }, (_, i) =>
@@ -164,16 +164,16 @@ describe('missing', () => {
 });
 
 describe('batches', () => {
-  it('reads small and large blobs, and tells absent ones', async () => {
+  it('reads small and large blobs, and reports absent ones', async () => {
     const blobs = [...sizes, 900_000, 901_000, 902_000, 903_000].map((size) => blob(size));
     for (const bytes of blobs) await client.put(bytes);
     const absent = [digestBlob(blob(77)), digestBlob(blob(7_000_000))];
     const asked = [...blobs.map((bytes) => digestBlob(bytes)), ...absent];
-    const answers = await client.readBatch([...asked, ...asked]);
+    const results = await client.readBatch([...asked, ...asked]);
     const want = [...blobs, undefined, undefined];
     for (const [i, bytes] of [...want, ...want].entries()) {
-      if (bytes === undefined) expect(answers[i]).toBeUndefined();
-      else expect(Buffer.compare(answers[i]!, bytes)).toBe(0);
+      if (bytes === undefined) expect(results[i]).toBeUndefined();
+      else expect(Buffer.compare(results[i]!, bytes)).toBe(0);
     }
   });
 
@@ -195,8 +195,8 @@ describe('batches', () => {
   });
 });
 
-describe('ending', () => {
-  it('says unavailable for a server that is not there', async () => {
+describe('failure and cancellation', () => {
+  it('throws unavailable for an unreachable server', async () => {
     client.close();
     await served.server.close();
     const digest = digestBlob(blob(10));
@@ -208,11 +208,11 @@ describe('ending', () => {
     lost.close();
   });
 
-  it('refuses what is no address', () => {
+  it('rejects an invalid address', () => {
     for (const url of ['', 'localhost', 'ftp://localhost', []]) expect(() => connect(url)).toThrow();
   });
 
-  it('ends with canceled when the signal says so, at either end', async () => {
+  it('throws canceled when the signal aborts, in both directions', async () => {
     const bytes = blob(4_000_000);
     const { digest } = await client.put(bytes);
     const stop = new AbortController();
@@ -236,13 +236,13 @@ describe('ending', () => {
     expect(await codeOf(client.missing([digest], { signal: AbortSignal.abort() }))).toBe('canceled');
   });
 
-  it('lets go of the server when a reader stops early', async () => {
+  it('cancels the call when a reader stops early', async () => {
     const { digest } = await client.put(blob(5_000_000));
     for await (const _ of client.get(digest)) break;
     await expect.poll(() => store.openHandles).toBe(0);
   });
 
-  it('closes the source when the server has the blob already', async () => {
+  it('closes the source when the server already has the blob', async () => {
     const bytes = blob(4_000_000);
     const { digest } = await client.put(bytes);
     let closed = false;
@@ -259,7 +259,7 @@ describe('ending', () => {
 });
 
 describe('transport tokens', () => {
-  it('work where they are required, over many calls and after the connection was lost', async () => {
+  it('work when required, across many calls and after a lost connection', async () => {
     const strict = await serve(new WatchedStore(), { transportTokens: 'required' });
     const other = connect(strict.url);
     const bytes = blob(300_000);
@@ -267,7 +267,7 @@ describe('transport tokens', () => {
     for (let i = 0; i < 5; i++) expect(Buffer.compare(await read(other.get(digest)), bytes)).toBe(0);
     await Promise.all(Array.from({ length: 8 }, (_, i) => other.put(blob(200_000, i + 50))));
     other.close();
-    // The closed session's token is void; the next call asks for one of its own.
+    // The closed session's token is invalid, so the next call requests a new one.
     expect(Buffer.compare(await read(other.get(digest)), bytes)).toBe(0);
     other.close();
     await strict.server.close();

@@ -1,4 +1,4 @@
-// The library's door, as programs come in by it.
+// The library's entry point.
 
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
@@ -8,7 +8,7 @@ function names(program: string, ...flags: string[]): string {
   return execFileSync(process.execPath, [...flags, '-e', program], { cwd: projectRoot, encoding: 'utf8' }).trim();
 }
 
-it('gives CommonJS programs what it gives modules', () => {
+it('exports the same names to CommonJS and ES modules', () => {
   const required = names('console.log(Object.keys(require("cairn")).sort().join())');
   expect(required.split(',')).toContain('connect');
   const imported = 'import * as cairn from "cairn"; console.log(Object.keys(cairn).sort().join())';

@@ -1,4 +1,4 @@
-// Calls to servers that fail, are silent, lie below a path, or are not there.
+// Calls to servers that fail, stall, use a path prefix, or are unreachable.
 
 import { createServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
@@ -19,11 +19,11 @@ const change = '/cairn.v1.BlobService/Delete';
 const envelope = envelopeOf(new Uint8Array(1));
 let servers: Server[];
 let opened: ClientTransport[];
-/** Paths that were asked for. */
+/** The requested paths. */
 let asked: string[];
 let waits: number[];
 
-/** Waits between attempts are noted and cut short. */
+/** Records the backoff delays and skips them. */
 const clock: Clock = {
   ...systemClock,
   after(milliseconds, callback) {
@@ -48,17 +48,17 @@ async function listening(server: Server): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-function answering(answer: (stream: ServerHttp2Stream) => void): Promise<string> {
+function serverWith(reply: (stream: ServerHttp2Stream) => void): Promise<string> {
   const server = createServer();
   server.on('stream', (stream, { ':path': path }) => {
     asked.push(path!);
     stream.on('error', () => {}).resume();
-    answer(stream);
+    reply(stream);
   });
   return listening(server);
 }
 
-/** Ends a call with a status of gRPC. */
+/** Ends a call with a gRPC status. */
 function ending(status: number, ...envelopes: Uint8Array[]) {
   return endingWith({ 'grpc-status': `${status}` }, ...envelopes);
 }
@@ -86,9 +86,9 @@ async function closedAddress(): Promise<string> {
   return address;
 }
 
-describe('a server that fails', () => {
-  it('is asked again after pauses that double, no more often than told, for what may be done twice', async () => {
-    const transport = open(await answering(busy), { retryCount: 8, retryIntervalMilliseconds: 100 });
+describe('a failing server', () => {
+  it('is retried with exponential backoff, up to retryCount times, for idempotent calls', async () => {
+    const transport = open(await serverWith(busy), { retryCount: 8, retryIntervalMilliseconds: 100 });
     await expect(transport.call(read, envelope)).rejects.toMatchObject({ code: 'unavailable' });
     expect(asked).toHaveLength(9);
     expect(waits).toHaveLength(8);
@@ -99,15 +99,19 @@ describe('a server that fails', () => {
     }
   });
 
-  it('is not asked again for what may have been done, or was refused for good', async () => {
-    await expect(open(await answering(busy)).call(change, envelope)).rejects.toMatchObject({ code: 'unavailable' });
-    await expect(open(await answering(ending(5))).call(read, envelope)).rejects.toMatchObject({ code: 'not_found' });
+  it('is not retried for non-idempotent calls or permanent errors', async () => {
+    await expect(open(await serverWith(busy)).call(change, envelope)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(open(await serverWith(ending(5))).call(read, envelope)).rejects.toMatchObject({ code: 'not_found' });
     expect(asked).toEqual([change, read]);
   });
 
-  it('is left for the next address, which is asked first from then on', async () => {
-    const transport = open([await closedAddress(), await answering(busy), `http://${await answering(good)}/below/it/`]);
-    // Nobody can have received it at the first.
+  it('causes a failover to the next address, which is then preferred', async () => {
+    const transport = open([
+      await closedAddress(),
+      await serverWith(busy),
+      `http://${await serverWith(good)}/below/it/`,
+    ]);
+    // The first address cannot have received the call.
     await expect(transport.call(change, envelope)).rejects.toMatchObject({ code: 'unavailable' });
     expect(await transport.call(read, envelope)).toHaveLength(1);
     expect(await transport.call(change, envelope)).toHaveLength(1);
@@ -115,45 +119,42 @@ describe('a server that fails', () => {
     expect(waits).toEqual([]);
   });
 
-  it('is left for the next address also when it cannot store one blob of several', async () => {
-    const answer = (...codes: number[]) => {
+  it('causes a failover if it cannot store one blob of a batch', async () => {
+    const reply = (...codes: number[]) => {
       const items = codes.map((code) => ({ status: { code } }));
       return ending(0, envelopeOf(toBinary(BatchWriteResponseSchema, create(BatchWriteResponseSchema, { items }))));
     };
     const blobs = packBlobs(
       [1, 2].map((byte) => ({ digest: digestBlob(new Uint8Array([byte])), bytes: new Uint8Array([byte]) })),
     );
-    const [bad, right] = [await answering(answer(0, 14)), await answering(answer(0, 0))];
+    const [bad, right] = [await serverWith(reply(0, 14)), await serverWith(reply(0, 0))];
     expect(await batchWrite(open([bad, right]).call, blobs, {})).toEqual([false, false]);
     expect(waits).toEqual([]);
-    // The others are told all the same.
+    // The outcomes of the other blobs are still reported.
     const outcomes = await batchWrite(open(bad, { retryCount: 2 }).call, blobs, {});
     expect(outcomes).toMatchObject([false, { code: 'unavailable' }]);
     expect([asked.length, waits.length]).toEqual([5, 2]);
   });
 
-  it('is left for the next address also when it refuses a stream that goes on for as long as it likes', async () => {
-    const transport = open([await answering(busy), await answering(good)]);
+  it('causes a failover if it rejects a long-lived stream', async () => {
+    const transport = open([await serverWith(busy), await serverWith(good)]);
     const subscription = { method: '/cairn.v1.StreamService/Subscribe', envelopes: envelope };
     await expect(transport.open(subscription)).rejects.toMatchObject({ code: 'unavailable' });
     expect(await (await transport.open(subscription)).next()).toHaveLength(1);
   });
 
-  it.each(['unavailable', 'no_node'])(
-    'is left for the next address also when its answer ends with %s',
-    async (code) => {
-      const broken = endingWith({ 'grpc-status': '14', 'cairn-error': code }, envelope);
-      const transport = open([await answering(broken), await answering(good)]);
-      const watch = { method: '/cairn.v1.EventService/WatchEvents', envelopes: envelope };
-      const answer = await transport.open(watch);
-      expect(await answer.next()).toHaveLength(1);
-      await expect(answer.next()).rejects.toMatchObject({ code });
-      const again = await transport.open(watch);
-      expect([await again.next(), await again.next()]).toEqual([expect.anything(), undefined]);
-    },
-  );
+  it.each(['unavailable', 'no_node'])('causes a failover if its response ends with %s', async (code) => {
+    const broken = endingWith({ 'grpc-status': '14', 'cairn-error': code }, envelope);
+    const transport = open([await serverWith(broken), await serverWith(good)]);
+    const watch = { method: '/cairn.v1.EventService/WatchEvents', envelopes: envelope };
+    const reply = await transport.open(watch);
+    expect(await reply.next()).toHaveLength(1);
+    await expect(reply.next()).rejects.toMatchObject({ code });
+    const again = await transport.open(watch);
+    expect([await again.next(), await again.next()]).toEqual([expect.anything(), undefined]);
+  });
 
-  it('is reported at once when it was never there', async () => {
+  it('is reported immediately if it was never reached', async () => {
     await expect(open(await closedAddress()).call(read, envelope)).rejects.toMatchObject({ code: 'unavailable' });
     expect(waits).toEqual([]);
   });
@@ -162,9 +163,9 @@ describe('a server that fails', () => {
 describe('a silent server', () => {
   const options = { timeoutMilliseconds: 50, retryCount: 0 };
 
-  it('is given up where an answer is due, and waited for where there may be no news', async () => {
+  it('times out on ordinary calls, but not on calls that may be idle', async () => {
     const transport = open(
-      await answering((stream) => stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' })),
+      await serverWith((stream) => stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' })),
       options,
     );
     const watch = transport.open({ method: '/cairn.v1.MetaService/WatchKeys', envelopes: envelope });
@@ -177,8 +178,8 @@ describe('a silent server', () => {
     await expect(next).rejects.toMatchObject({ code: 'canceled' });
   });
 
-  it('has as long as it takes for blobs', async () => {
-    const transport = open(await answering(() => {}), { ...options, streamTimeoutMilliseconds: 200 });
+  it('gets the stream timeout for blob transfers', async () => {
+    const transport = open(await serverWith(() => {}), { ...options, streamTimeoutMilliseconds: 200 });
     const long = transport.call('/cairn.v1.TreeService/CheckTree', envelope).catch(() => 'long');
     const short = transport.call(read, envelope).catch(() => 'short');
     expect(await Promise.race([long, short])).toBe('short');

@@ -94,7 +94,7 @@ describe('close()', () => {
     { name: 'append', call: async (client, _, source) => (await client.blocks()).append(1, source) },
     { name: 'uploadStream', call: (_, files, source) => files.uploadStream('a', 5, source) },
     { name: 'uploadBatch', call: (_, files, source) => files.uploadBatch([{ name: 'a', content: source }]) },
-  ])('ends $name while it waits for its source', async ({ call }) => {
+  ])('cancels $name while it waits for its source', async ({ call }) => {
     const [client, files] = [connect(served.url), new FileClient({ addresses: [served.url] })];
     const { source, asked } = stalled();
     const outcome = call(client, files, source).catch(errorCode);
@@ -104,7 +104,7 @@ describe('close()', () => {
     expect(await outcome).toBe('canceled');
   });
 
-  it('ends a call that waits for its retry', async () => {
+  it('cancels a call that waits for its retry', async () => {
     const busy = await startScriptedServer(() => ({ status: 503 }));
     const clock = new ManualClock();
     const files = new FileClient({ addresses: [busy.url] }, clock);
@@ -115,7 +115,7 @@ describe('close()', () => {
     await busy.close();
   });
 
-  it('ends a stream that waits to reconnect', async () => {
+  it('cancels a stream that waits to reconnect', async () => {
     const clock = new ManualClock();
     const client = new CairnClient(openNodeTransport(silentUrl), clock);
     const outcome = (await client.streams()).follow('s').next().catch(errorCode);
@@ -124,7 +124,7 @@ describe('close()', () => {
     expect([await outcome, clock.waiting]).toEqual(['canceled', 0]);
   });
 
-  it('ends calls that wait for a response, and for a connection', async () => {
+  it('cancels calls that wait for a response or a connection', async () => {
     const silent = await startScriptedServer(() => 'silence');
     const files = new FileClient({ addresses: [silent.url], maxConnections: 1 });
     const outcomes = [files.list().catch(errorCode), files.list().catch(errorCode)];
@@ -134,7 +134,7 @@ describe('close()', () => {
     await silent.close();
   });
 
-  it('ends downloads instead of letting them resume, and leaves later calls alone', async () => {
+  it('cancels downloads instead of resuming them, and does not affect later calls', async () => {
     const [client, files] = [connect(served.url), new FileClient({ addresses: [served.url] })];
     const content = Buffer.concat(Array(48).fill(seededRandom(1).bytes(2 ** 20)));
     const { digest } = await client.put(content);

@@ -1,4 +1,4 @@
-// The blob store suite over a real server, through the client.
+// The blob store conformance suite, through the client against a real server.
 
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
@@ -34,7 +34,7 @@ blobStoreSuite('RemoteStore', openRemote, {
 });
 
 describe('RemoteStore', () => {
-  it('refuses a stream of unknown digest that is longer than it may hold', async () => {
+  it('rejects a stream with an unknown digest that is too large to buffer', async () => {
     const { store, close } = await openRemote();
     const piece = new Uint8Array(limits.uploadChunkBytes);
     async function* long() {

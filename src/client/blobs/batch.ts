@@ -1,4 +1,4 @@
-// Many small blobs in one call, each with its own outcome.
+// Batch reads and writes of small blobs, with a status per blob.
 
 import type { Client } from '@connectrpc/connect';
 import type { Digest } from '../../base/digest.js';
@@ -9,13 +9,13 @@ import type { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { Call, UploadOptions } from '../transport/blob-connection.js';
 import { codeOfStatus, isBrokenConnection, toCairnError } from '../transport/error-codes.js';
-import { decodeBatchAnswers, withCopiesMin } from '../transport/message.js';
+import { decodeBatchResults, withCopiesMin } from '../transport/message.js';
 import { encodeDigest } from '../transport/wire.js';
 import type { BlobPack } from './blob-pack.js';
 
 /**
- * For each blob, in order: whether it was there before, or why it was not stored. The pack has at most `batchWriteBytesMax`. Node's
- * connection sends it again as a whole when one of the blobs was refused because too few servers answer.
+ * Returns, for each blob in order, whether it already existed or why it was not stored. The pack must be at most
+ * `batchWriteBytesMax`. In Node, the whole batch is retried if a blob was rejected because too few servers responded.
  */
 export async function batchWrite(
   call: Call,
@@ -38,22 +38,22 @@ export async function batchWrite(
 }
 
 function outcomesIn(message: Uint8Array, count: number): (boolean | CairnError)[] {
-  const answers = decodeBatchAnswers(message);
-  checkCount(answers.length, count);
-  return answers.map(({ existed, code: status, message }) => {
+  const results = decodeBatchResults(message);
+  checkCount(results.length, count);
+  return results.map(({ existed, code: status, message }) => {
     const code = status === 0 ? undefined : codeOfStatus(status);
     if (code === undefined || code === 'already_exists') return existed || code !== undefined;
-    // The digest is well formed, so the server must have refused the bytes.
+    // The digest is well-formed, so `invalid_argument` means that the content did not match it.
     return new CairnError(code === 'invalid_argument' ? 'digest_mismatch' : code, message);
   });
 }
 
-/** The answer had no room for this blob; ask again. */
+/** Marks a blob that did not fit in the response and must be requested again. */
 const deferred = Symbol('deferred');
 
 /**
- * For each digest, in order: the verified bytes, or undefined if there is no such blob. Throws
- * `corrupt` if the bytes are not those of the digest. No blob may be larger than `batchReadBytesMax`.
+ * Returns each blob's verified bytes in order, or undefined if it does not exist. Throws `corrupt` if the bytes do not
+ * match the digest. Each blob must be at most `batchReadBytesMax`.
  */
 export async function batchRead(
   service: Client<typeof BlobService>,
@@ -63,17 +63,18 @@ export async function batchRead(
 ): Promise<(Uint8Array | undefined)[]> {
   const found: (Uint8Array | undefined)[] = [];
   while (found.length < digests.length) {
-    const asked = nextRun(digests, found.length);
-    const answers = await readOnce(service, engine, asked, signal);
-    const full = answers.indexOf(deferred);
-    if (full === 0) throw new CairnError('too_large', `${formatHash(asked[0]!.hash)} does not fit into a batch`);
-    // What follows the first blob that did not fit is asked for again with it, to keep the order.
-    for (const answer of full < 0 ? answers : answers.slice(0, full)) found.push(answer as Uint8Array | undefined);
+    const requested = nextRun(digests, found.length);
+    const results = await readOnce(service, engine, requested, signal);
+    const full = results.indexOf(deferred);
+    if (full === 0)
+      throw new CairnError('too_large', `${formatHash(requested[0]!.hash)} is too large for a batch read`);
+    // To keep the order, request everything from the first deferred blob onwards again.
+    for (const result of full < 0 ? results : results.slice(0, full)) found.push(result as Uint8Array | undefined);
   }
   return found;
 }
 
-/** As many digests from `start` as one answer can hold; one at least. */
+/** Returns as many digests from `start` as fit in one response, and at least one. */
 function nextRun(digests: readonly Digest[], start: number): readonly Digest[] {
   let end = start;
   for (let bytes = 0; end < digests.length && end - start < limits.batchItemsCountMax; end++) {
@@ -90,9 +91,9 @@ async function readOnce(
   signal: AbortSignal | undefined,
 ): Promise<(Uint8Array | undefined | typeof deferred)[]> {
   try {
-    const answer = await service.batchRead({ digests: digests.map(encodeDigest) }, signal && { signal });
-    checkCount(answer.items.length, digests.length);
-    return answer.items.map(({ data, status }, i) => {
+    const result = await service.batchRead({ digests: digests.map(encodeDigest) }, signal && { signal });
+    checkCount(result.items.length, digests.length);
+    return result.items.map(({ data, status }, i) => {
       const code = status?.code ? codeOfStatus(status.code) : undefined;
       if (code === undefined) return verified(engine, digests[i]!, data);
       if (code === 'not_found') return undefined;
@@ -106,9 +107,9 @@ async function readOnce(
 
 function verified(engine: HashEngine, digest: Digest, bytes: Uint8Array): Uint8Array {
   if (bytes.length === digest.size && hashesEqual(engine.hash(bytes), digest.hash)) return bytes;
-  throw new CairnError('corrupt', `the server sent other bytes than ${formatHash(digest.hash)}`);
+  throw new CairnError('corrupt', `the data from the server does not match ${formatHash(digest.hash)}`);
 }
 
-function checkCount(answers: number, asked: number): void {
-  if (answers !== asked) throw new CairnError('internal', `the server answered ${answers} of ${asked} items`);
+function checkCount(received: number, requested: number): void {
+  if (received !== requested) throw new CairnError('internal', `the server returned ${received} of ${requested} items`);
 }

@@ -1,5 +1,5 @@
-// Small blobs in the form in which they travel: the envelope of one BatchWrite. Their bytes are read directly into
-// their places in the envelope, in whatever thread, so that they are not copied again on the way to the socket.
+// Small blobs in wire format: the envelope of one BatchWrite request. Any thread can read blob content directly into
+// the envelope, which avoids another copy before the socket.
 
 import type { NamedBlob } from '../../base/blob-store.js';
 import { type Digest, hashLength } from '../../base/digest.js';
@@ -15,49 +15,50 @@ import {
 
 export interface BlobPack {
   readonly digests: readonly Digest[];
-  /** An envelope with a `BatchWriteRequest` of these blobs, in this order. */
+  /** A `BatchWriteRequest` with these blobs, in this order. */
   readonly envelope: Uint8Array;
 }
 
-/** The most bytes that an item has in front of the blob's own, whatever their number. */
+/** The maximum size of an item's header, for any blob size. */
 const headBytesMax = 24 + hashLength;
 
-/** Fills an envelope blob by blob: take `room`, read the bytes into it, then `add` the digest that they turned out to have. */
+/** Fills an envelope one blob at a time: call `reserve`, read the content into the result, then `add` its digest. */
 export class BlobPacker {
   readonly #writer: EnvelopeWriter;
 
-  /** Has room for `count` blobs of `bytes` bytes together. `spare` is the memory of an earlier packer. */
-  constructor(count: number, bytes: number, spare?: ArrayBuffer) {
-    this.#writer = new EnvelopeWriter(count * headBytesMax + bytes + 1, spare);
+  /** Allocates space for `count` blobs totalling `bytes`. `reusable` is the buffer of an earlier packer. */
+  constructor(count: number, bytes: number, reusable?: ArrayBuffer) {
+    this.#writer = new EnvelopeWriter(count * headBytesMax + bytes + 1, reusable);
   }
 
-  /** Room for a blob's bytes and one more, which shows if the blob is longer than expected; undefined if the envelope is full. */
+  /**
+   * Returns space for a blob plus one byte, to detect content longer than `size`. Undefined if the envelope is full.
+   */
   room(size: number): Uint8Array | undefined {
     const { envelope, at } = this.#writer;
     const start = at + itemBytes(size) - size;
     return start + size + flag2.length <= envelope.length ? envelope.subarray(start, start + size + 1) : undefined;
   }
 
-  /** Adds the blob whose bytes are in the room taken last. */
+  /** Commits the blob that was read into the most recently reserved space. */
   add(digest: Digest): void {
     writeHead(this.#writer, digest, digest.size);
     this.#writer.at += digest.size;
   }
 
-  /** The envelope of what was added. */
   finish(): Uint8Array {
     return this.#writer.finish();
   }
 }
 
-/** Writes what comes before a blob's bytes. If their number is not what the digest says, the server refuses them. */
+/** Writes an item's header. The server rejects the item if `bytes` differs from the digest's size. */
 function writeHead(writer: EnvelopeWriter, digest: Digest, bytes: number): void {
   writer.tag(tags.bytes1, contentBytes(digest.size, bytes));
   writer.digest(digest);
   writer.tag(tags.bytes2, bytes);
 }
 
-/** Length of a blob's item within its message. */
+/** The encoded length of a blob's item. */
 function itemBytes(size: number, bytes = size): number {
   return fieldLength(contentBytes(size, bytes));
 }
@@ -77,12 +78,12 @@ export function packBlobs(blobs: readonly NamedBlob[]): BlobPack {
   return { digests: blobs.map(({ digest }) => digest), envelope: writer.finish() };
 }
 
-/** A pack of the same blobs that has them stored as parts. It takes over the memory of the other. */
-export function packedParts({ digests, envelope }: BlobPack): BlobPack {
+/** Marks the pack's blobs as collectable. Reuses the buffer, so the original pack must not be used afterwards. */
+export function asCollectable({ digests, envelope }: BlobPack): BlobPack {
   return { digests, envelope: withFlag2(envelope) };
 }
 
-/** A pack of some of the blobs, named by their indexes in ascending order. */
+/** Returns a pack with the blobs at `indexes`, which must be ascending. */
 export function selectBlobs({ digests, envelope }: BlobPack, indexes: readonly number[]): BlobPack {
   const selected = indexes.map((index) => digests[index]!);
   const writer = new EnvelopeWriter(selected.reduce((sum, { size }) => sum + itemBytes(size), 0));

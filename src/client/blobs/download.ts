@@ -1,7 +1,6 @@
-// A blob, or a range of one, from the server. If the connection breaks, the download goes on where the
-// last byte arrived. A whole blob is hashed on the way, and its last piece is withheld until the digest
-// is right, so a caller that has seen the end has the blob. Of a range only the length is checked: the
-// server checks its bytes against their checksums, and only a slice ties them to the digest.
+// Downloads a blob or a range, resuming after the last received byte if the connection breaks. A whole blob is hashed
+// as it arrives, and its last piece is withheld until the digest matches. For a range only the length is checked: the
+// server verifies its checksums, but only a slice ties a range to the digest.
 
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,7 +9,7 @@ import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { BlobConnection } from '../transport/blob-connection.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 
-/** The range's bytes in order, in pieces as the server sends them. Throws `corrupt` if they are not those of the digest. */
+/** Yields the range's bytes in order. Throws `corrupt` if they do not match the digest. */
 export async function* download(
   read: BlobConnection['read'],
   engine: HashEngine,
@@ -35,7 +34,7 @@ export async function* download(
     }
     ended = true;
     if (!hashesEqual(hasher.digest().hash, digest.hash)) {
-      throw new CairnError('corrupt', `the server sent other bytes than ${formatHash(digest.hash)}`);
+      throw new CairnError('corrupt', `the data from the server does not match ${formatHash(digest.hash)}`);
     }
     if (withheld !== undefined) yield withheld;
   } finally {
@@ -43,7 +42,7 @@ export async function* download(
   }
 }
 
-/** Reads the range, and goes on where the last byte arrived when the connection breaks. */
+/** Reads the range, resuming after the last received byte if the connection breaks. */
 export async function* resumed(
   read: BlobConnection['read'],
   digest: Digest,
@@ -51,21 +50,21 @@ export async function* resumed(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
   let at = range.start;
-  let isAnswered = false;
-  // At least one answer is needed: even for an empty range, the server must say whether the blob is there.
-  while (at < range.end || (range.start === range.end && !isAnswered)) {
+  let hasResponse = false;
+  // Even an empty range needs one response, to confirm that the blob exists.
+  while (at < range.end || (range.start === range.end && !hasResponse)) {
     const begun = at;
     try {
       for await (const piece of read(digest, { start: at, end: range.end }, signal)) {
-        if (piece.length > range.end - at) throw new CairnError('corrupt', 'the server sent more bytes than asked for');
+        if (piece.length > range.end - at) throw new CairnError('corrupt', 'the server sent more bytes than requested');
         at += piece.length;
         yield piece;
       }
-      isAnswered = true;
+      hasResponse = true;
       if (at < range.end) throw new CairnError('corrupt', `the server sent ${range.end - at} bytes too few`);
     } catch (error) {
       const failure = toCairnError(error, signal);
-      // A call that brought nothing has been repeated already.
+      // The transport has already retried a call that delivered no bytes.
       if (!isBrokenConnection(failure) || at === begun) throw failure;
     }
   }

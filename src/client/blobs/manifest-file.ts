@@ -1,5 +1,5 @@
-// A file, or a range of it, by the digest of its manifest. Everything is proven from there down: the manifest's nodes and whole
-// chunks by their hashes, parts of chunks by slices.
+// Reads a file or a range of it by its manifest digest, verifying everything: manifest nodes and whole chunks by their
+// hashes, partial chunks by slices.
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
@@ -10,14 +10,13 @@ import { decodeManifestNode, type ManifestNode } from '../../format/chunk/manife
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { RangeOptions, ReadOptions } from '../transport/read-options.js';
 
-/** The part of a client that reads blobs. */
 interface Reads {
   digestOf(hash: BlobHash, options: Pick<ReadOptions, 'signal'>): Promise<Digest>;
   get(digest: Digest, options: ReadOptions): AsyncGenerator<Uint8Array>;
   readBatch(digests: readonly Digest[], options: Pick<ReadOptions, 'signal'>): Promise<(Uint8Array | undefined)[]>;
 }
 
-/** Throws `invalid_argument` if the blob is no manifest, and otherwise fails as `get` does. */
+/** Throws `invalid_argument` if the blob is not a manifest, and otherwise fails like `get`. */
 export async function* manifestFile(
   client: Reads,
   manifest: BlobHash,
@@ -33,7 +32,7 @@ export async function* manifestFile(
   yield* inOrder(readsOf(client, chunks, range, signal));
 }
 
-/** One read for many whole chunks, and one for each part of a chunk. */
+/** Plans the reads: one batch per run of whole chunks, and one read for each partial or oversized chunk. */
 async function* readsOf(
   client: Reads,
   chunks: AsyncIterable<PlacedChunk>,
@@ -66,12 +65,12 @@ async function* readWhole(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
   for (const [index, bytes] of (await client.readBatch(digests, { signal })).entries()) {
-    if (bytes === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(digests[index]!.hash)}`);
+    if (bytes === undefined) throw new CairnError('not_found', `blob ${formatHash(digests[index]!.hash)} not found`);
     yield bytes;
   }
 }
 
-/** A node's blob, which is read once. */
+/** Opens a manifest node. Its content is fetched at most once. */
 async function openNode(client: Reads, hash: BlobHash, signal: AbortSignal | undefined): Promise<BlobHandle> {
   const digest = await client.digestOf(hash, { signal });
   let bytes: Promise<Uint8Array> | undefined;
@@ -89,7 +88,7 @@ async function openNode(client: Reads, hash: BlobHash, signal: AbortSignal | und
 }
 
 async function rootNode({ digest, read }: BlobHandle): Promise<ManifestNode> {
-  const notOne = () => new CairnError('invalid_argument', `${formatHash(digest.hash)} is no manifest of a file`);
+  const notOne = () => new CairnError('invalid_argument', `${formatHash(digest.hash)} is not a file manifest`);
   if (digest.size > limits.manifestNodeBytesMax) throw notOne();
   const bytes = await read({ start: 0, end: digest.size });
   try {
@@ -99,13 +98,13 @@ async function rootNode({ digest, read }: BlobHandle): Promise<ManifestNode> {
   }
 }
 
-/** The pieces of all sources, one source after the other. The next source is asked for its first piece meanwhile. */
+/** Concatenates the sources, prefetching the first piece of up to `fileReadsAheadCount` later ones. */
 async function* inOrder(sources: AsyncIterable<AsyncGenerator<Uint8Array>>): AsyncGenerator<Uint8Array> {
   const begun: Begun[] = [];
   try {
     for await (const source of sources) {
       const first = source.next();
-      // It is thrown when its turn comes.
+      // The error is rethrown when the consumer reaches this source.
       first.catch(() => {});
       begun.push({ first, source });
       if (begun.length > limits.fileReadsAheadCount) yield* piecesOf(begun.shift()!);

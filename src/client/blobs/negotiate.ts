@@ -1,4 +1,4 @@
-// Asks which blobs the server lacks.
+// Finds out which blobs the server is missing.
 
 import type { Digest } from '../../base/digest.js';
 import { envelopeHeadBytes, withFlag2 } from '../../base/envelope.js';
@@ -10,13 +10,16 @@ import { inRunsOf } from '../transport/wire.js';
 
 export interface MissingOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Parts are not missing. They stay for as long as the caller holds parts (`RetentionClient.holdParts`). */
+  /**
+   * Works with collectable blobs: existing ones count as present, and uploads are stored as collectable. They are
+   * protected from GC while the caller has a hold (`RetentionClient.holdParts`).
+   */
   readonly asParts?: boolean | undefined;
-  /** Blobs that fewer nodes of a cluster have are missing, too. */
+  /** The minimum number of replicas. A blob with fewer counts as missing. */
   readonly copiesMin?: number | undefined;
 }
 
-/** The missing digests in the order asked; each once within a batch of `negotiateCountMax`. */
+/** Returns the missing digests in request order, deduplicated within each batch of `negotiateCountMax`. */
 export async function negotiate(
   call: Call,
   digests: readonly Digest[],
@@ -25,13 +28,13 @@ export async function negotiate(
   const missing: Digest[] = [];
   try {
     for (const run of inRunsOf(digests, limits.negotiateCountMax)) {
-      // NegotiateBlobs has the same messages, but in a stream, which HTTP/1.1 cannot carry.
+      // NegotiateBlobs has the same messages, but is a bidirectional stream, which HTTP/1.1 cannot carry.
       const method = '/cairn.v1.BlobService/FindMissing';
-      const question = encodeDigests(run);
-      const asked = withCopiesMin(asParts ? withFlag2(question) : question, copiesMin);
-      const answer = await call(method, asked, signal);
-      // The answer repeats the question: all blobs are missing, as they are in a first sync.
-      const found = repeats(answer, question.subarray(envelopeHeadBytes)) ? run : decodeDigests(answer);
+      const query = encodeDigests(run);
+      const request = withCopiesMin(asParts ? withFlag2(query) : query, copiesMin);
+      const response = await call(method, request, signal);
+      // If the response equals the query, every blob is missing (as in a first sync) and decoding can be skipped.
+      const found = repeats(response, query.subarray(envelopeHeadBytes)) ? run : decodeDigests(response);
       for (const digest of found) missing.push(digest);
     }
   } catch (error) {
@@ -40,6 +43,6 @@ export async function negotiate(
   return missing;
 }
 
-function repeats(answer: Uint8Array, question: Uint8Array): boolean {
-  return answer.length === question.length && answer.every((byte, i) => byte === question[i]);
+function repeats(response: Uint8Array, query: Uint8Array): boolean {
+  return response.length === query.length && response.every((byte, i) => byte === query[i]);
 }

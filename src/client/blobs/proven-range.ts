@@ -1,5 +1,5 @@
-// Ranges of blobs as slices, which prove that the bytes are those of the digest. So neither the server
-// nor anybody on the way has to be trusted. docs/FORMATS.md describes slices.
+// Verified range reads. A slice proves that its bytes belong to the digest, so neither the server nor any intermediary
+// has to be trusted. See docs/reference/formats.md.
 
 import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -12,17 +12,17 @@ import { resumed } from './download.js';
 
 type ReadSlice = BlobConnection['readSlice'];
 
-/** The range's bytes, each group as soon as it is proven. Throws `corrupt` at the first that is wrong. */
-export function provenRange(
+/** Yields each chunk group of the range once it is verified. Throws `corrupt` at the first mismatch. */
+export function verifiedRange(
   readSlice: ReadSlice,
   digest: Digest,
   range: ByteRange,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
-  async function* read(...asked: Parameters<ReadSlice>): AsyncGenerator<Uint8Array> {
-    const [, part] = asked;
+  async function* read(...requested: Parameters<ReadSlice>): AsyncGenerator<Uint8Array> {
+    const [, part] = requested;
     const decoder = new SliceDecoder(await SubtreeHasher.load(), digest.hash, part);
-    for await (const piece of readSlice(...asked)) {
+    for await (const piece of readSlice(...requested)) {
       for (const proven of decoder.push(piece)) {
         checkSize(decoder, digest);
         yield proven;
@@ -34,7 +34,7 @@ export function provenRange(
   return resumed(read, digest, range, signal);
 }
 
-/** The slice itself, in pieces that have been checked. */
+/** Yields the encoded slice, checking each piece first. */
 export async function* checkedSlice(
   readSlice: ReadSlice,
   digest: Digest,
@@ -54,8 +54,8 @@ export async function* checkedSlice(
   checkSize(decoder, digest);
 }
 
-/** As elsewhere, a blob of another size counts as missing. */
+/** A blob with a different size counts as missing. */
 function checkSize({ claimedSize }: SliceDecoder, { hash, size }: Digest): void {
   if (claimedSize === size) return;
-  throw new CairnError('not_found', `there is no blob ${formatHash(hash)} of ${size} bytes`);
+  throw new CairnError('not_found', `blob ${formatHash(hash)} of ${size} bytes not found`);
 }

@@ -1,9 +1,9 @@
-// Sends many blobs to the server. It asks in groups which are missing, sends the small ones together and
-// the large ones alone, and runs as many transfers at once as the server recommends. Memory is bounded:
-// items are taken from the source group by group, and bytes are read when a transfer has its turn.
+// Bulk upload. Checks groups of digests for missing blobs, then uploads small blobs in batches and large ones
+// individually, at the concurrency that the server recommends. Memory is bounded: items are pulled from the source one
+// group at a time, and content is read only when its transfer starts.
 //
-// A blob that cannot be read, or that is refused, fails alone. An error that
-// concerns all blobs (no connection, no permission, no space) ends the whole run.
+// A blob that is unreadable or rejected fails individually. An error that affects all blobs (no connection, no
+// permission, no space) aborts the run.
 
 import { TaskGroup } from '../../base/async/task-group.js';
 import type { BlobSource, NamedBlob } from '../../base/blob-store.js';
@@ -19,11 +19,11 @@ import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
 
 export interface PutItem {
   readonly digest: Digest;
-  /** The blob's bytes from the start. Called only if the server lacks the blob, perhaps more than once. */
+  /** Opens the content from the start. Called only if the server is missing the blob, and again for a retry. */
   open(): ContentInput | Promise<ContentInput>;
 }
 
-/** Small blobs that are in memory already, in the form in which they travel. At most what fits into one BatchWrite. */
+/** Small blobs already encoded in wire format. Must fit in one BatchWrite. */
 export interface PutPack {
   readonly pack: BlobPack;
 }
@@ -35,11 +35,11 @@ export type PutOutcome =
 export interface PutManyOptions<Item extends PutItem, Pack extends PutPack = never> extends UploadOptions {
   /** Called once for every item, in no particular order. */
   readonly onOutcome?: ((item: Item, outcome: PutOutcome) => void) | undefined;
-  /** The same for every blob of a pack, by its index. */
+  /** Like `onOutcome`, for each blob of a pack. */
   readonly onPackOutcome?: ((pack: Pack, index: number, outcome: PutOutcome) => void) | undefined;
-  /** Called once for every pack, when its bytes are not needed any more. */
+  /** Called once per pack, when its buffer can be reused. */
   readonly onPackEnd?: ((pack: Pack) => void) | undefined;
-  /** Called once for every different blob that the server lacks. */
+  /** Called once for each distinct blob that the server is missing. */
   readonly onMissing?: ((digest: Digest) => void) | undefined;
 }
 
@@ -49,11 +49,11 @@ export interface PutSummary {
   readonly presentCount: number;
   readonly presentBytes: number;
   readonly failedCount: number;
-  /** Why the first of the failed blobs failed; `onOutcome` tells it of each. */
+  /** The error of the first failed blob. `onOutcome` reports every error. */
   readonly firstError?: CairnError;
 }
 
-/** The calls that `putMany` is made of. */
+/** The RPCs that `putMany` uses. */
 export interface PutCalls {
   missing(digests: readonly Digest[], signal: AbortSignal | undefined): Promise<Digest[]>;
   batchWrite(pack: BlobPack, signal: AbortSignal | undefined): Promise<(boolean | CairnError)[]>;
@@ -61,8 +61,8 @@ export interface PutCalls {
   concurrency(): Promise<number>;
 }
 
-/** Errors that every other blob would meet, too. */
-const endsAll: ReadonlySet<ErrorCode> = new Set([
+/** Errors that would affect every other blob too. */
+const fatalCodes: ReadonlySet<ErrorCode> = new Set([
   'canceled',
   'unavailable',
   'timeout',
@@ -87,17 +87,17 @@ export async function putMany<Item extends PutItem, Pack extends PutPack = never
 const present: PutOutcome = { status: 'present' };
 const uploaded: PutOutcome = { status: 'uploaded' };
 
-/** Items of one digest, at least one. Their bytes are sent once; if one item cannot be read, the next is tried. */
-type Equals<Item> = readonly Item[];
+/** One or more items with the same digest. The content is sent once; if an item is unreadable, the next is tried. */
+type Duplicates<Item> = readonly Item[];
 
 /** One run of `putMany`. */
 class Put<Item extends PutItem, Pack extends PutPack> {
   readonly #groups = new TaskGroup(limits.putGroupsInFlightCountMax);
-  /** Their number is asked for when something has to be sent: most runs of a sync send nothing. */
+  /** Created on the first upload, because it costs an RPC and most syncs upload nothing. */
   #transfers: Promise<TaskGroup> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
   #firstError: CairnError | undefined;
-  /** Aborted by the first error that concerns all blobs; ends what is still under way. */
+  /** Aborted by the first fatal error, which cancels everything in flight. */
   readonly #failed = new AbortController();
   readonly #signal: AbortSignal;
 
@@ -112,10 +112,12 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     try {
       for await (const group of inGroups<Item, Pack>(items)) {
         if (this.#signal.aborted) break;
-        await this.#groups.start(() => this.#endingAll('pack' in group ? this.#putPack(group) : this.#putGroup(group)));
+        await this.#groups.start(() =>
+          this.#abortOnError('pack' in group ? this.#putPack(group) : this.#putGroup(group)),
+        );
       }
     } finally {
-      // Groups start transfers, so they are drained first. Their errors are in `#failed` already.
+      // Drain the groups first, because they start transfers. Their errors are already in `#failed`.
       await this.#groups.drain().catch(() => {});
       await this.#transfers?.then((transfers) => transfers.drain()).catch(() => {});
     }
@@ -125,7 +127,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     return { ...this.#sum, ...(this.#firstError && { firstError: this.#firstError }) };
   }
 
-  async #endingAll(work: Promise<void>): Promise<void> {
+  async #abortOnError(work: Promise<void>): Promise<void> {
     try {
       await work;
     } catch (error) {
@@ -142,23 +144,23 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     );
     for (const digest of wanted) this.options.onMissing?.(digest);
     const missing = new Set(wanted.map(digestKey));
-    const equals = new Map<string, Item[]>();
+    const duplicates = new Map<string, Item[]>();
     for (const item of group) {
       const name = digestKey(item.digest);
       if (!missing.has(name)) this.#settle(item, present);
       else {
-        const others = equals.get(name);
-        if (others === undefined) equals.set(name, [item]);
+        const others = duplicates.get(name);
+        if (others === undefined) duplicates.set(name, [item]);
         else others.push(item);
       }
     }
-    const all = [...equals.values()];
-    const isSmall = ([item]: Equals<Item>) => item!.digest.size <= limits.batchedBlobBytesMax;
+    const all = [...duplicates.values()];
+    const isSmall = ([item]: Duplicates<Item>) => item!.digest.size <= limits.batchedBlobBytesMax;
     for (const batch of inBatches(all.filter(isSmall))) await this.#transfer(() => this.#putBatch(batch));
     for (const items of all) if (!isSmall(items)) await this.#transfer(() => this.#putOne(items));
   }
 
-  /** Resolves when the upload of what is missing has been started. */
+  /** Resolves when the upload of the pack's missing blobs has started. */
   async #putPack(pack: Pack): Promise<void> {
     const { digests } = pack.pack;
     const wanted = await this.calls.missing(digests, this.#signal);
@@ -171,7 +173,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     const missing = new Set(wanted.map(digestKey));
     const indexes: number[] = [];
     for (const [index, digest] of digests.entries()) {
-      // Of equal blobs only the first is sent.
+      // Send only the first of any duplicates.
       if (missing.size > 0 && missing.delete(digestKey(digest))) indexes.push(index);
       else this.#settlePacked(pack, index, present);
     }
@@ -185,7 +187,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     for (const [i, outcome] of outcomes.entries()) {
       const index = indexes[i]!;
       if (outcome instanceof CairnError) {
-        if (endsAll.has(outcome.code)) throw outcome;
+        if (fatalCodes.has(outcome.code)) throw outcome;
         this.#settlePacked(pack, index, { status: 'failed', error: outcome });
       } else {
         this.options.onSent?.(selected.digests[i]!.size);
@@ -197,10 +199,10 @@ class Put<Item extends PutItem, Pack extends PutPack> {
 
   async #transfer(work: () => Promise<void>): Promise<void> {
     this.#transfers ??= this.calls.concurrency().then((count) => new TaskGroup(count));
-    await (await this.#transfers).start(() => this.#endingAll(work()));
+    await (await this.#transfers).start(() => this.#abortOnError(work()));
   }
 
-  async #putOne([item, ...others]: Equals<Item>): Promise<void> {
+  async #putOne([item, ...others]: Duplicates<Item>): Promise<void> {
     if (item === undefined) return;
     try {
       const source = await opened(item);
@@ -214,14 +216,14 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     }
   }
 
-  async #putBatch(batch: readonly Equals<Item>[]): Promise<void> {
-    const read: { readonly items: Equals<Item>; readonly blob: NamedBlob }[] = [];
+  async #putBatch(batch: readonly Duplicates<Item>[]): Promise<void> {
+    const read: { readonly items: Duplicates<Item>; readonly blob: NamedBlob }[] = [];
     for (const items of batch) {
       const item = items[0]!;
       const { digest } = item;
       try {
         const source = opened(item);
-        // Awaits only what is not there yet, because there are thousands of these.
+        // Avoid an `await` for in-memory content: this runs thousands of times.
         const bytes = source instanceof Uint8Array ? checkLength(source, digest) : await bytesOf(await source, digest);
         read.push({ items, blob: { digest, bytes } });
       } catch (error) {
@@ -244,15 +246,15 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     }
   }
 
-  #stored(items: Equals<Item>, existed: boolean): void {
+  #stored(items: Duplicates<Item>, existed: boolean): void {
     this.#settle(items[0]!, existed ? present : uploaded);
     for (let i = 1; i < items.length; i++) this.#settle(items[i]!, present);
   }
 
-  /** Settles this item as failed, or throws an error that ends the whole run. */
+  /** Records the item as failed, or throws if the error is fatal to the run. */
   #fail(item: Item, error: unknown): void {
     const failure = toCairnError(error, this.options.signal);
-    if (endsAll.has(failure.code)) throw failure;
+    if (fatalCodes.has(failure.code)) throw failure;
     this.#settle(item, { status: 'failed', error: failure });
   }
 
@@ -277,7 +279,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   }
 }
 
-/** Groups of at most `putGroupCountMax` items that end with the item that reaches `putGroupBytesMax`; packs as they are. */
+/** Groups items until `putGroupCountMax` or `putGroupBytesMax` is reached. Packs pass through unchanged. */
 async function* inGroups<Item extends PutItem, Pack extends PutPack>(
   items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
 ): AsyncGenerator<readonly Item[] | Pack> {
@@ -302,7 +304,7 @@ async function* inGroups<Item extends PutItem, Pack extends PutPack>(
   if (group.length > 0) yield group;
 }
 
-/** The item itself, or a copy if its hash is text. */
+/** Validates an item. Returns a copy if its digest needs conversion. */
 function checkedItem<Item extends PutItem>(item: Item, index: number): Item {
   if (typeof item.open !== 'function')
     throw wrongType(`items[${index}].open`, 'a function that returns the bytes', item.open);
@@ -311,9 +313,9 @@ function checkedItem<Item extends PutItem>(item: Item, index: number): Item {
   return Object.assign({}, item, { digest: digestArgument(digest, `items[${index}].digest`), open: open.bind(item) });
 }
 
-/** Runs of items whose blobs fit into one BatchWrite. */
-function* inBatches<Item extends PutItem>(all: readonly Equals<Item>[]): Generator<readonly Equals<Item>[]> {
-  let batch: Equals<Item>[] = [];
+/** Splits items into batches that each fit in one BatchWrite. */
+function* inBatches<Item extends PutItem>(all: readonly Duplicates<Item>[]): Generator<readonly Duplicates<Item>[]> {
+  let batch: Duplicates<Item>[] = [];
   let bytes = 0;
   for (const items of all) {
     const { size } = items[0]!.digest;
@@ -328,7 +330,7 @@ function* inBatches<Item extends PutItem>(all: readonly Equals<Item>[]): Generat
   if (batch.length > 0) yield batch;
 }
 
-/** Opens the item, without waiting if the item itself does not. */
+/** Opens the item, synchronously if its `open` is synchronous. */
 function opened(item: PutItem): BlobSource | Promise<BlobSource> {
   try {
     const source = item.open();
@@ -363,7 +365,7 @@ async function* failingAsSource(source: AsyncIterable<Uint8Array>): AsyncGenerat
   }
 }
 
-/** All bytes of a small source. Throws `digest_mismatch` if there are more or fewer than its digest says. */
+/** Reads a small source. Throws `digest_mismatch` if its length differs from the digest's size. */
 async function bytesOf(source: BlobSource, digest: Digest): Promise<Uint8Array> {
   if (source instanceof Uint8Array) return checkLength(source, digest);
   const pieces: Uint8Array[] = [];
@@ -378,5 +380,5 @@ async function bytesOf(source: BlobSource, digest: Digest): Promise<Uint8Array> 
 
 function checkLength(bytes: Uint8Array, digest: Digest): Uint8Array {
   if (bytes.length === digest.size) return bytes;
-  throw new CairnError('digest_mismatch', `the source has other than ${digest.size} bytes`);
+  throw new CairnError('digest_mismatch', `the source is not ${digest.size} bytes long`);
 }

@@ -1,4 +1,4 @@
-// A directory tree on a server, to look into and to read files from. Every node and every whole file is checked against its digest.
+// Read access to a directory tree on a server. Tree nodes and whole files are verified against their digests.
 
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -15,7 +15,7 @@ interface TreeReads extends NodeReads {
 }
 
 export class StoredTree {
-  /** The hash of the tree's root, which names the tree. */
+  /** The hash of the root node, which identifies the tree. */
   readonly hash: BlobHash;
   readonly #client: TreeReads;
   readonly #reader: TreeReader;
@@ -26,48 +26,50 @@ export class StoredTree {
     this.#reader = reader;
   }
 
-  /** `not_found` if there is no such blob, `invalid_argument` if it is not a tree. The signal ends all reading of its nodes. */
+  /**
+   * Throws `not_found` if the blob is missing, `invalid_argument` if it is not a tree. `signal` cancels all node reads.
+   */
   static async open(client: TreeReads, hash: BlobHash, signal?: AbortSignal): Promise<StoredTree> {
     return new StoredTree(client, hash, await TreeReader.open(treeSource(client, signal), hash));
   }
 
-  /** Files, links and empty directories. */
+  /** The number of files, symlinks and empty directories. */
   get itemCount(): number {
     return this.#reader.itemCount;
   }
 
-  /** Sum of the sizes of all files. */
+  /** The total size of all files. */
   get fileBytes(): number {
     return this.#reader.fileBytes;
   }
 
-  /** What the tree holds, in order of path: all of it, or what lies at `path` and below. */
+  /** Lists entries recursively in path order: all of them, or those at and below `path`. */
   items(options?: ItemsOptions): AsyncGenerator<TreeItem> {
     return this.#reader.items(options);
   }
 
-  /** What lies right inside a directory, by name. A directory among it has its own path alone. */
+  /** Lists a directory's immediate children by name. A subdirectory's entry carries only its path. */
   directory(path = ''): AsyncGenerator<TreeItem> {
     return listDirectoryItems(this.#reader, path);
   }
 
-  /** The file or the directory that a path leads to; links are followed. Undefined if there is nothing. */
+  /** Resolves a path to a file or directory, following symlinks. Returns undefined if it does not exist. */
   find(path: string): Promise<TreePlace | undefined> {
     return findPlace(this.#reader, path.split('/'));
   }
 
-  /** How this tree differs from an earlier one, in order of path. What both share is not read. */
+  /** Lists the differences from an earlier tree in path order. Shared subtrees are not read. */
   changesSince(earlier: BlobHash, { signal }: Pick<ReadOptions, 'signal'> = {}): AsyncGenerator<TreeChange> {
     return diffTrees(treeSource(this.#client, signal), earlier, this.hash);
   }
 
   /**
-   * The bytes of the file at a path; links on the way are followed. Throws `not_found` if there is
-   * none, `failed_precondition` for a directory, and otherwise fails as the client's `get` does.
+   * Streams the file at `path`, following symlinks. Throws `not_found` if it does not exist, `failed_precondition` if
+   * it is a directory, and otherwise fails like the client's `get`.
    */
   async *read(path: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array> {
     const place = await this.find(path);
-    if (place === undefined) throw new CairnError('not_found', `there is no ${JSON.stringify(path)} in the tree`);
+    if (place === undefined) throw new CairnError('not_found', `${JSON.stringify(path)} not found in the tree`);
     if (place.kind !== 'file') throw new CairnError('failed_precondition', `${JSON.stringify(path)} is a directory`);
     yield* this.#client.get(place.digest, options);
   }

@@ -1,6 +1,6 @@
-// A tree's nodes from a server, verified. Nodes asked for in one turn of the event loop share one call. A
-// node is asked for by its hash alone, but its parent has named its size and its neighbours. So its size need
-// not be looked up first, and a reader that goes from left to right gets ever more nodes with each call.
+// Fetches and verifies tree nodes, with batching and adaptive read-ahead. Requests made in one event loop turn share an
+// RPC. Callers request a node by hash only, but its parent lists its size and siblings. That saves a size lookup, and
+// lets a sequential scan prefetch more siblings with each RPC.
 
 import type { BlobStat } from '../../base/blob-store.js';
 import { nextTurn } from '../../base/clock.js';
@@ -10,7 +10,6 @@ import { limits } from '../../base/limits.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import { decodeNode, type TreeNode, type TreePart } from '../../format/tree/tree-node.js';
 
-/** The part of a client that reads nodes. */
 export interface NodeReads {
   stat(hashes: readonly BlobHash[], options: CallOptions): Promise<(BlobStat | undefined)[]>;
   readBatch(digests: readonly Digest[], options: CallOptions): Promise<(Uint8Array | undefined)[]>;
@@ -20,33 +19,33 @@ interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface Question {
+interface NodeRequest {
   readonly hash: BlobHash;
-  /** Undefined if no parent has named it. */
+  /** Undefined if the node's parent has not been read. */
   readonly size: number | undefined;
   resolve(bytes: Uint8Array | undefined): void;
   reject(error: unknown): void;
 }
 
-/** Where a node lies that its parent has named. */
-interface Place {
+/** A node's position among its parent's children. */
+interface Position {
   readonly siblings: readonly TreePart[];
   readonly index: number;
   /** Levels below the root. */
   readonly depth: number;
 }
 
-/** How far a reader has come on one level. */
-interface Pace {
-  /** The node after those fetched last; undefined if that is the first child of another branch. */
+/** The read-ahead state of one tree level. */
+interface ReadAhead {
+  /** The node that follows the last fetch, or undefined if that fetch reached the end of its branch. */
   readonly next: string | undefined;
   /** The number of nodes fetched last. */
   readonly count: number;
 }
 
 /**
- * Returns nodes by hash, or undefined if the server has no such blob. Throws `corrupt` if it sends
- * other bytes, and `invalid_argument` if the blob is larger than any node. May be called concurrently.
+ * Returns a function that reads a node by hash, or undefined if the blob is missing. It throws `corrupt` on a digest
+ * mismatch, and `invalid_argument` if the blob is too large to be a node. It may be called concurrently.
  */
 export function treeSource(client: NodeReads, signal?: AbortSignal): NodeSource {
   const nodes = new RemoteNodes(client, signal);
@@ -54,12 +53,12 @@ export function treeSource(client: NodeReads, signal?: AbortSignal): NodeSource 
 }
 
 class RemoteNodes {
-  /** Nodes that were named and not asked for yet. If one is forgotten, its size has to be asked for later. */
-  readonly #places = new Map<string, Place>();
-  readonly #paces: Pace[] = [];
-  /** Nodes fetched before they were asked for, the oldest first. */
-  readonly #ahead = new Map<string, Promise<Uint8Array | undefined>>();
-  #asked: Question[] = [];
+  /** Known children that have not been fetched yet. Dropping an entry only costs a size lookup later. */
+  readonly #positions = new Map<string, Position>();
+  readonly #readAheads: ReadAhead[] = [];
+  /** Prefetched nodes, oldest first. */
+  readonly #prefetched = new Map<string, Promise<Uint8Array | undefined>>();
+  #queued: NodeRequest[] = [];
 
   constructor(
     private readonly client: NodeReads,
@@ -68,79 +67,81 @@ class RemoteNodes {
 
   read(hash: BlobHash): Promise<Uint8Array | undefined> {
     const name = hashHex(hash);
-    const fetched = this.#ahead.get(name);
+    const fetched = this.#prefetched.get(name);
     if (fetched !== undefined) {
-      this.#ahead.delete(name);
+      this.#prefetched.delete(name);
       return fetched;
     }
-    const place = this.#places.get(name);
-    if (place === undefined) return this.#fetch(hash, undefined, 0);
-    const [, ...following] = this.#run(name, place);
-    const node = this.#fetchNamed(place, place.siblings[place.index]!);
+    const position = this.#positions.get(name);
+    if (position === undefined) return this.#fetch(hash, undefined, 0);
+    const [, ...following] = this.#run(name, position);
+    const node = this.#fetchNamed(position, position.siblings[position.index]!);
     for (const part of following) {
-      const bytes = this.#fetchNamed(place, part);
-      // It may never be asked for.
+      const bytes = this.#fetchNamed(position, part);
+      // A prefetched node may never be awaited.
       bytes.catch(() => {});
-      this.#ahead.set(hashHex(part.node.hash), bytes);
-      if (this.#ahead.size > limits.treeNodesFetchedCountMax) this.#ahead.delete(this.#ahead.keys().next().value!);
+      this.#prefetched.set(hashHex(part.node.hash), bytes);
+      if (this.#prefetched.size > limits.treeNodesFetchedCountMax)
+        this.#prefetched.delete(this.#prefetched.keys().next().value!);
     }
     return node;
   }
 
-  /** A node with those to fetch along with it: twice as many as last time if the reader comes from right before it. */
-  #run(name: string, { siblings, index, depth }: Place): readonly TreePart[] {
-    const pace = this.#paces[depth];
-    const inRow = pace !== undefined && (pace.next === name || (pace.next === undefined && index === 0));
-    const count = inRow ? Math.min(2 * pace.count, limits.treeNodesAheadCountMax) : 1;
+  /** Returns the node and the siblings to prefetch. The window doubles while access is sequential. */
+  #run(name: string, { siblings, index, depth }: Position): readonly TreePart[] {
+    const readAhead = this.#readAheads[depth];
+    const isSequential =
+      readAhead !== undefined && (readAhead.next === name || (readAhead.next === undefined && index === 0));
+    const count = isSequential ? Math.min(2 * readAhead.count, limits.treeNodesAheadCountMax) : 1;
     const run = siblings.slice(index, index + count);
     const after = siblings[index + run.length];
-    this.#paces[depth] = { next: after && hashHex(after.node.hash), count };
+    this.#readAheads[depth] = { next: after && hashHex(after.node.hash), count };
     return run;
   }
 
-  #fetchNamed({ depth }: Place, { node }: TreePart): Promise<Uint8Array | undefined> {
-    this.#places.delete(hashHex(node.hash));
+  #fetchNamed({ depth }: Position, { node }: TreePart): Promise<Uint8Array | undefined> {
+    this.#positions.delete(hashHex(node.hash));
     return this.#fetch(node.hash, node.size, depth);
   }
 
   async #fetch(hash: BlobHash, size: number | undefined, depth: number): Promise<Uint8Array | undefined> {
     const bytes = await new Promise<Uint8Array | undefined>((resolve, reject) => {
-      if (this.#asked.length === 0) nextTurn(() => void this.#ask());
-      this.#asked.push({ hash, size, resolve, reject });
+      if (this.#queued.length === 0) nextTurn(() => void this.#flush());
+      this.#queued.push({ hash, size, resolve, reject });
     });
     if (bytes !== undefined) this.#learn(bytes, depth + 1);
     return bytes;
   }
 
-  async #ask(): Promise<void> {
-    const questions = this.#asked;
-    this.#asked = [];
+  async #flush(): Promise<void> {
+    const requests = this.#queued;
+    this.#queued = [];
     try {
-      const sizes = await this.#sizesOf(questions);
-      const wanted: { readonly question: Question; readonly digest: Digest }[] = [];
-      for (const [i, question] of questions.entries()) {
+      const sizes = await this.#sizesOf(requests);
+      const wanted: { readonly request: NodeRequest; readonly digest: Digest }[] = [];
+      for (const [i, request] of requests.entries()) {
         const size = sizes[i];
-        if (size === undefined) question.resolve(undefined);
-        else if (size <= limits.treeNodeBytesMax) wanted.push({ question, digest: toDigest(question.hash, size) });
-        else question.reject(tooLarge(question.hash, size));
+        if (size === undefined) request.resolve(undefined);
+        else if (size <= limits.treeNodeBytesMax) wanted.push({ request, digest: toDigest(request.hash, size) });
+        else request.reject(tooLarge(request.hash, size));
       }
       const digests = wanted.map(({ digest }) => digest);
       const nodes = await this.client.readBatch(digests, { signal: this.signal });
-      for (const [i, { question }] of wanted.entries()) question.resolve(nodes[i]);
+      for (const [i, { request }] of wanted.entries()) request.resolve(nodes[i]);
     } catch (error) {
-      // This does not affect questions that were answered already.
-      for (const { reject } of questions) reject(error);
+      // A no-op for requests that have already settled.
+      for (const { reject } of requests) reject(error);
     }
   }
 
-  async #sizesOf(questions: readonly Question[]): Promise<(number | undefined)[]> {
-    const unknown = questions.filter(({ size }) => size === undefined).map(({ hash }) => hash);
-    if (unknown.length === 0) return questions.map(({ size }) => size);
+  async #sizesOf(requests: readonly NodeRequest[]): Promise<(number | undefined)[]> {
+    const unknown = requests.filter(({ size }) => size === undefined).map(({ hash }) => hash);
+    if (unknown.length === 0) return requests.map(({ size }) => size);
     const stats = (await this.client.stat(unknown, { signal: this.signal })).values();
-    return questions.map(({ size }) => size ?? stats.next().value?.size);
+    return requests.map(({ size }) => size ?? stats.next().value?.size);
   }
 
-  /** Remembers what a branch says of its children. The reader checks whether it is true. */
+  /** Records a branch's children as hints. The tree reader validates them. */
   #learn(bytes: Uint8Array, depth: number): void {
     if (bytes[0] !== partTag) return;
     let node: TreeNode;
@@ -151,9 +152,9 @@ class RemoteNodes {
       throw error;
     }
     if (node.kind === 'leaf') return;
-    if (this.#places.size > limits.treePlacesKeptCountMax) this.#places.clear();
+    if (this.#positions.size > limits.treePlacesKeptCountMax) this.#positions.clear();
     for (const [index, { node: child }] of node.parts.entries()) {
-      this.#places.set(hashHex(child.hash), { siblings: node.parts, index, depth });
+      this.#positions.set(hashHex(child.hash), { siblings: node.parts, index, depth });
     }
   }
 }
@@ -162,5 +163,8 @@ class RemoteNodes {
 const partTag = 0x12;
 
 function tooLarge(hash: BlobHash, size: number): CairnError {
-  return new CairnError('invalid_argument', `${formatHash(hash)} is no tree: ${size} bytes are more than a node has`);
+  return new CairnError(
+    'invalid_argument',
+    `${formatHash(hash)} is not a tree: ${size} bytes is too large for a tree node`,
+  );
 }

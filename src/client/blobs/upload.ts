@@ -1,4 +1,4 @@
-// Sends one blob to the server as a stream of chunks. If the server has it already, that is a success.
+// Uploads one blob as a stream of chunks. Uploading a blob that already exists succeeds.
 
 import type { BlobSource } from '../../base/blob-store.js';
 import { slicesOf } from '../../base/bytes.js';
@@ -13,19 +13,19 @@ import { toCairnError } from '../transport/error-codes.js';
 import { decodeCommittedSize, encodeChunk, encodeUpload } from '../transport/message.js';
 
 /**
- * Resolves to whether the blob was there before. Throws `digest_mismatch` if
- * the bytes are not what the digest says, and whatever the source throws.
+ * Resolves to whether the blob already existed. Throws `digest_mismatch` if the content does not match the digest, and
+ * rethrows errors from the source.
  */
 export async function upload(
   open: GrpcCalls['open'],
   digest: Digest,
   source: BlobSource | Blob,
-  { signal, onSent, reopen, ...wishes }: UploadOptions,
+  { signal, onSent, reopen, ...writeOptions }: UploadOptions,
 ): Promise<boolean> {
   const again = source instanceof Uint8Array || source instanceof Blob ? () => source : reopen;
   let isFirst = true;
   let sourceFailure: { readonly error: unknown } | undefined;
-  let toldBytes = 0;
+  let reportedBytes = 0;
   async function* chunks(): AsyncGenerator<Uint8Array> {
     try {
       const bytes = isFirst || again === undefined ? source : await again();
@@ -37,44 +37,44 @@ export async function upload(
     }
   }
   async function* envelopes(): AsyncGenerator<Uint8Array> {
-    yield encodeUpload(digest, wishes);
+    yield encodeUpload(digest, writeOptions);
     let sentBytes = 0;
     for await (const chunk of chunks()) {
       yield encodeChunk(chunk);
       sentBytes += chunk.length;
-      if (sentBytes <= toldBytes) continue;
-      onSent?.(sentBytes - toldBytes);
-      toldBytes = sentBytes;
+      if (sentBytes <= reportedBytes) continue;
+      onSent?.(sentBytes - reportedBytes);
+      reportedBytes = sentBytes;
     }
   }
   const request = new RequestEnvelopes(envelopes, again !== undefined);
   try {
-    const answer = await open({
+    const response = await open({
       method: '/zako.v1.transport.Transport/Upload',
       envelopes: request,
       signal,
     });
-    const committedSize = decodeCommittedSize(await answer.only());
+    const committedSize = decodeCommittedSize(await response.only());
     if (committedSize !== digest.size) {
       throw new CairnError('internal', `the server stored ${committedSize} of ${digest.size} bytes`);
     }
-    // The empty blob is always there, although its upload succeeds like a first one.
+    // The empty blob always exists, although the server reports its upload as new.
     return digest.size === 0;
   } catch (error) {
-    // The source's error must not be taken for the server's.
+    // Do not misreport the source's error as a server error.
     if (sourceFailure !== undefined && !signal?.aborted) throw sourceFailure.error;
     const failure = toCairnError(error, signal);
     if (failure.code === 'already_exists') return true;
     if (failure.code !== 'invalid_argument') throw failure;
-    // The request itself is well formed, so the server must have refused the bytes.
+    // The request is well-formed, so `invalid_argument` means that the content did not match the digest.
     throw new CairnError('digest_mismatch', `${formatHash(digest.hash)}: ${failure.message}`, { cause: failure });
   } finally {
-    // After an early answer, the source has not been read to its end.
+    // After an early response, the source is still open.
     request.close();
   }
 }
 
-/** The source in pieces of at most `uploadChunkBytes`, none empty: the protocol has no empty chunk. */
+/** Splits the source into chunks of at most `uploadChunkBytes`. The protocol does not allow empty chunks. */
 async function* chunksOf(source: BlobSource | Blob): AsyncGenerator<Uint8Array> {
   const pieces = source instanceof Uint8Array ? [source] : source instanceof Blob ? slicesOf(source) : source;
   for await (const piece of pieces) {

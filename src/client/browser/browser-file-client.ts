@@ -1,4 +1,4 @@
-// Files by name and version, for web pages.
+// The file client for browsers.
 
 import { concatBytes } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
@@ -10,19 +10,19 @@ import { type CheckDeps, manifestNamedBy, openFileCheck, refuseForeignContent } 
 import type { FileDetails } from '../files/file-shapes.js';
 import { filePath, query } from '../files/http-call.js';
 import { dataOf } from '../files/read-body.js';
-import { cutOut, holdsPart, rangeHeader } from '../files/requested-range.js';
+import { classifyResponse, extractRange, rangeHeader } from '../files/requested-range.js';
 import { UploadSession } from '../files/upload-session.js';
-import { type BrowserOptions, type FetchAnswer, FetchCaller } from './fetch-caller.js';
+import { type BrowserOptions, FetchCaller, type FetchResponse } from './fetch-caller.js';
 
 export interface FileClientOptions extends BrowserOptions {
-  /** URLs of servers; if one does not answer, the next is asked. */
+  /** Server URLs. The client fails over to the next one if a server does not respond. */
   readonly addresses: readonly string[];
 }
 
 export class FileClient extends BasicFileClient {
   readonly #caller: FetchCaller;
 
-  /** Throws `invalid_argument` for an address that is not valid. */
+  /** Throws `invalid_argument` for an invalid address. */
   constructor({ addresses, ...options }: FileClientOptions) {
     const caller = new FetchCaller(addresses, options, systemClock, systemRandom);
     super({
@@ -33,7 +33,7 @@ export class FileClient extends BasicFileClient {
     this.#caller = caller;
   }
 
-  /** Throws `not_found` if there is no such file or version, `out_of_range` if it ends before the part begins. */
+  /** Throws `not_found` if the file or version does not exist, `out_of_range` if `start` is past its end. */
   async download(fileId: string, options?: DownloadFileOptions): Promise<Uint8Array> {
     const pieces: Uint8Array[] = [];
     for await (const piece of this.downloadStream(fileId, options)) pieces.push(piece);
@@ -41,8 +41,8 @@ export class FileClient extends BasicFileClient {
   }
 
   /**
-   * The bytes as they come, from one response: `unavailable` if it breaks off. A whole file is checked against its manifest:
-   * `corrupt` if it differs. A range is not checked.
+   * Streams the content from a single response, and throws `unavailable` if that is interrupted. A whole file is
+   * verified against its manifest (`corrupt` on a mismatch). A range is not verified.
    */
   async *downloadStream(
     fileId: string,
@@ -51,17 +51,19 @@ export class FileClient extends BasicFileClient {
     if (length === 0) return;
     if (start === 0 && length === undefined) return yield* this.#downloadWhole(fileId, version, signal);
     const part = { start, length };
-    const answer = await this.#get(`${filePath(fileId)}${query({ version })}`, signal, rangeHeader(part));
+    const response = await this.#get(`${filePath(fileId)}${query({ version })}`, signal, rangeHeader(part));
     try {
-      refuseForeignContent((name) => answer.headers.get(name));
-      const range = answer.headers.get('content-range') ?? undefined;
-      yield* holdsPart(answer.status, range, part) === 'part' ? answer.body : cutOut(answer.body, part);
+      refuseForeignContent((name) => response.headers.get(name));
+      const range = response.headers.get('content-range') ?? undefined;
+      yield* classifyResponse(response.status, range, part) === 'part'
+        ? response.body
+        : extractRange(response.body, part);
     } finally {
-      answer.giveUp();
+      response.giveUp();
     }
   }
 
-  /** Reads the manifest first, because a browser has few connections to a server, and downloads could hold all of them. */
+  /** Reads the manifest first, because downloads could occupy all of the browser's few connections to the server. */
   async *#downloadWhole(
     fileId: string,
     version: number | undefined,
@@ -71,15 +73,15 @@ export class FileClient extends BasicFileClient {
     const info = await dataOf<FileDetails>(await this.#get(`${filePath(fileId)}/info${query({ version })}`, signal));
     const known =
       info.manifest === undefined ? undefined : await openFileCheck({ root: parseHash(info.manifest) }, deps);
-    const answer = await this.#get(`${filePath(fileId)}${query({ version: info.version })}`, signal);
+    const response = await this.#get(`${filePath(fileId)}${query({ version: info.version })}`, signal);
     try {
-      const header = (name: string) => answer.headers.get(name);
+      const header = (name: string) => response.headers.get(name);
       refuseForeignContent(header);
       // Servers of version 0.1.0 name the manifest only in the entity tag.
       const check = known ?? (await openFileCheck(manifestNamedBy(header), deps));
-      yield* check(answer.body);
+      yield* check(response.body);
     } finally {
-      answer.giveUp();
+      response.giveUp();
     }
   }
 
@@ -87,11 +89,11 @@ export class FileClient extends BasicFileClient {
     path: string,
     signal: AbortSignal | undefined,
     headers: Readonly<Record<string, string>> = {},
-  ): Promise<FetchAnswer> {
+  ): Promise<FetchResponse> {
     return this.#caller.call({ method: 'GET', path, headers, isIdempotent: true, signal });
   }
 
-  /** Ends all calls under way. */
+  /** Cancels all calls in flight. */
   close(): void {
     this.#caller.close();
   }

@@ -1,4 +1,4 @@
-// A client for web pages.
+// The browser version of `connect`.
 
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
@@ -8,8 +8,8 @@ import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
 import { fetchConnection } from './fetch-connection.js';
 
 /**
- * A client of the server at this URL. If there are several addresses and one does not answer, the next
- * is asked. A server lets in pages of its own origin, and of those that its `--cors-origin` names.
+ * Creates a client. With several URLs, it fails over to the next one if a server does not respond. A server accepts
+ * pages from its own origin and from those listed in its `--cors-origin`.
  */
 export function connect(urls: string | readonly string[], options: BrowserOptions = {}): ManagingClient {
   const connection = fetchConnection(new FetchCaller([urls].flat(), options, systemClock, systemRandom));

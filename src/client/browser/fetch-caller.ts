@@ -1,5 +1,5 @@
-// Calls by `fetch`, which is all that a page has, to any of several addresses. A call that may be made twice is
-// repeated if it failed on the way. Pages are not told why a call failed, nor how much of a body has been sent.
+// HTTP calls over `fetch`, with failover between addresses. Idempotent calls are retried after network errors. `fetch`
+// reports neither the cause of a failure nor upload progress.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCodeHeader } from '../../base/errors.js';
@@ -8,10 +8,10 @@ import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type { FileCalls, HttpCall } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
-import { answeredError } from '../files/response-error.js';
+import { responseError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf } from '../transport/address.js';
-import { Attempts, isForOthers } from '../transport/attempts.js';
+import { Attempts, needsOtherServer } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 
@@ -22,12 +22,12 @@ export interface BrowserOptions
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
-export interface FetchAnswer {
+export interface FetchResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly address: Address;
   readonly body: AsyncIterable<Uint8Array<ArrayBuffer>>;
-  /** Drops the rest of the answer. Must be called unless the body was read to its end. */
+  /** Discards the rest of the response. Must be called unless the body was fully read. */
   giveUp(): void;
 }
 
@@ -36,18 +36,18 @@ type Body = Uint8Array | Blob;
 export class FetchCaller implements FileCalls {
   readonly #attempts: Attempts<Address>;
   readonly #headers: Readonly<Record<string, string>>;
-  readonly #silenceMilliseconds: number;
+  readonly #idleMilliseconds: number;
   readonly #clock: Clock;
   readonly #closed = new AbortController();
 
-  /** Throws `invalid_argument` for an address that is not valid. */
+  /** Throws `invalid_argument` for an invalid address. */
   constructor(urls: readonly string[], options: BrowserOptions, clock: Clock, random: Random) {
     const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
       options;
     this.#attempts = new Attempts(urls.map(addressOf), { retryCount, retryIntervalMilliseconds }, clock, random);
     const authorization = authorizationOf(options);
     this.#headers = { ...options.headers, ...(authorization !== undefined && { authorization }) };
-    this.#silenceMilliseconds = options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds;
+    this.#idleMilliseconds = options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds;
     this.#clock = clock;
   }
 
@@ -56,12 +56,12 @@ export class FetchCaller implements FileCalls {
   }
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
-  call(call: HttpCall<Body>): Promise<FetchAnswer> {
-    const mayRepeat = (failure: CairnError) =>
+  call(call: HttpCall<Body>): Promise<FetchResponse> {
+    const mayRetry = (failure: CairnError) =>
       failedToConnect(failure) ||
-      isForOthers(failure) ||
+      needsOtherServer(failure) ||
       (call.isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
-    return this.#attempts.call((address) => this.#attempt(address, call), { mayRepeat, signal: call.signal });
+    return this.#attempts.call((address) => this.#attempt(address, call), { mayRetry, signal: call.signal });
   }
 
   async data<T>(call: HttpCall<Body>): Promise<T> {
@@ -72,27 +72,27 @@ export class FetchCaller implements FileCalls {
     return this.#attempts.pause(...after);
   }
 
-  /** Ends all calls under way. */
+  /** Cancels all calls in flight. */
   close(): void {
     this.pending.close();
     this.#closed.abort();
   }
 
-  async #attempt(address: Address, { method, path, headers, body, signal }: HttpCall<Body>): Promise<FetchAnswer> {
+  async #attempt(address: Address, { method, path, headers, body, signal }: HttpCall<Body>): Promise<FetchResponse> {
     const over = new AbortController();
     const signals = [over.signal, this.#closed.signal, ...(signal === undefined ? [] : [signal])];
-    /** Rejects if the call fails, or with `timeout` if nothing has come for too long. */
-    const awaited = async <T>(answer: Promise<T>, bytesSent = 0): Promise<T> => {
-      const allowed = this.#silenceMilliseconds + (1000 * bytesSent) / limits.browserBytesPerSecondMin;
+    /** Awaits `promise` with an idle timeout, and converts its error. */
+    const awaited = async <T>(promise: Promise<T>, bytesSent = 0): Promise<T> => {
+      const allowed = this.#idleMilliseconds + (1000 * bytesSent) / limits.browserBytesPerSecondMin;
       const stop = this.#clock.after(Math.min(allowed, limits.callMillisecondsMax), () => over.abort());
       try {
-        return await answer;
+        return await promise;
       } catch (cause) {
         if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause });
         if (this.#closed.signal.aborted) throw closedError(cause);
-        // Whoever goes on with an answer that broke off does so at another server.
+        // A caller that resumes the interrupted response should use another server.
         this.#attempts.leave(address);
-        if (over.signal.aborted) throw new CairnError('timeout', `${address.host} does not answer`, { cause });
+        if (over.signal.aborted) throw new CairnError('timeout', `${address.host} is not responding`, { cause });
         throw new CairnError('unavailable', unreachable(address), { cause });
       } finally {
         stop();
@@ -105,18 +105,18 @@ export class FetchCaller implements FileCalls {
       ...(body !== undefined && { body }),
     };
     const sent = fetch(`${address.origin}${address.prefix}${path}`, request as RequestInit);
-    const answer = await awaited(sent, body instanceof Blob ? body.size : body?.length);
-    const pieces = piecesOf(answer, awaited);
-    const { status, headers: answered, ok } = answer;
-    if (ok) return { status, headers: answered, address, body: pieces, giveUp: () => over.abort() };
+    const response = await awaited(sent, body instanceof Blob ? body.size : body?.length);
+    const pieces = piecesOf(response, awaited);
+    const { status, headers: responseHeaders, ok } = response;
+    if (ok) return { status, headers: responseHeaders, address, body: pieces, giveUp: () => over.abort() };
     const text = await textOf(pieces).catch(() => '');
-    throw answeredError(status, text, address, answered.get(errorCodeHeader));
+    throw responseError(status, text, address, responseHeaders.get(errorCodeHeader));
   }
 }
 
 async function* piecesOf(
   { body }: Response,
-  awaited: <T>(answer: Promise<T>) => Promise<T>,
+  awaited: <T>(promise: Promise<T>) => Promise<T>,
 ): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   const reader = body?.getReader();
   if (reader === undefined) return;
@@ -124,5 +124,5 @@ async function* piecesOf(
 }
 
 function unreachable({ host }: Address): string {
-  return `${host} cannot be reached from here: is the server running, and does its --cors-origin name this page's?`;
+  return `cannot reach ${host}: is the server running, and does its --cors-origin include this page's origin?`;
 }

@@ -1,4 +1,4 @@
-// A call that many messages answer, over `fetch`: envelopes as Connect streams them. The last one tells how the call has ended.
+// Server-streaming Connect calls over `fetch`. The last envelope carries the call's status.
 
 import { concatBytes } from '../../base/bytes.js';
 import { envelopeHeadBytes } from '../../base/envelope.js';
@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
-import { isRepeatable } from '../transport/methods.js';
+import { isIdempotent } from '../transport/methods.js';
 import type { FetchCaller } from './fetch-caller.js';
 
 const streamType = 'application/connect+proto';
@@ -19,7 +19,7 @@ interface StreamEnd {
   readonly metadata?: Readonly<Record<string, readonly string[]>>;
 }
 
-/** Resolves when the answer begins. Its messages are taken one by one; undefined comes after the last. */
+/** Resolves when the response starts. `next` returns each message, then undefined. */
 export async function openStream(
   caller: FetchCaller,
   { method, envelopes, signal }: StreamedCall,
@@ -29,7 +29,7 @@ export async function openStream(
     path: method,
     headers: { 'content-type': streamType, 'connect-protocol-version': '1' },
     body: await requestOf(envelopes),
-    isIdempotent: isRepeatable(method),
+    isIdempotent: isIdempotent(method),
     signal,
   });
   if (headers.get('content-type') !== streamType) {
@@ -40,7 +40,7 @@ export async function openStream(
   return { next: async () => (await messages.next()).value ?? undefined };
 }
 
-/** A page can only send a request as a whole. */
+/** Buffers the request, because browsers cannot stream request bodies. */
 async function requestOf(envelopes: StreamedCall['envelopes']): Promise<Uint8Array> {
   if (envelopes instanceof Uint8Array) return envelopes;
   const all: Uint8Array[] = [];
@@ -61,15 +61,15 @@ async function* messagesOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
       else return checkEnd(message);
     }
   }
-  throw new CairnError('unavailable', 'the answer broke off');
+  throw new CairnError('unavailable', 'the response was interrupted');
 }
 
-/** Where the first envelope ends. Infinite before its head is there. */
+/** Returns the end offset of the first envelope, or infinity if its header is incomplete. */
 function endOfEnvelope(bytes: Uint8Array): number {
   if (bytes.length < envelopeHeadBytes) return Number.POSITIVE_INFINITY;
   const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
   if (length <= limits.requestMessageBytesMax) return envelopeHeadBytes + length;
-  throw new CairnError('too_large', `the server sends a message of ${length} bytes`);
+  throw new CairnError('too_large', `the server sent a message of ${length} bytes, which is too large`);
 }
 
 function checkEnd(message: Uint8Array): undefined {

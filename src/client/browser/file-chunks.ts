@@ -1,4 +1,5 @@
-// The chunks of a page's file, cut and hashed as servers do it by default, so that equal content has equal chunks however it came.
+// Content-defined chunking in the browser. It uses the server's default parameters, so that content deduplicates
+// regardless of how it was uploaded.
 
 import { createSHA256 } from 'hash-wasm';
 import { concatBytes } from '../../base/bytes.js';
@@ -14,7 +15,7 @@ export interface FileChunk extends Chunk {
   readonly bytes: Uint8Array;
 }
 
-/** Reads some megabytes ahead. Throws what the browser says of a file that has changed since it was chosen, or cannot be read. */
+/** Reads a few megabytes ahead. Rethrows the browser's error if the file is unreadable or changed after selection. */
 export async function* fileChunks(content: Blob): AsyncGenerator<FileChunk> {
   if (!(content instanceof Blob)) throw wrongType('content', 'a Blob or a File', content);
   const cutter = createCutter(defaultChunking);
@@ -27,14 +28,14 @@ export async function* fileChunks(content: Blob): AsyncGenerator<FileChunk> {
       rest = concatBytes([rest, next]);
     }
     const taken = cutter.advance(rest);
-    // A chunk that does not end here ends with the file: otherwise there would be bytes enough for the longest.
+    // `rest` holds a maximum-size chunk unless the file ends, so no boundary means that this is the last chunk.
     const bytes = cutter.ended ? rest.subarray(0, taken) : rest;
     rest = rest.subarray(bytes.length);
     yield { bytes, digest: toDigest(browserEngine.hash(bytes), bytes.length), sha256: await sha256Of(bytes) };
   }
 }
 
-/** Browsers offer their own only to pages that came over https, or from this machine. */
+/** Falls back to a library, because Web Crypto exists only in secure contexts. */
 async function sha256Of(bytes: Uint8Array): Promise<Uint8Array> {
   const subtle = crypto.subtle as typeof crypto.subtle | undefined;
   if (subtle !== undefined) return new Uint8Array(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>));

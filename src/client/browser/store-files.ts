@@ -1,5 +1,5 @@
-// Stores files of a page by their chunks: those that the server has are not sent. So of an edited file only what has changed travels,
-// and whoever was interrupted begins anew and soon is where he was.
+// Deduplicating file upload for browsers. Chunks that the server already has are skipped, so an edited file uploads
+// only its changes, and a restarted upload catches up quickly.
 
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
@@ -21,23 +21,23 @@ export interface FileToStore {
 
 export interface StoreFilesOptions<File> {
   readonly signal?: AbortSignal | undefined;
-  /** Called once for each file: when it is durable under its name, or with the reason why it cannot be. */
+  /** Called once per file: when it is durably stored under its name, or with the error that prevented it. */
   readonly onFile?: ((file: File, error: CairnError | undefined) => void) | undefined;
-  /** Called with numbers of bytes that the server has now: because they were sent, or were there. */
+  /** Reports progress: bytes that were uploaded, or that the server already had. */
   readonly onBytes?: ((bytes: number, how: 'uploaded' | 'present') => void) | undefined;
 }
 
-/** A file on its way. */
-interface Journey<File> {
+/** The state of one file's upload. */
+interface FileUpload<File> {
   readonly file: File;
-  /** Chunks and nodes that are not known to be stored, and one more until the file is cut to its end. */
+  /** Chunks and manifest nodes not yet known to be stored, plus one until chunking has finished. */
   left: number;
   root: BlobHash | undefined;
   error: CairnError | undefined;
 }
 
-interface Part<File> extends PutItem {
-  readonly of: Journey<File>;
+interface UploadItem<File> extends PutItem {
+  readonly of: FileUpload<File>;
   readonly isContent: boolean;
 }
 
@@ -47,8 +47,9 @@ interface StoreFilesClients {
 }
 
 /**
- * A file of a name that exists becomes its next version, unless it is the same. Errors of single files are told to `onFile`;
- * rejects with those that concern all of them, such as `unavailable`, `unauthenticated` and `no_space`.
+ * Stores files under their names. An existing name gets a new version, unless the content is unchanged. Errors of
+ * single files go to `onFile`. Rejects on errors that affect all files, such as `unavailable`, `unauthenticated` and
+ * `no_space`.
  */
 export async function storeFiles<File extends FileToStore>(
   clients: StoreFilesClients,
@@ -63,8 +64,8 @@ export async function storeFiles<File extends FileToStore>(
 }
 
 /**
- * Resolves to the files of which something is missing, though it was there: when the server starts anew, or the connection is
- * lost, chunks may be collected that no name needs yet.
+ * Returns the files that need another round because chunks have disappeared. A server restart or a lost connection ends
+ * the hold, after which unreferenced chunks can be garbage-collected.
  */
 async function storeRound<File extends FileToStore>(
   { blobs, files }: StoreFilesClients,
@@ -73,13 +74,13 @@ async function storeRound<File extends FileToStore>(
 ): Promise<ReadonlyMap<File, CairnError>> {
   const incomplete = new Map<File, CairnError>();
   const names = new TaskGroup(limits.browserTransfersCount);
-  const settle = (journey: Journey<File>) => {
-    journey.left -= 1;
-    if (journey.left > 0) return;
-    // A failure comes out when the slots are drained.
-    names.start(() => finish(journey)).catch(() => {});
+  const settle = (upload: FileUpload<File>) => {
+    upload.left -= 1;
+    if (upload.left > 0) return;
+    // `names.drain()` rethrows any failure.
+    names.start(() => finish(upload)).catch(() => {});
   };
-  const finish = async ({ file, root, error }: Journey<File>) => {
+  const finish = async ({ file, root, error }: FileUpload<File>) => {
     if (error !== undefined) return onFile?.(file, error);
     try {
       const contentType = file.content.type === '' ? undefined : file.content.type;
@@ -87,35 +88,35 @@ async function storeRound<File extends FileToStore>(
       onFile?.(file, undefined);
     } catch (cause) {
       const failure = toCairnError(cause, signal);
-      if (concernsAll(failure)) throw failure;
+      if (isFatal(failure)) throw failure;
       if (failure.code === 'failed_precondition') incomplete.set(file, failure);
       else onFile?.(file, failure);
     }
   };
-  async function* parts(): AsyncGenerator<Part<File>> {
+  async function* items(): AsyncGenerator<UploadItem<File>> {
     for await (const file of all) {
-      const journey: Journey<File> = { file, left: 1, root: undefined, error: undefined };
+      const upload: FileUpload<File> = { file, left: 1, root: undefined, error: undefined };
       try {
-        for await (const part of partsOf(journey)) {
-          journey.left += 1;
-          yield part;
+        for await (const item of itemsOf(upload)) {
+          upload.left += 1;
+          yield item;
         }
       } catch (error) {
-        journey.error = sourceError(error);
+        upload.error = sourceError(error);
       }
-      settle(journey);
+      settle(upload);
     }
   }
-  // Until a file has its name, nothing else needs its chunks.
+  // Hold the chunks: nothing references them until the file has a name.
   const release = await (await blobs.retention()).holdParts({ signal });
   try {
-    await blobs.putMany(parts(), {
+    await blobs.putMany(items(), {
       asParts: true,
       signal,
-      onOutcome({ of: journey, isContent, digest }, outcome) {
-        if (outcome.status === 'failed') journey.error ??= outcome.error;
+      onOutcome({ of: upload, isContent, digest }, outcome) {
+        if (outcome.status === 'failed') upload.error ??= outcome.error;
         else if (isContent) onBytes?.(digest.size, outcome.status);
-        settle(journey);
+        settle(upload);
       },
     });
     await names.drain();
@@ -125,16 +126,16 @@ async function storeRound<File extends FileToStore>(
   return incomplete;
 }
 
-/** The chunks of a file, then the nodes of its manifest. */
-async function* partsOf<File extends FileToStore>(journey: Journey<File>): AsyncGenerator<Part<File>> {
+/** Yields a file's chunks, then its manifest nodes. */
+async function* itemsOf<File extends FileToStore>(upload: FileUpload<File>): AsyncGenerator<UploadItem<File>> {
   const chunks: Chunk[] = [];
-  for await (const { bytes, digest, sha256 } of fileChunks(journey.file.content)) {
+  for await (const { bytes, digest, sha256 } of fileChunks(upload.file.content)) {
     chunks.push({ digest, sha256 });
-    yield { of: journey, isContent: true, digest, open: () => bytes };
+    yield { of: upload, isContent: true, digest, open: () => bytes };
   }
   for (const { digest, bytes } of manifestOf(chunks, digestOf)) {
-    journey.root = digest.hash;
-    yield { of: journey, isContent: false, digest, open: () => bytes };
+    upload.root = digest.hash;
+    yield { of: upload, isContent: false, digest, open: () => bytes };
   }
 }
 
@@ -142,8 +143,8 @@ function digestOf(bytes: Uint8Array): Digest {
   return toDigest(browserEngine.hash(bytes), bytes.length);
 }
 
-/** Whether every other file would meet this error, too. */
-function concernsAll(error: CairnError): boolean {
+/** True if the error would affect every other file too. */
+function isFatal(error: CairnError): boolean {
   const ends = ['canceled', 'unauthenticated', 'permission_denied', 'no_space', 'no_node', 'overloaded', 'storage'];
   return isBrokenConnection(error) || ends.includes(error.code);
 }

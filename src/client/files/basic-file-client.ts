@@ -1,5 +1,5 @@
-// Files by name and version: what the clients for Node and for browsers have in common. Uploads use sessions, of which
-// every step may be repeated. So uploads survive lost connections and restarts, and a name may have any characters.
+// The base of the Node and browser file clients. Uploads use sessions in which every step can be retried, so they
+// survive lost connections and server restarts. Sessions also allow any character in a name.
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
@@ -24,23 +24,23 @@ import type {
   UploadedFile,
 } from './file-shapes.js';
 import { type FileCalls, filePath, jsonBody, query } from './http-call.js';
-import { PartGatherer } from './part-buffer.js';
+import { PartBuffer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
 
 export interface UploadFileOptions {
   readonly contentType?: string | undefined;
-  /** `fail`: throw `already_exists` if the name is taken, instead of adding a version. */
+  /** With `fail`, an existing name throws `already_exists`. The default, `version`, adds a version. */
   readonly ifExists?: 'version' | 'fail' | undefined;
-  /** On how many servers of a cluster all of it must be. `failed_precondition` for more than keep a file. */
+  /** The minimum number of replicas to wait for. Above the replication factor, throws `failed_precondition`. */
   readonly copiesMin?: number | undefined;
-  /** Called with the number of bytes that are durable, whenever it has grown. */
+  /** Called with the total number of durable bytes whenever it increases. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface DownloadFileOptions {
   readonly version?: number | undefined;
-  /** First byte, and number of bytes; without `length`, to the end. */
+  /** The offset of the first byte. Without `length`, the download continues to the end of the file. */
   readonly start?: number | undefined;
   readonly length?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -49,7 +49,7 @@ export interface DownloadFileOptions {
 export interface BasicFileClientDeps<Session> {
   readonly calls: FileCalls;
   readonly random: Random;
-  /** `sender` is the name that the session's requests give themselves. */
+  /** `sender` identifies the session object in its requests. */
   openSession(state: SessionState, sender: string): Session;
   /** Called for each file that has changed. */
   readonly onChange?: ((fileId: string) => void) | undefined;
@@ -66,7 +66,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     this.#deps = deps;
   }
 
-  /** Stores bytes, text as UTF-8, or a file of a web page, under a name. */
+  /** Stores bytes, a string (as UTF-8) or a `Blob` under a name. */
   async upload(name: string, content: BytesInput | Blob, options?: UploadFileOptions): Promise<UploadedFile> {
     if (content instanceof Blob) {
       const contentType = content.type === '' ? undefined : content.type;
@@ -89,20 +89,20 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.#resume(await this.createUploadSession(name, size, options), pieces, options);
   }
 
-  /** Continues a session and completes it. `content` begins with the first byte that the server does not have. */
+  /** Resumes and completes an upload session. `content` must start at `session.uploadedSize`. */
   async resume(session: Session, content: ContentInput, options: UploadFileOptions = {}): Promise<UploadedFile> {
     return this.#resume(session, piecesArgument(content, 'content'), options);
   }
 
   #resume(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
-    // The content may stall, and does not see the signal.
+    // The content stream may stall, and it does not observe the signal.
     return this.#deps.calls.pending.run(signal, (linked) =>
       unlessCanceled(this.#send(session, content, { onProgress, signal: linked }), linked),
     );
   }
 
   async #send(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
-    const parts = new PartGatherer(limits.filePartBytes);
+    const parts = new PartBuffer(limits.filePartBytes);
     const send = async (part: Uint8Array) => {
       await session.uploadChunk(part, signal);
       onProgress?.(session.uploadedSize);
@@ -125,7 +125,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
       ...{ file_name: stringArgument(name, 'name'), file_size: size, chunk_size: chunkSize, content_type: contentType },
       ...{ if_exists: ifExists, sender },
     };
-    // If the call is repeated, a session may be left over, which nobody uses and which expires.
+    // A retry may leave an unused session behind, which expires.
     const { body, headers } = jsonBody(request);
     const wanted = copiesMin === undefined ? headers : { ...headers, 'cairn-copies': copiesMin };
     const sent = { body, headers: wanted, signal };
@@ -134,8 +134,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /**
-   * Makes a file, or its next version, of chunks that are stored already, by the digest of their manifest. If the latest
-   * version has this content, it stays the latest. Throws `failed_precondition` if some of it is missing.
+   * Creates a file or a new version from chunks that are already stored, given their manifest digest. Adds no version
+   * if the latest one has the same content. Throws `failed_precondition` if any of the content is missing.
    */
   async addStored(
     name: string,
@@ -155,19 +155,19 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return stored;
   }
 
-  /** One page of the uploads that are not complete. */
+  /** Returns one page of incomplete uploads. */
   async listUploadSessions({ page, pageSize }: PageQuery = {}): Promise<Session[]> {
     const path = `/api/v1/uploads${query({ page, page_size: pageSize })}`;
     const { uploads } = await this.#deps.calls.data<{ uploads: SessionState[] }>(get(path));
     return uploads.map((state) => this.#deps.openSession(state, uniqueName(this.#deps.random)));
   }
 
-  /** Throws `not_found` if there is no such file or version. */
+  /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
   async info(fileId: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
     return this.#deps.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));
   }
 
-  /** Sorted by the bytes of their names. */
+  /** Returns one page of files, sorted bytewise by name. */
   list({
     prefix,
     page,
@@ -178,7 +178,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.#deps.calls.data(get(`/api/v1/files${query({ prefix, page, page_size: pageSize })}`));
   }
 
-  /** The files and folders right below a prefix, such as `photos/`, that come behind a name. A slash in names ends a folder. */
+  /** Lists the files and folders directly under `prefix`, such as `photos/`, starting after the name `after`. */
   folder({
     prefix,
     after,
@@ -191,10 +191,10 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.#deps.calls.data(get(`/api/v1/folders${query({ prefix, after, page_size: pageSize })}`));
   }
 
-  /** The file that has exactly this name. */
+  /** Returns the file with exactly this name, or undefined. */
   async find(name: string): Promise<FileEntry | undefined> {
     const { files } = await this.list({ prefix: name, pageSize: 1 });
-    // Of all names with this prefix, the name itself comes first.
+    // An exact match sorts before every other name with this prefix.
     return files.find(({ file_name }) => file_name === name);
   }
 
@@ -206,7 +206,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.#deps.calls.data(get(path));
   }
 
-  /** Makes an earlier version the newest. */
+  /** Restores an earlier version as the latest one. */
   async restore(fileId: string, version: number): Promise<FileDetails> {
     this.#deps.onChange?.(fileId);
     const path = `${filePath(fileId)}/versions/${version}/restore`;
@@ -214,8 +214,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /**
-   * Removes the versions that the rule does not keep, and yields them, the newest first; with `dryRun` it removes
-   * nothing. The newest version of all stays. Throws `invalid_argument` for a rule that keeps nothing.
+   * Removes the versions that the retention rule does not keep, and yields them newest first. With `dryRun`, removes
+   * nothing. The latest version is always kept. Throws `invalid_argument` for a rule that keeps nothing.
    */
   async *prune(
     fileId: string,
@@ -228,14 +228,14 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     for (let more = true; more; ) {
       const request = jsonBody({ ...rule, dry_run: dryRun, before });
       const call = { method: 'POST', path, isIdempotent: dryRun, ...request } as const;
-      const answer = await this.#deps.calls.data<{ versions: FileDetails[]; more: boolean }>(call);
-      yield* answer.versions;
-      before = answer.versions.at(-1)?.version;
-      more = answer.more;
+      const response = await this.#deps.calls.data<{ versions: FileDetails[]; more: boolean }>(call);
+      yield* response.versions;
+      before = response.versions.at(-1)?.version;
+      more = response.more;
     }
   }
 
-  /** Deletes a file with all its versions. Throws `not_found` if there is none. */
+  /** Deletes a file and all its versions. Throws `not_found` if it does not exist. */
   async delete(fileId: string): Promise<void> {
     this.#deps.onChange?.(fileId);
     const path = filePath(fileId);

@@ -1,5 +1,5 @@
-// Many files in one request. Uploads go as one form, with a result for each file. Downloads come as the parts of
-// one answer, with an error for each file that cannot be had. Both are streams, with one file under way at a time.
+// Batch uploads and downloads of files. An upload is one multipart form, with a result per file. A download is one
+// multipart response, with content or an error per file. Both stream one file at a time.
 
 import { parse } from 'content-disposition';
 import { CairnError } from '../../base/errors.js';
@@ -12,19 +12,21 @@ import type { HttpCaller } from './http-caller.js';
 import { piecesOf, textOf } from './read-body.js';
 import { type ErrorBody, errorOfItem } from './response-error.js';
 
-/** What became of one file of a batch: it is stored, or it is not. */
+/** The result for one file of a batch upload. */
 export type BatchUploaded =
   | { readonly fileName: string; readonly stored: UploadedFile; readonly error?: undefined }
   | { readonly fileName: string; readonly stored?: undefined; readonly error: CairnError };
 
-/** One file of a batch, or why it cannot be had. */
+/** One file of a batch download, or its error. */
 export type BatchDownloaded =
   | {
       readonly fileId: string;
-      /** The name to save it under, as the server proposes it: what its name has after the last slash. */
+      /** The server's suggested download name: the last path segment of the file name. */
       readonly fileName: string;
       readonly fileSize: number;
-      /** Throws `corrupt` if it differs from its manifest. Must be read before the next file is asked for; the rest is skipped then. */
+      /**
+       * Throws `corrupt` on a manifest mismatch. Read it before advancing to the next file, which discards the rest.
+       */
       readonly content: AsyncIterable<Uint8Array>;
       readonly error?: undefined;
     }
@@ -42,19 +44,19 @@ export interface BatchCall {
   readonly signal?: AbortSignal | undefined;
 }
 
-type ItemAnswer = { readonly file_name: string } & (
+type ItemResult = { readonly file_name: string } & (
   | (ErrorBody & { readonly data?: undefined })
   | { data: UploadedFile }
 );
 
-/** Sends a form with files of these names; the results are in the same order. The request is never repeated. */
+/** Uploads a form and returns the results in the order of `names`. The request is never retried. */
 export async function uploadForm(
   caller: HttpCaller,
   names: readonly string[],
   form: Form,
   { ifExists = 'version', signal }: BatchCall,
 ): Promise<BatchUploaded[]> {
-  const { results } = await caller.data<{ results: readonly ItemAnswer[] }>({
+  const { results } = await caller.data<{ results: readonly ItemResult[] }>({
     method: 'POST',
     path: `/api/v1/files/batch?if_exists=${ifExists}`,
     headers: { 'content-type': form.contentType },
@@ -62,7 +64,7 @@ export async function uploadForm(
     isIdempotent: false,
     signal,
   });
-  if (results.length !== names.length) throw wrongNumber();
+  if (results.length !== names.length) throw itemCountMismatch();
   return results.map((result, i) =>
     result.data === undefined
       ? { fileName: names[i]!, error: errorOfItem(result) }
@@ -71,8 +73,8 @@ export async function uploadForm(
 }
 
 /**
- * The files in the order asked for. Leaving the loop closes the connection. Servers before 0.3.0 do not name the manifest of a part,
- * which then cannot be checked: the generator stops there, and returns the ids that are left.
+ * Yields the files in request order. Leaving the loop closes the connection. Servers before 0.3.0 omit the manifest of
+ * each part, so it cannot be verified: the generator then stops and returns the remaining ids.
  */
 export async function* downloadParts(
   caller: HttpCaller,
@@ -90,17 +92,17 @@ export async function* downloadParts(
     body.destroy();
     throw foreignContent(type);
   }
-  const reader = new MultipartReader(piecesOf(body, signal), boundary, brokenOff);
+  const reader = new MultipartReader(piecesOf(body, signal), boundary, interrupted);
   try {
     for (const [index, fileId] of fileIds.entries()) {
       const part = await reader.next();
-      if (part === undefined) throw wrongNumber();
+      if (part === undefined) throw itemCountMismatch();
       const item = await itemOf(fileId, part, deps);
       if (item === undefined) return fileIds.slice(index);
       yield item;
     }
-    // After the last part only the end may follow, which shows that the answer was whole.
-    if ((await reader.next()) !== undefined) throw wrongNumber();
+    // Read the closing boundary, which shows that the response is complete.
+    if ((await reader.next()) !== undefined) throw itemCountMismatch();
     return [];
   } finally {
     reader.stop();
@@ -108,8 +110,8 @@ export async function* downloadParts(
   }
 }
 
-function brokenOff(how: string): CairnError {
-  return new CairnError('unavailable', `the answer broke off: ${how}`);
+function interrupted(how: string): CairnError {
+  return new CairnError('unavailable', `the response was interrupted: ${how}`);
 }
 
 async function itemOf(fileId: string, { headers, body }: Part, deps: CheckDeps): Promise<BatchDownloaded | undefined> {
@@ -125,6 +127,6 @@ async function itemOf(fileId: string, { headers, body }: Part, deps: CheckDeps):
   return { fileId, fileName, fileSize: Number(headers.get('content-length')), content: checked() };
 }
 
-function wrongNumber(): CairnError {
-  return new CairnError('internal', 'the answer has not as many items as the question');
+function itemCountMismatch(): CairnError {
+  return new CairnError('internal', 'the response has a different number of items than the request');
 }

@@ -1,6 +1,7 @@
-// Checks the download of a whole file against its manifest, chunk by chunk. The entity tag of a download is the manifest's hash, and
-// the manifest's nodes are blobs, so a version that is stored meanwhile cannot mix in. A server sends a short manifest along on
-// request; otherwise each node costs one request, and covers 512 chunks. Memory holds one node of each level, and one chunk.
+// Verifies a whole-file download against its manifest, chunk by chunk. The download's ETag is the manifest hash and the
+// manifest nodes are immutable blobs, so a concurrently stored version cannot be mixed in. The server inlines a small
+// manifest on request; otherwise each node (512 chunks) costs one request. Memory use is one node per level plus one
+// chunk.
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
@@ -22,18 +23,18 @@ export interface NamedManifest {
 export interface CheckDeps {
   readonly engine: HashEngine;
   readonly signal: AbortSignal | undefined;
-  /** Sends a request, which must not wait for the connection of the download. */
+  /** Sends a request. It must not queue behind the download's connection. */
   call(call: HttpCall): Promise<{ readonly body: AsyncIterable<Uint8Array> }>;
 }
 
 type Header = (name: string) => string | null | undefined;
 
-const proxyHint = 'if a proxy is in the way, it must pass /blobs on';
+const proxyHint = 'any proxy must forward /blobs';
 
-/** Asks the server to send a short manifest with the file. */
+/** Asks the server to inline a small manifest in the response. */
 export const wantsManifest = { 'cairn-want-manifest': '1' } as const;
 
-/** The manifest that the headers of a download name. Proxies may weaken an entity tag, extend it, or drop it. */
+/** Extracts the manifest from a download's headers. Proxies may weaken, extend or drop the ETag. */
 export function manifestNamedBy(header: Header): NamedManifest | undefined {
   const [hash] = /blake3:[0-9a-f]{64}/.exec(header('etag') ?? '') ?? [];
   return hash === undefined ? undefined : { root: parseHash(hash), inline: header('cairn-manifest') ?? undefined };
@@ -46,26 +47,27 @@ export function refuseForeignContent(header: Header): void {
 }
 
 export function foreignContent(contentType: string): CairnError {
-  return new CairnError('corrupt', `the response is ${contentType}, not stored content: does a proxy want a login?`);
+  return new CairnError('corrupt', `the response is ${contentType}, not stored content: does a proxy require a login?`);
 }
 
 /**
- * Reads the root of a manifest, and returns a function that passes the file's bytes on once they are checked. That function throws
- * `corrupt` at the first chunk that differs. Of a chunk above `heldBackBytesMax`, only the end waits for the check.
+ * Reads the manifest root and returns a stream transform that yields only verified bytes. The transform throws
+ * `corrupt` at the first mismatching chunk. For a chunk above `heldBackBytesMax`, only the tail is withheld until the
+ * check.
  */
 export async function openFileCheck(
   manifest: NamedManifest | undefined,
   deps: CheckDeps,
 ): Promise<(pieces: AsyncIterable<Uint8Array>) => AsyncGenerator<Uint8Array>> {
   if (manifest === undefined) {
-    throw new CairnError('corrupt', 'the download cannot be checked: does a proxy remove its ETag header?');
+    throw new CairnError('corrupt', 'the download cannot be verified: does a proxy remove its ETag header?');
   }
   const { root, inline } = manifest;
   const checkedNode = (hash: BlobHash, node: Uint8Array): Uint8Array => {
     if (hashesEqual(deps.engine.hash(node), hash)) return node;
     throw new CairnError(
       'corrupt',
-      `the server sent other bytes than ${formatHash(hash)}, the file's manifest; ${proxyHint}`,
+      `the data from the server does not match the file's manifest ${formatHash(hash)}; ${proxyHint}`,
     );
   };
   const rootNode = checkedNode(root, inline === undefined ? await fetchNode(root, deps) : fromBase64(inline));
@@ -130,7 +132,7 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
             cause,
           });
         }
-        const reason = 'was the file deleted, or does a proxy not pass /blobs on?';
+        const reason = 'was the file deleted, or does a proxy not forward /blobs?';
         throw new CairnError('corrupt', `the file's manifest ${formatHash(hash)} is missing: ${reason}`, { cause });
       },
     );
@@ -140,7 +142,7 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
       for await (const piece of piecesOf(body, signal)) {
         pieces.push(piece);
         length += piece.length;
-        // Its hash will not match.
+        // Too long for a node. The caller's hash check will reject it.
         if (length > limits.manifestNodeBytesMax) break;
       }
       return concatBytes(pieces);
@@ -150,7 +152,7 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
   }
 }
 
-/** Invalid text gives no bytes, which match no manifest. */
+/** Returns no bytes for invalid input, which then fails the hash check. */
 function fromBase64(text: string): Uint8Array {
   try {
     return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));

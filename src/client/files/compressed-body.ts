@@ -1,11 +1,11 @@
-// Compresses the bodies of requests, for clients that were told to.
+// Request body compression, for clients that enable it.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { limits } from '../../base/limits.js';
 import type { SentBody } from './http-call.js';
 
-/** The same bytes, compressed where that makes them shorter. */
+/** Compresses the body with gzip if that makes it smaller. */
 export async function compressed(sent: SentBody): Promise<SentBody> {
   if (sent.body.length < limits.fileCompressBytesMin) return sent;
   const shorter = await promisify(gzip)(sent.body, { level: 1 });

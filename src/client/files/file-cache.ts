@@ -1,5 +1,4 @@
-// What is known of files, for as many of them as fit; the one looked at longest ago
-// is dropped first. Whoever uses an entry must ask the server whether it still holds.
+// An LRU cache of file details. Callers must revalidate an entry with the server by its ETag.
 
 export class FileCache<Info> {
   readonly #entries = new Map<string, { readonly etag: string; readonly info: Info }>();

@@ -1,4 +1,4 @@
-// Files by name and version, on any of several servers: the client of the LumeoFS API, as Node has it.
+// The file client for Node: versioned, named files over the LumeoFS API, with failover between servers.
 
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
@@ -30,34 +30,34 @@ import { filePath, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
 import { dataOf, piecesOf } from './read-body.js';
 import { rangeHeader } from './requested-range.js';
-import { partOfAnswer } from './response-range.js';
+import { rangeOfResponse } from './response-range.js';
 import { type ReadFrom, ResumableSession } from './resumable-session.js';
 import { resumableUpload } from './resumable-upload.js';
 import { type OpenedDownload, resumedDownload } from './resumed-download.js';
 
 export interface FileClientOptions extends Credentials, Timeouts {
-  /** `HOST:PORT` or URLs; if one does not answer, the next is asked. */
+  /** `HOST:PORT` or URLs. The client fails over to the next one if a server does not respond. */
   readonly addresses: readonly string[];
-  /** The most connections to each address; as many again may fetch manifests for downloads. */
+  /** The maximum number of connections per address; 16 by default. Manifests use a second pool of this size. */
   readonly maxConnections?: number | undefined;
-  /** Remember the details of files, and only ask the server whether they still hold. Off by default. */
+  /** Caches file details, and revalidates them with conditional requests. Off by default. */
   readonly enableCache?: boolean | undefined;
-  /** The most files whose details are remembered. */
+  /** The maximum number of files in the cache; 1,000 by default. */
   readonly cacheSize?: number | undefined;
-  /** Send gzip, and ask for it on whole downloads. Off by default. */
+  /** Uses gzip for uploads and whole-file downloads. Off by default. */
   readonly compression?: boolean | undefined;
 }
 
-/** What became of chunks that were to be recovered. */
+/** The result of a chunk recovery. */
 export interface RecoveredChunks {
   readonly verified_chunks: number;
-  /** Copies that were missing or damaged, and were made again. */
+  /** The number of missing or damaged replicas that were repaired. */
   readonly mended_copies: number;
-  /** Ids of the chunks of which no whole copy is left. */
+  /** The ids of chunks with no intact replica. */
   readonly lost_chunks: readonly string[];
 }
 
-/** How far blobs are with moving between the nodes of a cluster. The counts are estimates. */
+/** The progress of rebalancing blobs between nodes. The counts are estimates. */
 export interface RebalanceStatus {
   readonly status: 'idle' | 'running' | 'completed';
   readonly migrated_chunks: number;
@@ -68,7 +68,7 @@ interface OpenedFile extends OpenedDownload {
   readonly manifest: NamedManifest | undefined;
 }
 
-/** Servers of this API compress only for clients that say that they prefer gzip to plain bytes. */
+/** The server compresses only if the client prefers gzip to identity. */
 const acceptsGzip = 'gzip, identity;q=0.5';
 
 const json = (path: string, signal?: AbortSignal) => ({ method: 'GET', path, isIdempotent: true, signal }) as const;
@@ -80,7 +80,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #cache: FileCache<FileDetails>;
   readonly #compression: boolean;
 
-  /** Throws `invalid_argument` for an address that is not valid. */
+  /** Throws `invalid_argument` for an invalid address. */
   constructor(
     {
       enableCache = false,
@@ -119,8 +119,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * Stores content that can be read again, from any byte on. Continues an upload of it that was
-   * broken off, if the checksums of what the server has match the beginning of this content.
+   * Stores content that can be reread from any offset. Resumes an interrupted upload if the checksums of its stored
+   * chunks match the start of this content.
    */
   async uploadResumable(
     name: string,
@@ -135,7 +135,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       create: () => this.createUploadSession(name, size, options),
       send: async (session) => {
         options.onProgress?.(session.uploadedSize);
-        // What is compressed first has to be in memory.
+        // Compression needs each part in memory.
         if (this.#compression) return this.resume(session, read(session.uploadedSize), options);
         await session.uploadRest(read, options);
         return this.resume(session, [], options);
@@ -143,15 +143,15 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     });
   }
 
-  /** Stores an ordinary file of this machine, as `uploadResumable` does. Throws `invalid_argument` if it cannot be read. */
+  /** Stores a regular local file, resuming like `uploadResumable`. Throws `invalid_argument` if it is unreadable. */
   async uploadFile(name: string, path: string, options?: UploadFileOptions): Promise<UploadedFile> {
     const { size } = await ordinaryFile(path);
     return this.uploadResumable(name, size, (start) => readFileFrom(path, start, size), options);
   }
 
   /**
-   * Stores up to a thousand files with one request, and returns for each, in order, what became of it. If a stream fails, the
-   * connection is lost or the signal is aborted, the whole call fails; files before the one under way may have been stored.
+   * Stores up to 1,000 files in one request, and returns their results in order. If a stream fails, the connection is
+   * lost or the signal is aborted, the whole call fails, but earlier files may have been stored.
    */
   async uploadBatch(files: readonly NamedContent[], call: BatchCall = {}): Promise<BatchUploaded[]> {
     if (!Array.isArray(files)) throw wrongType('files', 'an array', files);
@@ -165,8 +165,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * Has servers make the missing and damaged copies of chunks again, and waits for the end of that; for admins. Throws `not_found` when
-   * no server has one of the chunks.
+   * Repairs the missing and damaged replicas of chunks, and waits until that is done. Requires the admin role. Throws
+   * `not_found` if no server has one of the chunks.
    */
   async recoverChunks(chunks: readonly HashInput[], signal?: AbortSignal): Promise<RecoveredChunks> {
     const request = jsonBody({
@@ -182,7 +182,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     return task;
   }
 
-  /** Starts to count the moves that are due, and limits their rate until they are done. Needs the admin role. */
+  /** Starts tracking the pending moves, and rate-limits them until they are done. Requires the admin role. */
   startRebalance({
     bytesPerSecond,
     signal,
@@ -205,8 +205,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * The bytes as they come. A whole file is checked against its manifest, and the stream fails with `corrupt` if it differs; a
-   * range is not checked. The caller must read the stream to its end, or destroy it.
+   * Streams a file or a range. A whole file is verified against its manifest, and the stream fails with `corrupt` on a
+   * mismatch. A range is not verified. The caller must consume or destroy the stream.
    */
   async downloadStream(fileId: string, options: DownloadFileOptions = {}): Promise<Readable> {
     const { version, start = 0, length, signal } = options;
@@ -214,7 +214,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const { body, manifest } = await this.#open(fileId, options, undefined);
     if (start !== 0 || length !== undefined) return body;
     if (manifest === undefined) {
-      // A proxy has dropped the entity tag, so the response does not say which version it is.
+      // A proxy dropped the ETag, so the response does not identify its version.
       body.destroy();
       return Readable.from(this.downloadAll(await this.info(fileId, { version }), { signal }), { objectMode: false });
     }
@@ -227,7 +227,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     }
   }
 
-  /** Throws `conflict` if the content has another entity tag than `tag`. */
+  /** Throws `conflict` if the content's ETag differs from `tag`. */
   async #open(
     fileId: string,
     { version, start = 0, length, signal }: DownloadFileOptions,
@@ -236,33 +236,32 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const part = { start, length };
     const isWhole = start === 0 && length === undefined;
     const headers = {
-      // Only whole files are compressed, because ranges count the plain bytes.
+      // Only whole files are compressed, because ranges refer to uncompressed offsets.
       ...(this.#compression && isWhole && { 'accept-encoding': acceptsGzip }),
       ...(isWhole && wantsManifest),
       ...(tag !== undefined && { 'if-range': tag }),
       ...rangeHeader(part),
     };
     const path = `${filePath(fileId)}${query({ version })}`;
-    const answer = await this.#caller.call({ ...json(path, signal), headers });
-    // A weak tag means the same content, compressed on the way.
-    const found = answer.headers.etag?.replace(/^W\//, '');
-    const header = (name: string) => answer.headers[name] as string | undefined;
+    const response = await this.#caller.call({ ...json(path, signal), headers });
+    // A weak ETag means the same content, compressed in transit.
+    const found = response.headers.etag?.replace(/^W\//, '');
+    const header = (name: string) => response.headers[name] as string | undefined;
     try {
       refuseForeignContent(header);
-      if (tag !== undefined && found !== tag)
-        throw new CairnError('conflict', 'the file has changed while it was read');
+      if (tag !== undefined && found !== tag) throw new CairnError('conflict', 'the file changed during the download');
     } catch (error) {
-      answer.body.destroy();
+      response.body.destroy();
       throw error;
     }
-    return { body: partOfAnswer(answer, part), tag: found, manifest: manifestNamedBy(header) };
+    return { body: rangeOfResponse(response, part), tag: found, manifest: manifestNamedBy(header) };
   }
 
   #checkDeps(signal: AbortSignal | undefined): CheckDeps {
     return { engine: hashEngine, signal, call: (call) => this.#caller.call({ ...call, servesDownload: true }) };
   }
 
-  /** What `downloadStream` brings, in one piece of memory. */
+  /** Like `downloadStream`, but returns the content in one buffer. */
   async download(fileId: string, options?: DownloadFileOptions): Promise<Buffer> {
     const pieces: Uint8Array[] = [];
     const body = await this.downloadStream(fileId, options);
@@ -271,14 +270,14 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * All bytes of a version that `info` or `list` has described, checked against its manifest: `corrupt` if they differ. If a
-   * connection breaks, the download resumes where it broke. Leaving the loop closes the connection.
+   * Streams the version that `info` or `list` returned, verified against its manifest (`corrupt` on a mismatch).
+   * Resumes if the connection breaks. Leaving the loop closes the connection.
    */
   async *downloadAll(
     file: FileEntry & Pick<FileDetails, 'manifest'>,
     { signal }: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<Uint8Array> {
-    if (typeof file?.file_size !== 'number') throw wrongType('file', 'what info() returns', file);
+    if (typeof file?.file_size !== 'number') throw wrongType('file', 'the result of info()', file);
     const { file_id: fileId, version, file_size: size } = file;
     if (size === 0) return;
     const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag);
@@ -301,8 +300,9 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * Up to a thousand files with one request, in the order asked for, or the reason for each that cannot be had. Each `content` is
-   * checked as by `downloadAll`. Throws `unavailable` if the response breaks off. Leaving the loop closes the connection.
+   * Downloads up to 1,000 files in one request, and yields each file or its error in request order. Each `content` is
+   * verified as in `downloadAll`. Throws `unavailable` if the response is interrupted. Leaving the loop closes the
+   * connection.
    */
   async *downloadBatch(
     fileIds: readonly string[],
@@ -314,7 +314,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     for (const fileId of uncheckable) yield* this.#downloadAlone(fileId, signal);
   }
 
-  /** One item of a batch, by requests of its own. */
+  /** Downloads one item of a batch with separate requests. */
   async *#downloadAlone(fileId: string, signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
     refuseWhenCanceled(signal);
     const info = await this.info(fileId).catch((error: unknown) => {
@@ -330,31 +330,31 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     }
   }
 
-  /** Throws `not_found` if there is no such file or version. */
+  /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
   override async info(
     fileId: string,
     { version }: { readonly version?: number | undefined } = {},
   ): Promise<FileDetails> {
     const path = `${filePath(fileId)}/info${query({ version })}`;
     const known = version === undefined ? this.#cache.get(fileId) : undefined;
-    const answer = await this.#caller.call({ ...json(path), headers: known && { 'if-none-match': known.etag } });
-    if (answer.status === 304 && known !== undefined) {
-      answer.body.resume();
+    const response = await this.#caller.call({ ...json(path), headers: known && { 'if-none-match': known.etag } });
+    if (response.status === 304 && known !== undefined) {
+      response.body.resume();
       return known.info;
     }
-    const data = await dataOf<FileDetails>(answer);
-    const { etag } = answer.headers;
+    const data = await dataOf<FileDetails>(response);
+    const { etag } = response.headers;
     if (etag !== undefined && version === undefined) this.#cache.put(fileId, etag, data);
     return data;
   }
 
-  /** Ends all connections. Pending calls reject with `canceled`. */
+  /** Closes all connections. Pending calls reject with `canceled`. */
   close(): void {
     this.#caller.close();
   }
 }
 
-/** Destroying the stream destroys `body` first, because a generator that waits for it cannot return before. */
+/** Destroying the stream destroys `body` first, because the generator cannot return while it awaits `body`. */
 function streamOf(pieces: AsyncGenerator<Uint8Array>, body: Readable): Readable {
   return new Readable({
     read() {
@@ -372,5 +372,5 @@ function streamOf(pieces: AsyncGenerator<Uint8Array>, body: Readable): Readable 
 
 function checkBatch(count: number): void {
   if (count <= limits.batchFilesCountMax) return;
-  throw new CairnError('too_large', `a batch has at most ${limits.batchFilesCountMax} files, not ${count}`);
+  throw new CairnError('too_large', `a batch is limited to ${limits.batchFilesCountMax} files, but has ${count}`);
 }

@@ -1,11 +1,11 @@
-// The answers of the file API, with its own field names.
+// Response types of the file API, with its field names.
 
 export interface FileEntry {
   readonly file_id: string;
   readonly file_name: string;
   readonly file_size: number;
   readonly version: number;
-  /** RFC 3339: when the first version was made, and when this one was. */
+  /** When the first version was created, in RFC 3339 format. `modified_at` is the time of this version. */
   readonly created_at: string;
   readonly modified_at: string;
 }
@@ -14,14 +14,14 @@ export interface FileDetails extends FileEntry {
   readonly chunk_count: number;
   readonly replica_count: number;
   readonly content_type: string | null;
-  /** The digest of the list of chunks, which proves the content, and by which it is pinned. Undefined from version 0.1.0. */
+  /** The digest of the chunk list, used to verify and to pin the version. 0.1.0 servers omit it. */
   readonly manifest?: string;
 }
 
 export interface FolderEntries {
-  /** By name. That of a folder has a slash at its end. */
+  /** Sorted by name. Folder names end in a slash. */
   readonly entries: readonly (FileEntry | { readonly folder_name: string })[];
-  /** Whether something comes behind them. */
+  /** True if more entries follow. */
   readonly more: boolean;
 }
 
@@ -33,7 +33,7 @@ export interface StoredChunk {
 }
 
 export interface UploadedFile extends FileEntry {
-  /** The first thousand chunks. */
+  /** The first 1,000 chunks. */
   readonly chunks: readonly StoredChunk[];
   readonly chunk_count: number;
 }
@@ -42,16 +42,16 @@ export interface SessionState {
   readonly upload_id: string;
   readonly file_name: string;
   readonly file_size: number;
-  /** Bytes that are durable: where the next part begins. */
+  /** The number of durable bytes, which is the offset of the next part. */
   readonly uploaded_size: number;
   readonly chunk_size: number | null;
   readonly created_at: string;
   readonly expires_at: string;
   /** Undefined from servers that do not support `sender`. */
   readonly if_exists?: 'version' | 'fail';
-  /** The name that the last sender gave itself; null if it gave none. */
+  /** The id of the last sender, or null if it supplied none. */
   readonly sender?: string | null;
-  /** On how many servers all of it must be; null if the client did not say. */
+  /** The minimum number of replicas, or null if the client did not set one. */
   readonly copies?: number | null;
 }
 

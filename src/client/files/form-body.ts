@@ -1,4 +1,4 @@
-// Files as a form (`multipart/form-data`, RFC 7578), one after the other, produced piece by piece.
+// Encodes files as a streaming `multipart/form-data` body (RFC 7578).
 
 import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
@@ -7,7 +7,7 @@ import { stringArgument } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import { sourceError } from '../transport/error-codes.js';
 
-/** A file to be stored, of any length. A stream is first read when its turn comes. */
+/** A file to store, of any length. A stream is not read until the preceding files have been sent. */
 export interface NamedContent {
   readonly name: string;
   readonly content: ContentInput;
@@ -19,7 +19,7 @@ export interface Form {
   readonly body: AsyncIterable<Uint8Array>;
 }
 
-/** Throws `invalid_argument` for a name or a type that a form cannot carry. What a stream throws is thrown by the body. */
+/** Throws `invalid_argument` for a name or type that a form cannot carry. The body rethrows errors of the streams. */
 export function formOf(files: readonly NamedContent[], random: Random): Form {
   const boundary = uniqueName(random);
   const contents = files.map((file, index) => {
@@ -49,25 +49,28 @@ async function* pieces(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8
 
 function headOf({ name, contentType = 'application/octet-stream' }: NamedContent): string {
   if (Buffer.from(name).toString() !== name) {
-    throw new CairnError('invalid_argument', `the name ${JSON.stringify(name)} is not Unicode`);
+    throw new CairnError('invalid_argument', `the name ${JSON.stringify(name)} is not valid Unicode`);
   }
   if (/[\r\n]/.test(name)) {
-    throw new CairnError('invalid_argument', 'forms carry no names with line breaks: upload this file by itself');
+    throw new CairnError(
+      'invalid_argument',
+      'a form cannot carry a name with line breaks: upload this file separately',
+    );
   }
   if (/[^\t\x20-\x7e]/.test(contentType)) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(contentType)} is no type of a content`);
+    throw new CairnError('invalid_argument', `${JSON.stringify(contentType)} is not a valid content type`);
   }
   return [
     `Content-Disposition: form-data; name="file"; ${fileNameParameter(name)}`,
     `Content-Type: ${contentType}`,
-    // Says that `%22` in the name is not an escaped quote, as it is from browsers.
+    // Signals that `%22` in the name is literal, not a browser's escape for a quote.
     'Content-Transfer-Encoding: binary',
   ].join('\r\n');
 }
 
-/** Control characters cannot stand between quotes. Such names are written as in other headers (RFC 8187). */
+/** A quoted string cannot contain control characters, so such names use the RFC 8187 encoding. */
 function fileNameParameter(name: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects them
   if (/[\x00-\x1f\x7f]/.test(name)) return `filename*=UTF-8''${encodeURIComponent(name).replaceAll("'", '%27')}`;
   return `filename="${name.replace(/["\\]/g, '\\$&')}"`;
 }

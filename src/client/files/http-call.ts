@@ -1,4 +1,4 @@
-// Calls of the file API, as clients describe them to the object that sends them.
+// Transport-independent descriptions of file API calls.
 
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
@@ -9,16 +9,16 @@ export interface HttpCall<Body = Uint8Array> {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string | number>> | undefined;
   readonly body?: Body | undefined;
-  /** Whether the call may be made twice. */
+  /** True if the call is safe to retry. */
   readonly isIdempotent: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface FileCalls {
   readonly pending: PendingCalls;
-  /** The `data` of an answer in JSON. Rejects with the server's error. */
+  /** Returns the `data` field of a JSON response. Rejects with the server's error. */
   data<T>(call: HttpCall): Promise<T>;
-  /** As `Attempts.pause`, for callers who make a call again by themselves. */
+  /** Backs off like `Attempts.pause`, for callers with their own retry loop. */
   pause(rounds: number, signal: AbortSignal | undefined): Promise<void>;
 }
 
@@ -32,7 +32,7 @@ export function filePath(fileId: string): string {
   return `/api/v1/files/${encodeURIComponent(stringArgument(fileId, 'fileId'))}`;
 }
 
-/** A query with the fields that are not undefined. */
+/** Builds a query string, omitting undefined fields. */
 export function query(fields: Readonly<Record<string, string | number | undefined>>): string {
   const given = new URLSearchParams();
   for (const [name, value] of Object.entries(fields)) if (value !== undefined) given.set(name, `${value}`);

@@ -1,5 +1,5 @@
-// Calls of the file API over HTTP/1.1, to any of several addresses. Connections are kept, and their number is limited. A
-// call that failed on the way is repeated as attempts.ts says, if it may be made twice or if no server can have received it.
+// File API calls over HTTP/1.1, with failover and a bounded keep-alive pool. After a network error, a call is retried
+// (see attempts.ts) if it is idempotent or if no server can have received it.
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
@@ -12,41 +12,41 @@ import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Random } from '../../base/random.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf } from '../transport/address.js';
-import { Attempts, isForOthers } from '../transport/attempts.js';
+import { Attempts, needsOtherServer } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts, tlsOptions } from '../transport/connect-options.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { FileCalls, HttpCall } from './http-call.js';
-import { bodyOf, readingIntoOwnMemory } from './long-body.js';
+import { bodyOf, withOwnBuffers } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
-import { answeredError } from './response-error.js';
+import { responseError } from './response-error.js';
 
 export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Timeouts, number>> {
   /** `HOST:PORT` or URLs, in order of preference. */
   readonly addresses: readonly string[];
-  /** The most connections to each address. */
+  /** The maximum number of connections per address. */
   readonly maxConnections: number;
 }
 
 /**
- * A stream is first read when there is a connection; what it throws should be a `CairnError`. A function makes a new one for each
- * attempt.
+ * A stream is not read until the connection is open, and should throw only `CairnError`s. A function creates a new
+ * stream for each attempt.
  */
 type Body = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8Array>);
 
 interface Call extends HttpCall<Body> {
-  /** Return an answer of any status, instead of throwing from status 300 on. */
+  /** Returns the response for any status, instead of throwing for 300 and above. */
   readonly takesAnyStatus?: boolean | undefined;
-  /** A download waits for this call. It uses a second pool of connections, since downloads may hold all of the first. */
+  /** A download depends on this call. It uses a second connection pool, because downloads can exhaust the first. */
   readonly servesDownload?: boolean | undefined;
 }
 
-/** An answer with a status below 300, with 304, or with any status if the call takes that. */
-export interface HttpAnswer {
+/** A response with a status below 300, status 304, or any status with `takesAnyStatus`. */
+export interface HttpResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly address: Address;
-  /** The caller must read it to its end, or destroy it. */
+  /** The caller must consume or destroy it. */
   readonly body: Readable;
 }
 
@@ -57,7 +57,7 @@ export class HttpCaller implements FileCalls {
   readonly #pool: Pool;
   readonly #secondPool: Pool;
 
-  /** Throws `invalid_argument` for an address that is not valid. */
+  /** Throws `invalid_argument` for an invalid address. */
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
     this.#attempts = new Attempts(options.addresses.map(addressOf), options, clock, random);
@@ -71,15 +71,15 @@ export class HttpCaller implements FileCalls {
   }
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
-  call(call: Call): Promise<HttpAnswer> {
+  call(call: Call): Promise<HttpResponse> {
     const { signal } = call;
     return this.#attempts.call((address) => this.#attempt(address, call), {
-      mayRepeat: (failure) => mayRepeat(call, failure),
+      mayRetry: (failure) => mayRetry(call, failure),
       signal,
     });
   }
 
-  /** The `data` of an answer in JSON. */
+  /** Returns the `data` field of a JSON response. */
   async data<T>(call: Call): Promise<T> {
     return dataOf<T>(await this.call(call));
   }
@@ -96,7 +96,7 @@ export class HttpCaller implements FileCalls {
     }
   }
 
-  async #attempt(address: Address, call: Call): Promise<HttpAnswer> {
+  async #attempt(address: Address, call: Call): Promise<HttpResponse> {
     const { method, path, headers, body, takesAnyStatus, signal } = call;
     const { origin, host, isTls, prefix } = address;
     const pool = call.servesDownload ? this.#secondPool : this.#pool;
@@ -112,9 +112,9 @@ export class HttpCaller implements FileCalls {
       ...(signal && { signal }),
     });
     let arrived: Readable | undefined;
-    let response: IncomingMessage | undefined;
-    // Destroying the pool is not enough: a request that waits for a connection would get a new one, and a download would resume.
-    const stopListening = this.pending.onClose(() => (response ?? request).destroy(closedError()));
+    let received: IncomingMessage | undefined;
+    // Destroying the pool is not enough: a queued request would get a new connection, and a download would resume.
+    const stopListening = this.pending.onClose(() => (received ?? request).destroy(closedError()));
     request.once('close', stopListening);
     request.once('socket', (socket) => {
       const isConnected = () => socket.setTimeout(this.#options.timeoutMilliseconds);
@@ -122,39 +122,39 @@ export class HttpCaller implements FileCalls {
       else isConnected();
     });
     request.on('timeout', () => {
-      if (request.socket?.connecting === false && isOurSilence(request, arrived)) return;
-      request.destroy(new CairnError('timeout', `${host} does not answer`));
+      if (request.socket?.connecting === false && isLocalStall(request, arrived)) return;
+      request.destroy(new CairnError('timeout', `${host} is not responding`));
     });
-    const answered = new Promise<IncomingMessage>((resolve, reject) => {
+    const responded = new Promise<IncomingMessage>((resolve, reject) => {
       request.once('response', resolve);
       request.once('error', (cause) => reject(sourceFailure ?? connectionFailure(cause, address)));
     });
     let sourceFailure: unknown;
-    // If this fails, so does the request itself. After an early answer, the rest of the body has no receiver.
+    // A failure here also fails the request. After an early response, the rest of the body is not needed.
     send(request, body, (error) => {
       sourceFailure = error;
     }).catch(() => {});
-    const answer = await answered;
-    response = answer;
-    arrived = answer;
-    // Whoever goes on with an answer that broke off does so at another server.
-    answer.once('error', () => {
+    const response = await responded;
+    received = response;
+    arrived = response;
+    // A caller that resumes the interrupted response should use another server.
+    response.once('error', () => {
       if (!signal?.aborted) this.#attempts.leave(address);
     });
-    const status = answer.statusCode ?? 0;
+    const status = response.statusCode ?? 0;
     if (status >= 300 && status !== 304 && takesAnyStatus !== true) {
-      const text = await textOf(answer).catch(() => '');
-      const error = answeredError(status, text, address);
-      // The rest of a refused body has no receiver.
+      const text = await textOf(response).catch(() => '');
+      const error = responseError(status, text, address);
+      // Stop sending a body that the server has rejected.
       if (!request.writableFinished) request.destroy();
       throw error;
     }
-    arrived = bodyOf(answer);
-    const isGzip = answer.headers['content-encoding'] === 'gzip';
+    arrived = bodyOf(response);
+    const isGzip = response.headers['content-encoding'] === 'gzip';
     const content = isGzip ? gunzipped(arrived) : arrived;
-    // The stream may fail before the caller begins to read it. It throws the error then.
+    // The stream may fail before the caller starts reading. The first read then throws the error.
     content.on('error', () => {});
-    return { status, headers: answer.headers, address, body: content };
+    return { status, headers: response.headers, address, body: content };
   }
 }
 
@@ -166,16 +166,16 @@ interface Pool {
 function createPool(options: HttpCallerOptions): Pool {
   const agent = { keepAlive: true, maxSockets: options.maxConnections };
   return {
-    http: readingIntoOwnMemory(new HttpAgent(agent)),
-    https: readingIntoOwnMemory(new HttpsAgent({ ...agent, ...tlsOptions(options) })),
+    http: withOwnBuffers(new HttpAgent(agent)),
+    https: withOwnBuffers(new HttpsAgent({ ...agent, ...tlsOptions(options) })),
   };
 }
 
-/** The plain bytes of a compressed answer. If either of the two streams ends, so does the other. */
-function gunzipped(answer: Readable): Readable {
+/** Decompresses a response. Closing either stream closes the other. */
+function gunzipped(response: Readable): Readable {
   const body = createGunzip();
   // `body` reports the errors.
-  pipeline(answer, body).catch(() => {});
+  pipeline(response, body).catch(() => {});
   return body;
 }
 
@@ -189,7 +189,7 @@ async function send(
     return;
   }
   await connected(request);
-  // Without this, the error of the request would only say that it was given up.
+  // Capture the source's error. The request itself would only report an abort.
   const pieces = Readable.from(typeof body === 'function' ? body() : body, { objectMode: false }).once(
     'error',
     onSourceFailure,
@@ -197,13 +197,13 @@ async function send(
   await pipeline(pieces, request);
 }
 
-/** Whether nothing moves because the caller has not read what there is, or because its source gives nothing. */
-function isOurSilence(request: ClientRequest, answer: Readable | undefined): boolean {
-  if (answer !== undefined) return answer.readableLength > 0;
+/** True if the stall is local: the caller is not reading the response, or its source is producing nothing. */
+function isLocalStall(request: ClientRequest, response: Readable | undefined): boolean {
+  if (response !== undefined) return response.readableLength > 0;
   return !request.writableEnded && request.writableLength === 0;
 }
 
-/** Never resolves if the connection fails, which the request itself reports. */
+/** Never resolves if connecting fails. The request reports that error. */
 function connected(request: ClientRequest): Promise<void> {
   return new Promise((resolve) => {
     request.once('socket', (socket) => {
@@ -213,10 +213,10 @@ function connected(request: ClientRequest): Promise<void> {
   });
 }
 
-function mayRepeat({ body, isIdempotent }: Call, error: CairnError): boolean {
+function mayRetry({ body, isIdempotent }: Call, error: CairnError): boolean {
   if (failedToConnect(error)) return true;
   return (
-    (isForOthers(error) || (isIdempotent && (isBrokenConnection(error) || error.code === 'conflict'))) &&
+    (needsOtherServer(error) || (isIdempotent && (isBrokenConnection(error) || error.code === 'conflict'))) &&
     (body === undefined || body instanceof Uint8Array || typeof body === 'function')
   );
 }

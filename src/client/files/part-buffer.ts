@@ -1,6 +1,6 @@
-// Pieces of a stream, put together into parts of one length.
+// Regroups the pieces of a stream into fixed-size parts.
 
-export class PartGatherer {
+export class PartBuffer {
   readonly #partBytes: number;
   #part = new Uint8Array(0);
   #length = 0;
@@ -9,7 +9,7 @@ export class PartGatherer {
     this.#partBytes = partBytes;
   }
 
-  /** The parts that this piece completes. The caller must be done with each part before it asks for the next. */
+  /** Yields the parts that this piece completes. The buffer is reused, so each is valid only until the next. */
   *add(piece: Uint8Array): Generator<Uint8Array> {
     let rest = piece;
     while (rest.length > 0) {
@@ -22,7 +22,7 @@ export class PartGatherer {
     }
   }
 
-  /** What is left after the last whole part. */
+  /** Returns the bytes after the last full part. */
   rest(): Uint8Array {
     const part = this.#part.subarray(0, this.#length);
     this.#length = 0;

@@ -1,31 +1,31 @@
-// Reads the bodies of answers: short ones as a whole, files piece by piece.
+// Helpers that read response bodies: small ones in full, files as streams.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 
-/** All of a short body, as text. */
+/** Reads a small body as text. */
 export async function textOf(body: AsyncIterable<Uint8Array>): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';
   for await (const piece of body) {
     text += decoder.decode(piece, { stream: true });
     if (text.length > limits.fileResponseBytesMax) {
-      throw new CairnError('internal', `an answer has more than ${limits.fileResponseBytesMax} bytes`);
+      throw new CairnError('internal', `the response exceeds ${limits.fileResponseBytesMax} bytes`);
     }
   }
   return text + decoder.decode();
 }
 
-interface JsonAnswer {
+interface JsonResponse {
   readonly status: number;
   readonly address: Address;
   readonly body: AsyncIterable<Uint8Array>;
 }
 
-/** The `data` of an answer in JSON. Throws `unavailable` if the answer is not one of Cairn's. */
-export async function dataOf<T>({ status, address, body }: JsonAnswer): Promise<T> {
+/** Returns the `data` field of a JSON response. Throws `unavailable` if the response is not from Cairn. */
+export async function dataOf<T>({ status, address, body }: JsonResponse): Promise<T> {
   const text = await textOf(body);
   try {
     return (JSON.parse(text) as { data: T }).data;
@@ -34,7 +34,7 @@ export async function dataOf<T>({ status, address, body }: JsonAnswer): Promise<
   }
 }
 
-/** The pieces of a body. Throws `canceled` if the signal ended it, `unavailable` if it broke off. */
+/** Yields a body's pieces. Throws `canceled` if the signal aborted it, `unavailable` if it was interrupted. */
 export async function* piecesOf(
   body: AsyncIterable<Uint8Array>,
   signal: AbortSignal | undefined,
@@ -46,10 +46,10 @@ export async function* piecesOf(
   }
 }
 
-/** What has become of a body that failed so: as `piecesOf` throws it. */
+/** Converts the error of a body stream, as described for `piecesOf`. */
 export function bodyFailure(cause: unknown, signal: AbortSignal | undefined): CairnError {
   if (signal?.aborted) return new CairnError('canceled', 'canceled', { cause });
-  // A connection that has fallen silent counts as broken. All other errors that have a code keep it.
+  // An idle timeout counts as a broken connection. Other `CairnError`s keep their code.
   if (cause instanceof CairnError && cause.code !== 'timeout') return cause;
-  return new CairnError('unavailable', `the answer broke off: ${cause}`, { cause });
+  return new CairnError('unavailable', `the response was interrupted: ${cause}`, { cause });
 }

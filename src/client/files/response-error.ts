@@ -1,4 +1,4 @@
-// Turns errors of the file API back into ours: by the status and, where several codes share a status, by the error number.
+// Maps file API errors to `CairnError`s by HTTP status, and by error number where several codes share a status.
 
 import { CairnError, type ErrorCode, type ErrorSubject } from '../../base/errors.js';
 import type { Address } from '../transport/address.js';
@@ -31,14 +31,14 @@ const codes: Readonly<Record<number, ErrorCode>> = {
   507: 'no_space',
 };
 
-/** Where the number says more than the status. */
+/** Cases in which the error number is more specific than the status. */
 const codesByNumber: Readonly<Record<string, ErrorCode>> = {
   '409 1003': 'already_exists',
   '500 4003': 'storage',
   '503 2001': 'no_node',
 };
 
-/** By number, for items that have no status: the most common code of those that share the number. */
+/** Batch items have no status. Each error number maps to the most common code that uses it. */
 const codesOfItems: Readonly<Record<number, ErrorCode>> = {
   1001: 'invalid_argument',
   1002: 'not_found',
@@ -59,15 +59,15 @@ export function errorOfItem({ code, message, details }: ErrorBody): CairnError {
   return new CairnError(codesOfItems[code] ?? 'internal', message, { subject: subjectOf(details) });
 }
 
-/** The error for an answer with this status and body. `named` is the code from a header, which may say more than the body. */
-export function answeredError(status: number, text: string, address: Address, named?: string | null): CairnError {
+/** Builds the error for a response. `named` is the code from a header, which can be more specific than the body. */
+export function responseError(status: number, text: string, address: Address, named?: string | null): CairnError {
   const body = parse(text);
   if (typeof body?.code === 'string') return new CairnError(codeOfName(named ?? body.code), body.message);
   const code = codesByNumber[`${status} ${body?.code}`] ?? codes[status] ?? 'internal';
   return new CairnError(code, body?.message ?? foreignResponse(status, address), { subject: subjectOf(body?.details) });
 }
 
-/** Outside the file API, codes are words. */
+/** Outside the file API, error codes are strings. */
 type AnyErrorBody = ErrorBody | (Omit<ErrorBody, 'code'> & { readonly code: string });
 
 function parse(text: string): AnyErrorBody | undefined {
@@ -75,7 +75,7 @@ function parse(text: string): AnyErrorBody | undefined {
     const body = JSON.parse(text) as AnyErrorBody;
     return typeof body.message === 'string' ? body : undefined;
   } catch {
-    // Something on the way has answered in a format of its own.
+    // An intermediary responded in its own format.
     return undefined;
   }
 }

@@ -1,21 +1,21 @@
-// The part of a file that was asked for, as a stream.
+// Extracts the requested range from a response, as a stream.
 
 import { PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { HttpAnswer } from './http-caller.js';
-import { type AskedPart, cutOut, holdsPart } from './requested-range.js';
+import type { HttpResponse } from './http-caller.js';
+import { classifyResponse, extractRange, type RequestedRange } from './requested-range.js';
 
-/** Throws `corrupt` if the answer is something else. The stream fails with `out_of_range` if the file ends before the part. */
-export function partOfAnswer({ status, headers, body }: HttpAnswer, asked: AskedPart): Readable {
+/** Throws `corrupt` for any other range. The stream fails with `out_of_range` if the range starts past the end. */
+export function rangeOfResponse({ status, headers, body }: HttpResponse, requested: RequestedRange): Readable {
   try {
-    if (holdsPart(status, headers['content-range'], asked) === 'part') return body;
+    if (classifyResponse(status, headers['content-range'], requested) === 'part') return body;
   } catch (error) {
     body.destroy();
     throw error;
   }
-  // Also ends `body` as soon as the part is complete, or its reader breaks off.
+  // The pipeline also closes `body` when the range is complete or the reader stops.
   const cut = new PassThrough();
   // `cut` reports the errors.
-  pipeline(body, (pieces: AsyncIterable<Uint8Array>) => cutOut(pieces, asked), cut).catch(() => {});
+  pipeline(body, (pieces: AsyncIterable<Uint8Array>) => extractRange(pieces, requested), cut).catch(() => {});
   return cut;
 }

@@ -1,5 +1,5 @@
-// An upload session for content that can be read again. It can tell whether it belongs to a given content, so that an upload begun
-// by another process can be continued, and it sends parts as they are read.
+// An upload session for rereadable content. It streams parts without buffering them. It can also check whether the
+// uploaded bytes match some content, so that it can resume another process's upload.
 
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
@@ -11,7 +11,7 @@ import type { NumberedPage, ReceivedChunk, SessionState } from './file-shapes.js
 import type { HttpCaller } from './http-caller.js';
 import { octets, UploadSession, type UploadSessionDeps } from './upload-session.js';
 
-/** Gives the bytes of a file from `start` on. */
+/** Returns the content from offset `start` onwards. */
 export type ReadFrom = (start: number) => ContentInput;
 
 export interface ResumableSessionDeps extends UploadSessionDeps {
@@ -30,27 +30,28 @@ export class ResumableSession extends UploadSession {
   }
 
   /**
-   * Sends all that is missing. The parts grow as long as they take little time: each costs the server some work, and only between
-   * two of them it is known how much is durable.
+   * Uploads the remaining bytes. The part size doubles while parts complete quickly: large parts cost the server less,
+   * but durable progress is known only between parts.
    */
   async uploadRest(
     read: ReadFrom,
     { onProgress, signal }: Pick<UploadFileOptions, 'onProgress' | 'signal'> = {},
   ): Promise<void> {
-    let [most, mostEver] = [limits.filePartBytes, limits.filePartBytesMax];
+    let [partBytes, partBytesMax] = [limits.filePartBytes, limits.filePartBytesMax];
     while (this.uploadedSize < this.fileSize) {
       const begun = this.#clock.monotonic();
-      const length = Math.min(most, this.state.chunk_size ?? most, this.fileSize - this.uploadedSize);
+      const length = Math.min(partBytes, this.state.chunk_size ?? partBytes, this.fileSize - this.uploadedSize);
       try {
         await this.#sendFrom(read, length, signal);
       } catch (error) {
-        // A proxy on the way that takes shorter parts.
-        if (errorCode(error) !== 'too_large' || most === limits.filePartBytes) throw error;
-        most = mostEver = limits.filePartBytes;
+        // A proxy may limit the body size, so fall back to the initial part size.
+        if (errorCode(error) !== 'too_large' || partBytes === limits.filePartBytes) throw error;
+        partBytes = partBytesMax = limits.filePartBytes;
         continue;
       }
       onProgress?.(this.uploadedSize);
-      if (this.#clock.monotonic() - begun < limits.filePartMilliseconds) most = Math.min(2 * most, mostEver);
+      if (this.#clock.monotonic() - begun < limits.filePartMilliseconds)
+        partBytes = Math.min(2 * partBytes, partBytesMax);
     }
   }
 
@@ -69,8 +70,8 @@ export class ResumableSession extends UploadSession {
   }
 
   /**
-   * Whether the bytes that the server has are the beginning of this content, which is read only that
-   * far. Also false if that cannot be found out, or if another sender is sending at this moment.
+   * Returns true if the uploaded bytes are a prefix of `content`, which is read only that far. Returns false if that
+   * cannot be determined, or if another sender is active.
    */
   async isBeginningOf(content: ContentInput): Promise<boolean> {
     const { sender, uploaded_size: size } = this.state;
@@ -110,7 +111,7 @@ export class ResumableSession extends UploadSession {
   }
 }
 
-/** Throws `invalid_argument` if there are fewer. */
+/** Yields the first `count` bytes. Throws `invalid_argument` if the content is shorter. */
 async function* firstBytes(
   content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   count: number,
@@ -121,5 +122,5 @@ async function* firstBytes(
     left -= piece.length;
     if (left <= 0) return;
   }
-  throw new CairnError('invalid_argument', `the content has ended ${left} bytes too early`);
+  throw new CairnError('invalid_argument', `the content ended ${left} bytes early`);
 }

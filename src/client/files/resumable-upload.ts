@@ -1,5 +1,5 @@
-// An upload of content that can be read again. Of the earlier uploads that were broken off, it continues the one
-// that has most of this content. A name, a size and a time do not tell whose bytes a server has; their checksums do.
+// Uploads rereadable content, resuming the interrupted session that has the longest matching prefix. Sessions are
+// matched by chunk checksums, because name, size and time do not identify content.
 
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -12,7 +12,7 @@ export interface ResumableUpload {
   readonly ifExists: 'version' | 'fail';
   readonly copiesMin: number | undefined;
   readonly read: ReadFrom;
-  /** Uploads that are not complete. */
+  /** Lists the incomplete uploads. */
   list(): Promise<ResumableSession[]>;
   create(): Promise<ResumableSession>;
   /** Sends all bytes that the session does not have yet. */
@@ -23,15 +23,15 @@ export async function resumableUpload(upload: ResumableUpload): Promise<Uploaded
   for (let attempt = 1; ; attempt++) {
     const isLast = attempt === limits.fileUploadsCountMax;
     try {
-      return await upload.send((isLast ? undefined : await begun(upload)) ?? (await upload.create()));
+      return await upload.send((isLast ? undefined : await findResumable(upload)) ?? (await upload.create()));
     } catch (error) {
-      // Another process has continued or ended the same upload. The last attempt uses a new upload, which no other process knows.
+      // Another process resumed or ended this session. The last attempt uses a new session, to avoid the race.
       if (isLast || !['conflict', 'not_found'].includes(errorCode(error))) throw error;
     }
   }
 }
 
-async function begun({
+async function findResumable({
   name,
   size,
   ifExists,

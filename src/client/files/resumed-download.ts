@@ -1,5 +1,5 @@
-// The bytes of one version of a file, over as many connections as it takes:
-// where one breaks, the next begins. All of them must have the same entity tag.
+// Downloads one file version, resuming on a new connection after each interruption. All responses must have the same
+// ETag.
 
 import type { Readable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
@@ -8,7 +8,7 @@ import { bodyFailure } from './read-body.js';
 
 export interface OpenedDownload {
   readonly body: Readable;
-  /** The content's entity tag, if the answer has one. */
+  /** The ETag, if the response has one. */
   readonly tag: string | undefined;
 }
 
@@ -16,14 +16,17 @@ export interface ResumedDownload {
   /** The number of bytes in the file. */
   readonly size: number;
   readonly signal: AbortSignal | undefined;
-  /** Opens the bytes from `start` on; with a `tag`, only those of that tag. Repeats the call itself until there is an answer. */
+  /** Opens the content from `start`. With `tag`, the ETag must match. Retries until it gets a response. */
   open(start: number, tag: string | undefined): Promise<OpenedDownload>;
 }
 
-/** Fails as `open` does, with `unavailable` if several answers in a row break off without a byte, and with `corrupt` for too many bytes. */
+/**
+ * Fails like `open`, with `unavailable` after several consecutive responses without data, and with `corrupt` if the
+ * server sends too many bytes.
+ */
 export async function* resumedDownload({ size, signal, open }: ResumedDownload): AsyncGenerator<Uint8Array> {
   let tag: string | undefined;
-  let standstills = 0;
+  let stalls = 0;
   for (let at = 0; at < size; ) {
     const begun = at;
     const opened = await open(at, tag);
@@ -31,14 +34,14 @@ export async function* resumedDownload({ size, signal, open }: ResumedDownload):
     try {
       for await (const piece of opened.body as AsyncIterable<Uint8Array>) {
         at += piece.length;
-        if (at > size) throw new CairnError('corrupt', `the file has ${size} bytes, and more came`);
+        if (at > size) throw new CairnError('corrupt', `the file has ${size} bytes, and the server sent more`);
         yield piece;
       }
-      if (at === begun) throw new CairnError('unavailable', `the answer has no byte from ${at} on`);
+      if (at === begun) throw new CairnError('unavailable', `the response has no data at offset ${at}`);
     } catch (cause) {
       const error = bodyFailure(cause, signal);
-      standstills = at === begun ? standstills + 1 : 0;
-      if (error.code !== 'unavailable' || standstills >= limits.fileStandstillsCountMax) throw error;
+      stalls = at === begun ? stalls + 1 : 0;
+      if (error.code !== 'unavailable' || stalls >= limits.fileStandstillsCountMax) throw error;
     } finally {
       opened.body.destroy();
     }

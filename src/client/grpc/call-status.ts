@@ -1,4 +1,4 @@
-// How a gRPC call ended: from its headers and trailers, or from what became of its connection.
+// Determines the outcome of a gRPC call from its headers and trailers, or from its connection's failure.
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { CairnError, errorCodeHeader } from '../../base/errors.js';
@@ -7,14 +7,14 @@ import { connectionFailure, foreignResponse } from '../transport/connection-fail
 import { codeOfCall, codeOfHttpStatus } from '../transport/error-codes.js';
 
 export interface CallEnd {
-  /** Headers and trailers together; empty if the connection ended before. */
+  /** Headers and trailers, merged. Empty if the connection closed before any arrived. */
   readonly headers: IncomingHttpHeaders;
-  /** Why there is no status, if that is known. */
+  /** The reason that there is no status, if known. */
   readonly failure: unknown;
   readonly address: Address;
 }
 
-/** Throws unless the call ended with success. */
+/** Throws unless the call succeeded. */
 export function checkStatus({ headers, failure, address }: CallEnd): void {
   const status = headers['grpc-status'];
   if (status === '0') return;
@@ -29,12 +29,12 @@ export function checkStatus({ headers, failure, address }: CallEnd): void {
   throw connectionFailure(failure, address);
 }
 
-/** Whether an answer does not come from a gRPC server, but perhaps from something on the way to it. */
+/** True if the response is not from a gRPC server, for example a proxy's error page. */
 export function isForeign({ ':status': status, 'content-type': type }: IncomingHttpHeaders): boolean {
   return Number(status) !== 200 || type?.startsWith('application/grpc') !== true;
 }
 
-/** Trailers as gRPC-Web writes them: lines of text. */
+/** Parses gRPC-Web trailers, which are lines of text. */
 export function parseTrailers(text: Uint8Array): IncomingHttpHeaders {
   const lines = Buffer.from(text).toString('latin1').split('\r\n');
   return Object.fromEntries(
@@ -47,7 +47,7 @@ export function parseTrailers(text: Uint8Array): IncomingHttpHeaders {
   );
 }
 
-/** gRPC escapes as URLs do. */
+/** Decodes the percent-encoding of `grpc-message`. */
 function messageText(escaped: string): string {
   try {
     return decodeURIComponent(escaped);

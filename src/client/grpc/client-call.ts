@@ -1,6 +1,6 @@
-// One gRPC call on an HTTP stream: a request of one or many envelopes, and the messages of its answer, which the caller takes
-// one by one. The server is held back while a message waits to be taken. The call ends with the server's status, without
-// waiting for the stream to close, or with `canceled` as soon as the signal is aborted, whatever the connection does.
+// One gRPC call on an HTTP stream: a request of one or more envelopes, and response messages that the caller pulls. An
+// unread message pauses the stream (backpressure). The call ends when the status arrives, without waiting for the
+// stream to close. It fails with `canceled` as soon as the signal aborts, whatever the state of the connection.
 
 import { setMaxListeners } from 'node:events';
 import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
@@ -14,20 +14,20 @@ import type { CallStream, Session } from './session.js';
 interface ClientCallDeps {
   readonly headers: OutgoingHttpHeaders;
   readonly signal: AbortSignal | undefined;
-  /** How long nothing may move before the call is given up; undefined if silence only means that there is no news. */
-  readonly silenceMilliseconds: number | undefined;
-  /** Whether the answer may have more than one message. */
-  readonly isMany: boolean;
-  /** Whether it may begin without one. */
-  readonly mayBeginSilently: boolean;
+  /** The idle timeout. Undefined for calls that may be idle indefinitely. */
+  readonly idleMilliseconds: number | undefined;
+  /** True if the response is a stream of messages. */
+  readonly isStreaming: boolean;
+  /** True if the response may start with headers only. */
+  readonly mayStartEmpty: boolean;
 }
 
 export class ClientCall {
   readonly #session: Session;
   readonly #stream: CallStream;
   readonly #signal: AbortSignal | undefined;
-  readonly #mayBeginSilently: boolean;
-  readonly #isMany: boolean;
+  readonly #mayStartEmpty: boolean;
+  readonly #isStreaming: boolean;
   readonly #reader = new MessageReader();
   readonly #messages: Uint8Array[] = [];
   #headers: IncomingHttpHeaders | undefined;
@@ -35,22 +35,22 @@ export class ClientCall {
   #hasAllBytes = false;
   #isOver = false;
   #failure: unknown;
-  /** Whether the call failed at this end, not on its way. */
+  /** True if the call failed locally rather than in the network or the server. */
   #failedHere = false;
   /** Wakes the method that waits for the next event. */
   #wake: (() => void) | undefined;
 
-  /** Throws `unavailable` if the session has ended meanwhile. */
+  /** Throws `unavailable` if the session has already closed. */
   constructor(session: Session, deps: ClientCallDeps) {
-    const { headers, signal, silenceMilliseconds, isMany, mayBeginSilently } = deps;
+    const { headers, signal, idleMilliseconds, isStreaming, mayStartEmpty } = deps;
     this.#session = session;
     this.#signal = signal;
-    this.#mayBeginSilently = mayBeginSilently;
-    this.#isMany = isMany;
+    this.#mayStartEmpty = mayStartEmpty;
+    this.#isStreaming = isStreaming;
     const stream = requestOn(session, headers);
     this.#stream = stream;
     if (signal !== undefined) {
-      // Node warns of a leak when more than ten calls listen to one signal. Here that is normal, and each stops listening.
+      // Many calls can share one signal, and each removes its listener. Suppress Node's leak warning.
       setMaxListeners(0, signal);
       signal.addEventListener('abort', this.#abort);
     }
@@ -60,35 +60,35 @@ export class ClientCall {
     });
     stream.on('trailers', (received: IncomingHttpHeaders) => {
       this.#trailers = received;
-      this.#endWhenAnswered();
+      this.#endIfComplete();
     });
     stream.on('data', (piece: Buffer) => this.#take(piece));
     stream.on('end', () => {
       this.#hasAllBytes = true;
-      this.#endWhenAnswered();
-      // Node reports trailers right after the end, if there are any.
+      this.#endIfComplete();
+      // Node emits any trailers right after `end`.
       setImmediate(() => this.#end());
     });
     stream.on('error', (error: Error) => {
       this.#failure ??= error;
     });
     stream.on('close', () => this.#end());
-    if (silenceMilliseconds === undefined) return;
-    stream.setTimeout(silenceMilliseconds);
+    if (idleMilliseconds === undefined) return;
+    stream.setTimeout(idleMilliseconds);
     stream.on('timeout', () => {
-      // Nothing moves because the caller has not taken what there is, or because its source gives nothing.
-      const isOurs = this.#messages.length > 0 || (!stream.writableEnded && stream.writableLength === 0);
-      if (isOurs) stream.setTimeout(silenceMilliseconds);
-      else this.#fail(new CairnError('timeout', `${session.address.host} does not answer`));
+      // No timeout if the stall is local: the caller is not reading, or its source is producing nothing.
+      const isLocalStall = this.#messages.length > 0 || (!stream.writableEnded && stream.writableLength === 0);
+      if (isLocalStall) stream.setTimeout(idleMilliseconds);
+      else this.#fail(new CairnError('timeout', `${session.address.host} is not responding`));
     });
   }
 
-  /** Whether the server certainly has not begun with the call. */
+  /** True if the server refused the stream, and so has not started the call. */
   get wasRefused(): boolean {
     return this.#headers === undefined && this.#stream.rstCode === constants.NGHTTP2_REFUSED_STREAM;
   }
 
-  /** Whether the answer came to its end, but the trailers with the status were lost on the way. */
+  /** True if the response completed but an intermediary dropped the trailers that carry the status. */
   get lacksTrailers(): boolean {
     const headers = this.#headers;
     if (headers === undefined || this.#failure !== undefined || this.#stream.rstCode) return false;
@@ -97,22 +97,24 @@ export class ClientCall {
     );
   }
 
-  /** If the source of the envelopes throws, the call ends, and `next` throws the same error. */
+  /** If the envelope source throws, the call ends and `next` throws the same error. */
   send(envelopes: Uint8Array | RequestEnvelopes): void {
     if (envelopes instanceof Uint8Array) this.#stream.end(envelopes);
     else void this.#sendAll(envelopes);
   }
 
-  /** Resolves when the one message of an answer is whole, or the first of many is there. Rejects if the call fails first. */
+  /**
+   * Resolves when a unary response is complete, or a stream's first message arrives. Rejects if the call fails first.
+   */
   async begins(): Promise<void> {
-    while (!this.#isOver && !(this.#isMany && this.#messages.length > 0)) {
-      if (this.#mayBeginSilently && this.#headers !== undefined) return;
-      await this.#something();
+    while (!this.#isOver && !(this.#isStreaming && this.#messages.length > 0)) {
+      if (this.#mayStartEmpty && this.#headers !== undefined) return;
+      await this.#nextEvent();
     }
-    if (!this.#isMany || this.#messages.length === 0) this.#checkEnd();
+    if (!this.#isStreaming || this.#messages.length === 0) this.#checkEnd();
   }
 
-  /** The next message; undefined after the last, if the server has reported success. */
+  /** Returns the next message, or undefined after the last one if the call succeeded. */
   async next(): Promise<Uint8Array | undefined> {
     for (;;) {
       const message = this.#messages.shift();
@@ -121,18 +123,18 @@ export class ClientCall {
         return message;
       }
       if (this.#isOver) return this.#checkEnd();
-      await this.#something();
+      await this.#nextEvent();
     }
   }
 
-  /** The one message of an answer. */
+  /** Returns the message of a unary response. */
   async only(): Promise<Uint8Array> {
     const message = await this.next();
     if (message !== undefined) return message;
-    throw new CairnError('internal', 'the server answers without a message');
+    throw new CairnError('internal', 'the response has no message');
   }
 
-  /** Ends the call: the rest of the answer is not wanted. */
+  /** Cancels the call and discards the rest of the response. */
   giveUp(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -144,16 +146,16 @@ export class ClientCall {
   #checkEnd(): undefined {
     if (this.#signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: this.#signal.reason });
     if (this.#failedHere) throw this.#failure;
-    // The trailers may be here before what stands in front of them has been taken, and that is lost with the connection.
+    // Trailers can arrive before the preceding data is read. If that data was lost, ignore an OK status.
     const trailers = this.#hasAllBytes || this.#trailers?.['grpc-status'] !== '0' ? this.#trailers : undefined;
     const headers = { ...this.#headers, ...trailers };
     checkStatus({ headers, failure: this.#session.failure ?? this.#failure, address: this.#session.address });
-    if (this.#reader.isInside) throw new CairnError('internal', 'the answer ends inside a message');
+    if (this.#reader.isInside) throw new CairnError('internal', 'the response ended in the middle of a message');
     return undefined;
   }
 
   #take(piece: Buffer): void {
-    this.#session.noteRead();
+    this.#session.recordRead();
     if (this.#headers !== undefined && isForeign(this.#headers)) return;
     try {
       this.#reader.push(piece, (message, isTrailers) => {
@@ -165,8 +167,9 @@ export class ClientCall {
       return;
     }
     if (this.#messages.length === 0) return;
-    if (this.#isMany) this.#stream.pause();
-    else if (this.#messages.length > 1) this.#fail(new CairnError('internal', 'the server answers more than once'));
+    if (this.#isStreaming) this.#stream.pause();
+    else if (this.#messages.length > 1)
+      this.#fail(new CairnError('internal', 'the server sent more than one message for a unary call'));
     this.#awaken();
   }
 
@@ -176,7 +179,7 @@ export class ClientCall {
       for (let index = 0; ; index++) {
         const envelope = await envelopes.envelope(index);
         if (envelope === undefined || this.#isOver) break;
-        // The callback always comes, even if the stream is gone.
+        // The callback runs even if the stream is destroyed.
         await new Promise<void>((resolve) => this.#stream.write(envelope, () => resolve()));
       }
       this.#stream.end();
@@ -195,15 +198,15 @@ export class ClientCall {
   }
 
   /** Ends the call without waiting for the stream to close. */
-  #endWhenAnswered(): void {
+  #endIfComplete(): void {
     if (this.#hasAllBytes && (this.#trailers ?? this.#headers)?.['grpc-status'] !== undefined) this.#end();
   }
 
   #end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    // After an early answer there is nothing more to say. Ending the stream is no reset, of which servers accept
-    // only so many; but what has been written and not sent may have no reader, and then the stream is given up.
+    // After an early response, prefer ending the stream to resetting it, because servers limit resets. Reset only if
+    // buffered data remains, which the server may never read.
     if (this.#stream.writableLength > 0) this.#session.giveUp(this.#stream);
     else if (!this.#stream.writableEnded) this.#stream.end();
     this.#release();
@@ -214,7 +217,7 @@ export class ClientCall {
     this.#awaken();
   }
 
-  #something(): Promise<void> {
+  #nextEvent(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });

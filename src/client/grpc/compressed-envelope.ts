@@ -1,4 +1,4 @@
-// Compresses messages that become shorter by it, and decompresses received ones.
+// Gzip compression of gRPC messages.
 
 import { promisify } from 'node:util';
 import { gunzipSync, gzip } from 'node:zlib';
@@ -9,7 +9,7 @@ import { limits } from '../../base/limits.js';
 /** The flag of a compressed message. */
 export const compressedFlag = 1;
 
-/** The same envelope, or one with the message compressed if that makes it shorter. */
+/** Compresses the envelope's message if that makes it smaller. */
 export async function compressedEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
   if (envelope.length < limits.fileCompressBytesMin) return envelope;
   const shorter = envelopeOf(await promisify(gzip)(envelope.subarray(envelopeHeadBytes), { level: 1 }));
@@ -17,13 +17,13 @@ export async function compressedEnvelope(envelope: Uint8Array): Promise<Uint8Arr
   return shorter.length < envelope.length ? shorter : envelope;
 }
 
-/** Throws `too_large` if the result is longer than any message may be, `internal` if it is not gzip. */
+/** Throws `too_large` if the result exceeds the message size limit, `internal` if the input is not gzip. */
 export function decompressed(message: Uint8Array): Uint8Array {
   try {
     return gunzipSync(message, { maxOutputLength: limits.requestMessageBytesMax });
   } catch (cause) {
     const isLong = (cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
-    if (isLong) throw new CairnError('too_large', 'the server sends a message that is too long', { cause });
-    throw new CairnError('internal', 'the server sends gzip that is none', { cause });
+    if (isLong) throw new CairnError('too_large', 'the server sent a message that is too large', { cause });
+    throw new CairnError('internal', 'the server sent invalid gzip data', { cause });
   }
 }

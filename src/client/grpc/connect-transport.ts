@@ -1,5 +1,5 @@
-// The transport of the generated clients, over a connection of ours: it turns messages into envelopes and back, and fails
-// with `CairnError`s. Loaded with the first call that needs it, because it brings the generated code's library along.
+// Adapts our connections to the `Transport` of the generated clients: encodes and decodes messages, and fails with
+// `CairnError`s. Loaded on first use, because it imports the protobuf runtime.
 
 import {
   create,
@@ -17,28 +17,36 @@ import type { StreamedCall } from './grpc-connection.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 
 export interface StreamCalls {
-  /** Resolves when the answer begins. `next` gives its messages one by one, and undefined after the last. */
+  /** Resolves when the response starts. `next` returns each message, then undefined. */
   open(call: StreamedCall): Promise<{ next(): Promise<Uint8Array | undefined> }>;
 }
 
 /**
- * Headers and deadlines of single calls, and headers of answers, are not passed
- * on, because nothing here uses them. Without `open` there are no streams.
+ * Ignores per-call headers and deadlines, and response headers, because no caller uses them. Streaming calls require
+ * `open`.
  */
 export function transportOver({ call, open }: Pick<BlobConnection, 'call'> & Partial<StreamCalls>): Transport {
   return {
     async unary(method, signal, _timeout, _headers, input) {
-      const answer = await call(pathOf(method), encode(method.input, input), signal);
-      return { ...common(method), stream: false, message: fromBinary(method.output, answer) };
+      const response = await call(pathOf(method), encode(method.input, input), signal);
+      return { ...common(method), stream: false, message: fromBinary(method.output, response) };
     },
     async stream(method, signal, _timeout, _headers, inputs) {
-      if (open === undefined) throw new CairnError('unimplemented', `${method.name} is a stream`);
+      if (open === undefined)
+        throw new CairnError(
+          'unimplemented',
+          `streaming calls such as ${method.name} are not supported on this connection`,
+        );
       async function* envelopes() {
         for await (const input of inputs) yield encode(method.input, input);
       }
-      const answer = await open({ method: pathOf(method), envelopes: new RequestEnvelopes(envelopes, false), signal });
+      const response = await open({
+        method: pathOf(method),
+        envelopes: new RequestEnvelopes(envelopes, false),
+        signal,
+      });
       async function* messages() {
-        for (let next = await answer.next(); next !== undefined; next = await answer.next()) {
+        for (let next = await response.next(); next !== undefined; next = await response.next()) {
           yield fromBinary(method.output, next);
         }
       }
@@ -55,7 +63,7 @@ function encode<Input extends DescMessage>(input: Input, message: MessageInitSha
   try {
     return envelopeOf(toBinary(input, create(input, message)));
   } catch (cause) {
-    // The library's message names the field.
+    // The protobuf library's message names the field.
     throw new CairnError('invalid_argument', `an argument has the wrong type: ${(cause as Error).message}`, { cause });
   }
 }

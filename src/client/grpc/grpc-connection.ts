@@ -1,6 +1,6 @@
-// gRPC calls to one server. Opens a session with the first call, and another when that one takes no more
-// calls. If the server refused a call before it looked at it, as it does with calls that cross its GOAWAY, the
-// call is repeated on the new session. That is safe for any call, because the server has not begun with it.
+// gRPC calls to one server. Opens a session on the first call, and a new one when that stops accepting streams. A call
+// that the server refused, for example because it crossed a GOAWAY, is retried on the new session. That is safe for any
+// call, because the server never started it.
 
 import type { OutgoingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../base/clock.js';
@@ -9,7 +9,13 @@ import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
 import type { Call } from '../transport/blob-connection.js';
 import { authorizationOf, type ConnectOptions } from '../transport/connect-options.js';
-import { answersMany, isRepeatable, isWorthCompressing, mayBeginSilently, silenceIn } from '../transport/methods.js';
+import {
+  idleTimeoutOf,
+  isIdempotent,
+  isServerStreaming,
+  isWorthCompressing,
+  mayStartEmpty,
+} from '../transport/methods.js';
 import { ClientCall } from './client-call.js';
 import { compressedEnvelope } from './compressed-envelope.js';
 import { Http1Session } from './http1-session.js';
@@ -23,32 +29,31 @@ export interface StreamedCall {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The messages of an answer, taken one by one. */
-export type Answer = Pick<ClientCall, 'next' | 'only' | 'giveUp'>;
+/** A stream of response messages. */
+export type ResponseStream = Pick<ClientCall, 'next' | 'only' | 'giveUp'>;
 
-/** The two ways to make a call. */
 export interface GrpcCalls {
   readonly call: Call;
-  /** Resolves when the answer begins. */
-  open(call: StreamedCall): Promise<Answer>;
+  /** Starts a streaming call. Resolves when the response starts. */
+  open(call: StreamedCall): Promise<ResponseStream>;
 }
 
 type Protocol = 'grpc' | 'grpc-web' | 'grpc-web over HTTP/1.1';
 
-/** The protocol that works at an address. Connections to one address share this object, and so learn it from each other. */
+/** The protocol that works for an address. All connections to that address share this object. */
 export interface KnownProtocol {
   protocol: Protocol;
 }
 
 export class GrpcConnection implements GrpcCalls {
   readonly #credentials: OutgoingHttpHeaders;
-  readonly #silence: Readonly<Record<ReturnType<typeof silenceIn>, number | undefined>>;
-  /** The session opened last. */
+  readonly #idleTimeouts: Readonly<Record<ReturnType<typeof idleTimeoutOf>, number | undefined>>;
+  /** The most recently opened session. */
   #session: Session | undefined;
-  /** All sessions that have not ended. */
+  /** All open sessions. */
   readonly #sessions = new Set<Session>();
 
-  /** Throws `invalid_argument` for credentials that cannot be right. */
+  /** Throws `invalid_argument` for malformed credentials. */
   constructor(
     private readonly address: Address,
     private readonly clock: Clock,
@@ -57,7 +62,7 @@ export class GrpcConnection implements GrpcCalls {
   ) {
     const authorization = authorizationOf(options);
     this.#credentials = authorization === undefined ? {} : { authorization };
-    this.#silence = {
+    this.#idleTimeouts = {
       short: options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds,
       long: options.streamTimeoutMilliseconds ?? limits.clientStreamSilenceMilliseconds,
       never: undefined,
@@ -70,31 +75,32 @@ export class GrpcConnection implements GrpcCalls {
   readonly open = async (
     { method, envelopes, signal }: StreamedCall,
     headersFor?: (session: object) => Promise<Readonly<Record<string, string>>>,
-  ): Promise<Answer> => {
-    const silenceMilliseconds = this.#silence[silenceIn(method)];
+  ): Promise<ResponseStream> => {
+    const idleMilliseconds = this.#idleTimeouts[idleTimeoutOf(method)];
     const compresses = this.options.compression === true && isWorthCompressing(method);
     const sent = compresses && envelopes instanceof Uint8Array ? await compressedEnvelope(envelopes) : envelopes;
     const encodings = compresses ? { 'grpc-encoding': 'gzip', 'grpc-accept-encoding': 'gzip' } : undefined;
     for (let refusals = 0; ; refusals++) {
-      const session = this.#takingSession();
+      const session = this.#usableSession();
       const protocol = this.known.protocol;
-      // Behind a proxy, each call may be a session of its own to the server.
+      // Behind a proxy, the server may see each call on a different session.
       const own = headersFor && (await headersFor(protocol === 'grpc' ? session : {}));
       if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: signal.reason });
-      let answer: ClientCall | undefined;
+      let response: ClientCall | undefined;
       try {
         const headers = { ...this.#headersOf(method, protocol), ...encodings, ...own };
-        const about = { isMany: answersMany(method), mayBeginSilently: mayBeginSilently(method) };
-        answer = new ClientCall(session, { headers, signal, silenceMilliseconds, ...about });
-        answer.send(sent);
-        await answer.begins();
-        return answer;
+        const about = { isStreaming: isServerStreaming(method), mayStartEmpty: mayStartEmpty(method) };
+        response = new ClientCall(session, { headers, signal, idleMilliseconds, ...about });
+        response.send(sent);
+        await response.begins();
+        return response;
       } catch (error) {
-        // A session may end between its choice and its use.
-        const wasRefused = answer?.wasRefused ?? !session.takesStreams;
+        // The session can close between being selected and being used.
+        const wasRefused = response?.wasRefused ?? !session.takesStreams;
         const canRepeat = envelopes instanceof Uint8Array || envelopes.canRepeat;
-        this.#learnProtocol(session, answer, error);
-        const hasChanged = this.known.protocol !== protocol && (answer?.lacksTrailers !== true || isRepeatable(method));
+        this.#learnProtocol(session, response, error);
+        const hasChanged =
+          this.known.protocol !== protocol && (response?.lacksTrailers !== true || isIdempotent(method));
         if (!(wasRefused || hasChanged) || !canRepeat || refusals === limits.clientRefusalsCountMax) throw error;
       }
     }
@@ -106,20 +112,20 @@ export class GrpcConnection implements GrpcCalls {
     return { ...common, 'content-type': 'application/grpc-web+proto', 'x-grpc-web': '1' };
   }
 
-  #learnProtocol(session: Session, answer: ClientCall | undefined, error: unknown): void {
+  #learnProtocol(session: Session, response: ClientCall | undefined, error: unknown): void {
     if (session instanceof Http2Session && error instanceof CairnError && session.wantsHttp1(error)) {
       this.known.protocol = 'grpc-web over HTTP/1.1';
-    } else if (this.known.protocol === 'grpc' && answer?.lacksTrailers) {
+    } else if (this.known.protocol === 'grpc' && response?.lacksTrailers) {
       this.known.protocol = 'grpc-web';
     }
   }
 
-  /** Ends the sessions and all calls under way. */
+  /** Closes all sessions and their calls. */
   close(): void {
     for (const session of this.#sessions) session.destroy();
   }
 
-  #takingSession(): Session {
+  #usableSession(): Session {
     if (this.#session?.takesStreams) return this.#session;
     const session =
       this.known.protocol === 'grpc-web over HTTP/1.1'

@@ -1,5 +1,5 @@
-// Streams of calls over HTTP/1.1, for servers behind a proxy that speaks nothing else to them.
-// A call uses them like those of HTTP/2. Each stream has a connection to itself while it lasts.
+// Call streams over HTTP/1.1, for servers behind a proxy without HTTP/2. They have the same interface as HTTP/2
+// streams. Each stream occupies one connection.
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import type { OutgoingHttpHeaders } from 'node:http2';
@@ -33,8 +33,8 @@ export class Http1Session implements Session {
     return new Http1Stream(request);
   }
 
-  /** HTTP/1.1 has no windows. */
-  noteRead(): void {}
+  /** HTTP/1.1 has no flow-control windows. */
+  recordRead(): void {}
 
   giveUp(stream: CallStream): void {
     stream.close();
@@ -48,21 +48,21 @@ export class Http1Session implements Session {
 class Http1Stream extends Duplex implements CallStream {
   readonly rstCode = 0;
   readonly #request: ClientRequest;
-  #answer: IncomingMessage | undefined;
+  #response: IncomingMessage | undefined;
 
   constructor(request: ClientRequest) {
     super();
     this.#request = request;
     request.on('error', (error) => this.destroy(error));
     request.on('timeout', () => this.emit('timeout'));
-    request.on('response', (answer) => {
-      this.#answer = answer;
-      this.emit('response', { ...answer.headers, ':status': answer.statusCode });
-      answer.on('data', (piece) => {
-        if (!this.push(piece)) answer.pause();
+    request.on('response', (response) => {
+      this.#response = response;
+      this.emit('response', { ...response.headers, ':status': response.statusCode });
+      response.on('data', (piece) => {
+        if (!this.push(piece)) response.pause();
       });
-      answer.on('end', () => this.push(null));
-      answer.on('error', (error) => this.destroy(error));
+      response.on('end', () => this.push(null));
+      response.on('error', (error) => this.destroy(error));
     });
   }
 
@@ -75,7 +75,7 @@ class Http1Stream extends Duplex implements CallStream {
   }
 
   override _read(): void {
-    this.#answer?.resume();
+    this.#response?.resume();
   }
 
   override _write(piece: Uint8Array, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
@@ -88,8 +88,8 @@ class Http1Stream extends Duplex implements CallStream {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    // After a whole answer, the connection can serve the next call.
-    if (this.#answer?.complete !== true || !this.#request.writableEnded) this.#request.destroy();
+    // After a complete exchange, the connection can be reused.
+    if (this.#response?.complete !== true || !this.#request.writableEnded) this.#request.destroy();
     done(error);
   }
 }

@@ -1,6 +1,5 @@
-// One HTTP/2 session to a server, from its opening to the end of its last stream. It takes no more streams
-// once the server has said that it goes away, once the session broke, or once so many streams were given up
-// on it that servers lose patience. Further calls then need another session; those under way end on this one.
+// One HTTP/2 session. It stops accepting streams after a GOAWAY, after an error, or after so many resets that a
+// server's flood protection could trigger. Calls in flight finish here; later calls need a new session.
 
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../base/clock.js';
@@ -22,7 +21,7 @@ export class Http2Session implements Session {
   #hasSettings = false;
   #takesStreams = true;
   #streamsCount = 0;
-  #givenUpCount = 0;
+  #canceledCount = 0;
 
   constructor(
     readonly address: Address,
@@ -45,9 +44,9 @@ export class Http2Session implements Session {
       this.#takesStreams = false;
     };
     session.setTimeout(options.connectTimeoutMilliseconds ?? limits.clientConnectMilliseconds, () => {
-      // If this process was busy for that long, the connection may be open without this process having noticed.
+      // If the event loop was blocked, the `connect` event may still be queued.
       setImmediate(() => {
-        if (session.connecting) session.destroy(new CairnError('timeout', `${address.host} does not answer`));
+        if (session.connecting) session.destroy(new CairnError('timeout', `${address.host} is not responding`));
       });
     });
     session.once('connect', () => {
@@ -72,11 +71,11 @@ export class Http2Session implements Session {
   }
 
   get takesStreams(): boolean {
-    // Node reports the end of a session that broke a little later.
+    // Node emits `close` some time after a session breaks.
     return this.#takesStreams && !this.#session.closed && !this.#session.destroyed;
   }
 
-  /** Whether the call failed because the server, or a proxy before it, speaks only HTTP/1.1. */
+  /** True if the call failed because the server or its proxy supports only HTTP/1.1. */
   wantsHttp1({ cause }: CairnError): boolean {
     const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
     return !this.#hasSettings && (code === 'ERR_HTTP2_ERROR' || code === noCommonProtocol);
@@ -93,14 +92,14 @@ export class Http2Session implements Session {
     return stream;
   }
 
-  noteRead(): void {
+  recordRead(): void {
     this.#windows.read();
   }
 
   giveUp(stream: CallStream): void {
     if (stream.closed || stream.destroyed) return;
     stream.close(constants.NGHTTP2_CANCEL);
-    if (++this.#givenUpCount < limits.clientGivenUpStreamsCountMax || !this.takesStreams) return;
+    if (++this.#canceledCount < limits.clientGivenUpStreamsCountMax || !this.takesStreams) return;
     this.#takesStreams = false;
     this.#session.close();
   }
@@ -110,15 +109,15 @@ export class Http2Session implements Session {
     this.#session.destroy();
   }
 
-  /** Pings the server regularly, also without a call, so that the next call does not meet a dead connection. */
+  /** Sends keepalive pings, even when idle, so that the next call does not use a dead connection. */
   #watch(): void {
     const session = this.#session;
     const cancelPing = this.#clock.after(limits.clientPingIntervalMilliseconds, () => {
       session.off('close', cancelPing);
-      // The session emits `close` a little later.
+      // `close` is emitted some time after `destroy`.
       if (session.destroyed) return;
       const cancelEnd = this.#clock.after(limits.clientPingMillisecondsMax, () => {
-        session.destroy(new CairnError('unavailable', `${this.address.host} does not answer any more`));
+        session.destroy(new CairnError('unavailable', `${this.address.host} has stopped responding`));
       });
       session.ping(() => {
         cancelEnd();

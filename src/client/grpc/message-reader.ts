@@ -1,6 +1,5 @@
-// Reads messages from the bytes of an answer, however these are cut: a byte of flags, the length in four
-// bytes, the message. In gRPC-Web the last message holds what HTTP/2 sends as trailers. Each message is
-// copied into memory of its own, because what a connection hands out keeps a larger piece of memory alive.
+// Incremental parser for gRPC framing: a flags byte, a four-byte length, then the message. In gRPC-Web, the last
+// message holds the trailers. Each message is copied, because a view would keep the socket's larger buffer alive.
 
 import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
@@ -16,12 +15,12 @@ export class MessageReader {
   #message: Uint8Array | undefined;
   #filled = 0;
 
-  /** Whether the bytes so far end inside a message. */
+  /** True if a message is partially received. */
   get isInside(): boolean {
     return this.#headBytes > 0;
   }
 
-  /** Calls `found` for each message that is whole. Throws `too_large` for a message beyond what anybody may send. */
+  /** Calls `found` for each complete message. Throws `too_large` if one exceeds the message size limit. */
   push(piece: Uint8Array, found: (message: Uint8Array, isTrailers: boolean) => void): void {
     for (let at = 0; at < piece.length; ) {
       if (this.#message === undefined) {
@@ -48,7 +47,7 @@ export class MessageReader {
   #begin(): void {
     const length = this.#head.readUInt32BE(1);
     if (length > limits.requestMessageBytesMax) {
-      throw new CairnError('too_large', `the server sends a message of ${length} bytes`);
+      throw new CairnError('too_large', `the server sent a message of ${length} bytes, which is too large`);
     }
     this.#message = new Uint8Array(length);
     this.#filled = 0;

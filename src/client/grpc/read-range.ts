@@ -1,11 +1,11 @@
-// Reads bytes of a blob with one call: as they are, or as a slice.
+// Reads a blob range with one call, as plain bytes or as a slice.
 
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
 import { decodeData, encodeResource, encodeSliceRequest } from '../transport/message.js';
 import type { GrpcCalls, StreamedCall } from './grpc-connection.js';
 
-/** The bytes as they come. Breaking off stops the server. */
+/** Streams the bytes. Leaving the loop cancels the call. */
 export function readRange(
   open: GrpcCalls['open'],
   digest: Digest,
@@ -20,7 +20,7 @@ export function readRange(
   });
 }
 
-/** The slice as it comes. Breaking off stops the server. */
+/** Streams the slice. Leaving the loop cancels the call. */
 export function readSlice(
   open: GrpcCalls['open'],
   { hash }: Digest,
@@ -34,15 +34,15 @@ export function readSlice(
   });
 }
 
-/** Both answers have one field, with the next bytes. */
+/** Both response types have a single field with the data. */
 async function* dataOf(open: GrpcCalls['open'], call: StreamedCall): AsyncGenerator<Uint8Array> {
-  const answer = await open(call);
+  const response = await open(call);
   try {
-    for (let message = await answer.next(); message !== undefined; message = await answer.next()) {
+    for (let message = await response.next(); message !== undefined; message = await response.next()) {
       const data = decodeData(message);
       if (data.length > 0) yield data;
     }
   } finally {
-    answer.giveUp();
+    response.giveUp();
   }
 }

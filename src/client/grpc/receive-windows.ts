@@ -1,6 +1,6 @@
-// How much a server may send ahead on the streams of one session. Windows start small, so that many answers that
-// nobody reads yet take little memory. They widen when much is read while few streams are open: all of them together
-// then hold no more than the session's own window. Node sets the windows of all streams of a session at once.
+// Adaptive HTTP/2 stream receive windows. They start small, so that many unread responses use little memory. They widen
+// after sustained reading while few streams are open, so that their sum stays within the session window. Node can only
+// set the windows of all streams together.
 
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import { limits } from '../../base/limits.js';
@@ -28,7 +28,7 @@ export class ReceiveWindows {
     if (this.#isWide && this.#openCount > wideStreamsMax) this.#set(false);
   }
 
-  /** Notes that a piece has been read: at most 16 KiB, as Node hands them out. */
+  /** Records one read of at most 16 KiB, the size that Node delivers. */
   read(): void {
     this.#readCount++;
     const isEarned = this.#readCount >= limits.clientEarnedReadsCountMin;

@@ -1,6 +1,6 @@
-// The envelopes of a streamed request, asked for by number. They can be sent again when a call is
-// repeated: a source that can be opened again begins anew. Of any other source the first envelopes are
-// kept, in case the server refuses the call, which it does before it has taken more than a window of them.
+// The envelopes of a streaming request, replayable for retries. A reopenable source is restarted. For any other source
+// the first envelopes are buffered, which covers a refusal: the server refuses a call before it has accepted more than
+// one window of data.
 
 import { limits } from '../../base/limits.js';
 
@@ -8,10 +8,10 @@ export class RequestEnvelopes {
   readonly #open: () => AsyncGenerator<Uint8Array>;
   readonly #canReopen: boolean;
   #source: AsyncGenerator<Uint8Array>;
-  /** All envelopes from the first one on, as long as they are not too large together; then only the latest. */
-  #kept: Promise<Uint8Array | undefined>[] = [];
-  #keptBytes = 0;
-  #forgottenCount = 0;
+  /** All envelopes while their total size is within the limit, and after that only the latest. */
+  #buffered: Promise<Uint8Array | undefined>[] = [];
+  #bufferedBytes = 0;
+  #droppedCount = 0;
   #hasFailed = false;
 
   constructor(open: () => AsyncGenerator<Uint8Array>, canReopen: boolean) {
@@ -20,31 +20,31 @@ export class RequestEnvelopes {
     this.#source = open();
   }
 
-  /** Whether a call can begin with the first envelope again. Not after the source itself has failed. */
+  /** True if the request can be replayed from the start. Always false after the source has failed. */
   get canRepeat(): boolean {
-    return !this.#hasFailed && (this.#canReopen || this.#forgottenCount === 0);
+    return !this.#hasFailed && (this.#canReopen || this.#droppedCount === 0);
   }
 
-  /** Must be called before the first envelope is asked for. */
+  /** Call at the start of each attempt. */
   begin(): void {
-    if (this.#forgottenCount === 0) return;
+    if (this.#droppedCount === 0) return;
     this.close();
     this.#source = this.#open();
-    this.#kept = [];
-    this.#keptBytes = 0;
-    this.#forgottenCount = 0;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    this.#droppedCount = 0;
   }
 
-  /** The envelope of this number; undefined after the last. Must be asked for in order. Rejects with what the source throws. */
+  /** Returns the envelope at `index`, or undefined after the last. Call in order. Rejects with the source's error. */
   envelope(index: number): Promise<Uint8Array | undefined> {
-    const known = this.#kept[index - this.#forgottenCount];
+    const known = this.#buffered[index - this.#droppedCount];
     if (known !== undefined) return known;
     const next = this.#next(this.#source);
-    this.#kept.push(next);
+    this.#buffered.push(next);
     return next;
   }
 
-  /** Ends the source, which may hold a file open. */
+  /** Closes the source, which may have a file open. */
   close(): void {
     this.#source.return(undefined).catch(() => {});
   }
@@ -55,10 +55,10 @@ export class RequestEnvelopes {
       throw error;
     });
     if (done || source !== this.#source) return undefined;
-    this.#keptBytes += value.length;
-    if (this.#keptBytes > limits.clientKeptEnvelopesBytesMax) {
-      this.#forgottenCount += this.#kept.length - 1;
-      this.#kept = this.#kept.slice(-1);
+    this.#bufferedBytes += value.length;
+    if (this.#bufferedBytes > limits.clientKeptEnvelopesBytesMax) {
+      this.#droppedCount += this.#buffered.length - 1;
+      this.#buffered = this.#buffered.slice(-1);
     }
     return value;
   }

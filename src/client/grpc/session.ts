@@ -1,14 +1,14 @@
-// What a call needs from a connection, whichever version of HTTP it speaks.
+// The interface between a call and an HTTP/1.1 or HTTP/2 connection.
 
 import type { OutgoingHttpHeaders } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import type { Address } from '../transport/address.js';
 
-/** A request and its answer. It emits the events of Node's HTTP/2 streams. */
+/** A request and its response. Emits the same events as a Node HTTP/2 stream. */
 export interface CallStream extends Duplex {
   readonly rstCode?: number | undefined;
   setTimeout(milliseconds: number): void;
-  /** Tells the server that the rest is not wanted. */
+  /** Cancels the stream. */
   close(code?: number): void;
 }
 
@@ -18,12 +18,12 @@ export interface Session {
   readonly takesStreams: boolean;
   /** Why the session broke. */
   readonly failure: Error | undefined;
-  /** Throws if the session has ended meanwhile. */
+  /** Throws if the session has already closed. */
   request(headers: OutgoingHttpHeaders): CallStream;
-  /** Notes that a piece of an answer has been read. */
-  noteRead(): void;
-  /** Closes a stream whose rest is not wanted. */
+  /** Records that response data was read, for flow control. */
+  recordRead(): void;
+  /** Cancels a stream. */
   giveUp(stream: CallStream): void;
-  /** Ends the session and all its streams. */
+  /** Closes the session and all its streams. */
   destroy(): void;
 }

@@ -1,5 +1,5 @@
-// Accounts, logins and tokens of a server. Calls fail with `unauthenticated` without
-// good credentials, and with `permission_denied` if the credentials are not enough.
+// The client for accounts, logins and tokens. Calls fail with `unauthenticated` if the credentials are invalid, and
+// with `permission_denied` if they lack the permission.
 
 import type { Client } from '@connectrpc/connect';
 import {
@@ -11,7 +11,7 @@ import {
 } from '../../gen/cairn/v1/account_service_pb.js';
 import { toCairnError } from '../transport/error-codes.js';
 
-/** As the server names them: `reader`, `writer`, `admin`, `node`. */
+/** `reader`, `writer`, `admin` or `node`. */
 export type RoleName = Lowercase<Exclude<keyof typeof WireRole, 'UNSPECIFIED'>>;
 /** `read`, `write`, `delete`, `admin`, `node`. */
 export type OperationName = Lowercase<Exclude<keyof typeof WireOperation, 'UNSPECIFIED'>>;
@@ -20,11 +20,11 @@ export interface AccountInfo {
   readonly name: string;
   readonly roles: readonly string[];
   readonly email: string;
-  /** Milliseconds of Unix time. */
+  /** In Unix milliseconds. */
   readonly createdAt: number;
 }
 
-/** What a server knows of a caller by its credentials. */
+/** The identity and permissions of the caller's credentials. */
 export interface Caller {
   /** Undefined on a server that has no accounts. */
   readonly account: AccountInfo | undefined;
@@ -40,7 +40,7 @@ export interface TokenInfo {
   readonly createdAt: number;
   /** Undefined if the token lasts until it is revoked. */
   readonly expiresAt: number | undefined;
-  /** The id of the login or token that it ends with; absent if the token is independent. */
+  /** The id of the login or token that this token ends with. Absent if it is independent. */
   readonly parentId?: string;
 }
 
@@ -53,16 +53,16 @@ export interface NewAccount {
 }
 
 export interface NewToken {
-  /** The account that the token is for; by default the caller's own. */
+  /** The token's account. Defaults to the caller's. */
   readonly account?: string | undefined;
   readonly label?: string | undefined;
-  /** The operations that it allows; by default all that both the account and the caller may do. */
+  /** The allowed operations. Defaults to those that both the account and the caller are allowed. */
   readonly operations?: readonly OperationName[] | undefined;
-  /** How many seconds it lasts; by default until it is revoked. */
+  /** The lifetime in seconds. By default the token lasts until it is revoked. */
   readonly seconds?: number | undefined;
 }
 
-/** Administration of accounts: the same for a running server and for a data directory that no server has open. */
+/** Account administration, implemented both for a running server and for an offline data directory. */
 export interface AccountAdmin {
   addAccount(account: NewAccount): Promise<AccountInfo>;
   accounts(): AsyncIterable<AccountInfo>;
@@ -71,7 +71,7 @@ export interface AccountAdmin {
   createToken(token: NewToken): Promise<TokenInfo & { readonly token: string }>;
   tokens(account: string | undefined): AsyncIterable<TokenInfo>;
   revokeToken(account: string | undefined, id: string): Promise<void>;
-  /** Logins and tokens signed before stay valid for this many seconds; with 0 they all end. */
+  /** Rotates the signing key. Existing logins and tokens stay valid for `overlapSeconds`; 0 ends them immediately. */
   rotateKey(overlapSeconds: number): Promise<void>;
   setPassword(name: string | undefined, password: string, oldPassword?: string): Promise<void>;
 }
@@ -98,7 +98,7 @@ export class AccountClient implements AccountAdmin {
     return fromUser((await this.#call((service) => service.createUser(request))).user);
   }
 
-  /** By name. */
+  /** Lists the accounts by name. */
   async *accounts(): AsyncGenerator<AccountInfo> {
     for (let pageToken = ''; ; ) {
       const page = await this.#call((service) => service.listUsers({ pageSize: pageCount, pageToken }));
@@ -117,7 +117,7 @@ export class AccountClient implements AccountAdmin {
     await this.#call((service) => service.deleteUser({ username: name }));
   }
 
-  /** Without a name, changes the caller's own password, which needs the old one. Admins can set that of any account. */
+  /** Without `name`, changes the caller's password, which requires the old one. Admins can set any account's. */
   async setPassword(name: string | undefined, password: string, oldPassword = ''): Promise<void> {
     await this.#call((service) => service.setPassword({ username: name ?? '', password, oldPassword }));
   }

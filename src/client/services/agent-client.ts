@@ -1,4 +1,4 @@
-// What a node asks of another, over AgentService.
+// The client for AgentService, the node-to-node API.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import type { WriteOptions } from '../../base/blob-store.js';
@@ -11,7 +11,7 @@ import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { inRunsOf } from '../transport/wire.js';
 import { holdUntil } from './hold-until.js';
 
-/** Also what `DeleteParticipant` and `NodeKeyRecords` in `replication/` say. */
+/** Implements `DeleteParticipant` and `NodeKeyRecords` of store/replicated. */
 export class AgentClient {
   readonly #service: Client<typeof AgentService>;
 
@@ -20,19 +20,22 @@ export class AgentClient {
     this.#service = createClient(AgentService, transport);
   }
 
-  /** Resolves when the node goes by that placement or a later one, and no write of these blobs is under way on it any more that was then. */
+  /**
+   * Resolves once the node uses this placement or a later one, and its writes of these blobs that were in flight at
+   * that point have finished.
+   */
   async awaitWrites(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
     const request = { hashes: [...blobs], placementRevision: BigInt(placementRevision) };
     for await (const { done } of this.#service.awaitWrites(request)) if (done) return;
-    throw new CairnError('unavailable', 'a node has not told whether its writes have ended');
+    throw new CairnError('unavailable', 'a node did not confirm that its writes have finished');
   }
 
-  /** Resolves when clients that ask the node hold parts, too, which ends with the signal. */
+  /** Extends a hold to the node's clients until `signal` aborts. Resolves when the hold is in effect. */
   shareHold(signal: AbortSignal): Promise<void> {
     return holdUntil(this.#service.shareHold({}, { signal }), { signal });
   }
 
-  /** Stores a stream on the node alone. Fails with what the source throws. */
+  /** Stores a stream on that node only. Rethrows errors from the source. */
   async takeBlob(
     source: AsyncIterable<Uint8Array>,
     { expect, collectable, signal }: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
@@ -48,7 +51,7 @@ export class AgentClient {
         }
         yield { last: true };
       } catch (error) {
-        // The stream ends without its last message, so the node stores nothing.
+        // The stream ends without its `last` message, so the node stores nothing.
         sourceFailure = { error };
       }
     }
@@ -59,9 +62,9 @@ export class AgentClient {
     } catch (error) {
       if (sourceFailure !== undefined) throw sourceFailure.error;
       if (expect === undefined || errorCode(error) !== 'invalid_argument') throw error;
-      throw new CairnError('digest_mismatch', 'the bytes have another hash than expected', { cause: error });
+      throw new CairnError('digest_mismatch', 'the content does not match the expected hash', { cause: error });
     }
-    throw new CairnError('unavailable', 'a node has not said whether it has stored a blob');
+    throw new CairnError('unavailable', 'a node did not confirm that it stored a blob');
   }
 
   async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
@@ -96,20 +99,22 @@ export class AgentClient {
   }
 
   async listNotes(after: BlobHash | undefined): Promise<KeyRecord[]> {
-    const { notes } = await unlessOld(this.#service.listOwnNotes(after === undefined ? {} : { after }), { notes: [] });
+    const { notes } = await orIfUnimplemented(this.#service.listOwnNotes(after === undefined ? {} : { after }), {
+      notes: [],
+    });
     return notes.map(({ key, content }) => ({ key: toHash(key), bytes: content }));
   }
 
   async findReferences(blobs: readonly BlobHash[]) {
-    const asked = this.#service.findReferences({ hashes: [...blobs] });
-    const { references } = await unlessOld(asked, { references: [] });
+    const pending = this.#service.findReferences({ hashes: [...blobs] });
+    const { references } = await orIfUnimplemented(pending, { references: [] });
     return references.map(({ hash, namespace, key }) => ({ blob: toHash(hash), namespace, key }));
   }
 }
 
-/** A node that runs a release without notes has none. */
-function unlessOld<T, Nothing>(answer: Promise<T>, nothing: Nothing): Promise<T | Nothing> {
-  return answer.catch((error: unknown) => {
+/** Returns `nothing` if the node runs a release that predates key records. */
+function orIfUnimplemented<T, Nothing>(response: Promise<T>, nothing: Nothing): Promise<T | Nothing> {
+  return response.catch((error: unknown) => {
     if (errorCode(error) === 'unimplemented') return nothing;
     throw error;
   });

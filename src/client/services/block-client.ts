@@ -1,4 +1,4 @@
-// Files of numbered blocks, with all versions that they have had.
+// The client for numbered files: versioned files that consist of blocks.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
@@ -19,21 +19,21 @@ import { called, streamed } from '../transport/called.js';
 type FileNumber = number | bigint;
 
 export interface NumberedBlock {
-  /** From 0. */
+  /** Zero-based. */
   readonly index: number;
-  /** None where there is a hole. */
+  /** Empty for a hole. */
   readonly bytes: Uint8Array;
 }
 
 /** One version of a numbered file. */
 export interface BlockVersion {
-  /** From 1. */
+  /** Starts at 1. */
   readonly version: number;
-  /** Milliseconds of Unix time. */
+  /** In Unix milliseconds. */
   readonly storedAt: number;
-  /** Where the next block is appended. */
+  /** The index that the next appended block gets. */
   readonly end: number;
-  /** Without holes. */
+  /** Excludes holes. */
   readonly blockCount: number;
   readonly bytes: number;
 }
@@ -43,16 +43,16 @@ interface CallOptions {
 }
 
 export interface WriteBlockOptions extends CallOptions {
-  /** Where the block goes; without it, at the end. Places before it that have no block become holes. */
+  /** The block's index. By default the block is appended. Skipped indexes become holes. */
   readonly index?: number | undefined;
 }
 
 export interface ReadBlocksOptions extends CallOptions {
-  /** The first block that is wanted. */
+  /** The index of the first block to read. */
   readonly first?: number | undefined;
-  /** The last one, which is also sent. */
+  /** The index of the last block to read, inclusive. */
   readonly last?: number | undefined;
-  /** By default the newest. */
+  /** Defaults to the latest. */
   readonly version?: number | undefined;
 }
 
@@ -71,7 +71,7 @@ export class BlockClient {
     this.#versions = createClient(BlockService, transport);
   }
 
-  /** Returns where the block is. Makes a version of the file, and the file if there is none. */
+  /** Writes a block as a new version, creating the file if necessary. Returns the block's index. */
   async write(ino: FileNumber, block: BytesInput, { index, signal }: WriteBlockOptions = {}): Promise<number> {
     const bytes = bytesArgument(block, 'bytes');
     const request = { ino: BigInt(ino), blockData: bytes, crc32: crc32(bytes) };
@@ -79,7 +79,7 @@ export class BlockClient {
     return Number((await called(this.#blocks.write({ ...request, ...at }, signal && { signal }), signal)).blockIdx);
   }
 
-  /** Appends blocks in order, all in one version, and returns where they are. */
+  /** Appends blocks in order as one new version. Returns their indexes. */
   async append(
     ino: FileNumber,
     blocks: Iterable<BytesInput> | AsyncIterable<BytesInput>,
@@ -94,7 +94,9 @@ export class BlockClient {
     return (await called(this.#blocks.streamWrite(requests(), signal && { signal }), signal)).blockIdx.map(Number);
   }
 
-  /** Blocks in order, each checked, holes included. Throws `not_found` if there is no such file or version. */
+  /**
+   * Reads blocks in order, including holes, and checks their CRCs. Throws `not_found` for an unknown file or version.
+   */
   async *read(
     ino: FileNumber,
     { first, last, version, signal }: ReadBlocksOptions = {},
@@ -107,17 +109,17 @@ export class BlockClient {
     };
     for await (const { block } of streamed((options) => this.#blocks.streamRead(request, options), signal)) {
       const { index, data } = block!;
-      if (crc32(data) !== block!.crc32) throw new CairnError('corrupt', `block ${index} was damaged on its way`);
+      if (crc32(data) !== block!.crc32) throw new CairnError('corrupt', `block ${index} was corrupted in transit`);
       yield { index: Number(index), bytes: data };
     }
   }
 
-  /** The newest version. Throws `not_found` if there is no such file. */
+  /** Returns the latest version. Throws `not_found` if the file does not exist. */
   async stat(ino: FileNumber, { signal }: CallOptions = {}): Promise<BlockVersion> {
     return decode((await called(this.#versions.stat({ ino: BigInt(ino) }, signal && { signal }), signal)).version!);
   }
 
-  /** The newest first. */
+  /** Lists the versions, newest first. */
   versions(ino: FileNumber, { signal }: CallOptions = {}): AsyncGenerator<BlockVersion> {
     const request = { ino: BigInt(ino), pageSize: limits.shortPageCountMax };
     return paged((pageToken) =>
@@ -125,7 +127,7 @@ export class BlockClient {
     );
   }
 
-  /** All numbered files, each with its newest version, in order of their numbers. */
+  /** Lists all numbered files in order, each with its latest version. */
   async *list({ signal }: CallOptions = {}): AsyncGenerator<BlockVersion & { readonly ino: bigint }> {
     for (let afterIno: bigint | undefined = 0n; afterIno !== undefined; ) {
       const request: { afterIno: bigint; pageSize: number } = { afterIno, pageSize: limits.shortPageCountMax };
@@ -138,20 +140,20 @@ export class BlockClient {
     }
   }
 
-  /** Deletes the file with all its versions. Throws `not_found` if there is none. */
+  /** Deletes the file and all its versions. Throws `not_found` if it does not exist. */
   async remove(ino: FileNumber, { signal }: CallOptions = {}): Promise<void> {
     await called(this.#versions.deleteNumberedFile({ ino: BigInt(ino) }, signal && { signal }), signal);
   }
 
-  /** Makes a version that has no blocks from `end` on. */
+  /** Creates a version without the blocks at index `end` and above. */
   async truncate(ino: FileNumber, end: number, { signal }: CallOptions = {}): Promise<BlockVersion> {
     const request = { ino: BigInt(ino), end: BigInt(end) };
     return decode((await called(this.#versions.truncate(request, signal && { signal }), signal)).version!);
   }
 
   /**
-   * Removes the versions that the rule does not keep, and yields them, the newest first. The newest version of all
-   * stays. Those that come after a caller breaks off stay as well.
+   * Removes the versions that the retention rule does not keep, and yields them newest first. The latest version is
+   * always kept. Versions are removed a page at a time, so leaving the loop stops the pruning.
    */
   prune(
     ino: FileNumber,
@@ -171,10 +173,10 @@ interface Page {
   readonly nextPageToken: string;
 }
 
-async function* paged(ask: (pageToken: string) => Promise<Page>): AsyncGenerator<BlockVersion> {
+async function* paged(fetchPage: (pageToken: string) => Promise<Page>): AsyncGenerator<BlockVersion> {
   let pageToken = '';
   do {
-    const { versions, nextPageToken } = await ask(pageToken);
+    const { versions, nextPageToken } = await fetchPage(pageToken);
     yield* versions.map(decode);
     pageToken = nextPageToken;
   } while (pageToken !== '');

@@ -1,4 +1,4 @@
-// The nodes of the cluster behind a server, over ClusterService.
+// The client for ClusterService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import type { BlobHash } from '../../base/digest.js';
@@ -19,11 +19,11 @@ import { Health, HealthCheckResponse_ServingStatus as ServingStatus } from '../.
 import { toCairnError } from '../transport/error-codes.js';
 import { inRunsOf } from '../transport/wire.js';
 
-/** What a node tells with each heartbeat. */
+/** The statistics in a node's heartbeat. */
 export interface ServerNodeStats {
   readonly activeStreams: number;
   readonly connectedClients: number;
-  /** Parts of what the machine has, from 0 to 1. */
+  /** A fraction from 0 to 1, like `memoryUsage`. */
   readonly cpuUsage: number;
   readonly memoryUsage: number;
   readonly capacityBytes: number;
@@ -33,17 +33,17 @@ export interface ServerNodeStats {
 
 export interface ServerNode {
   readonly nodeId: string;
-  /** URL of its ordinary port. */
+  /** The URL that clients use. */
   readonly address: string;
   readonly roles: readonly ('master' | 'data')[];
   readonly zone: string;
-  /** What was ordered comes first: a node in maintenance may be away. */
+  /** A status set by an operator takes precedence, so a node in maintenance may also be offline. */
   readonly status: 'online' | 'suspect' | 'offline' | OrderedStatus;
   readonly isOnline: boolean;
-  /** Since when that is so, in milliseconds of Unix time. */
+  /** When `isOnline` last changed, in Unix milliseconds. */
   readonly since: number;
   readonly capacityBytes: number;
-  /** The last one; undefined when none is known. */
+  /** The latest heartbeat, if any. */
   readonly heartbeat: { readonly time: number; readonly stats: ServerNodeStats } | undefined;
 }
 
@@ -54,9 +54,9 @@ export interface ServerClusterInfo {
   readonly onlineNodes: number;
   readonly capacityBytes: number;
   readonly usedBytes: number;
-  /** The node that looks after the cluster; empty while there is none. */
+  /** The id of the coordinator, or empty if there is none. */
   readonly steward: string;
-  /** Groups of blobs of which some node still has to get copies; 0 when all copies are there. */
+  /** The number of stale partition replicas; 0 when all data is fully replicated. */
   readonly groupsBehind: number;
   /** Absent from servers before 0.3.0. */
   readonly health?: HealthReport;
@@ -69,11 +69,11 @@ export interface ServerReplica {
   readonly copy: 'present' | 'missing' | 'unreachable';
 }
 
-/** What an operator can order for a node. */
+/** A status that an operator can set. */
 export type OrderedStatus = 'online' | 'maintenance' | 'draining';
 
-/** The asked node answers only if it looks after the cluster, as the one with this turn. */
-interface ForSteward {
+/** If `stewardTurn` is set, the node responds only if it is the coordinator for that term. */
+interface CoordinatorOptions {
   readonly stewardTurn?: bigint;
 }
 
@@ -104,7 +104,7 @@ export class ClusterClient {
     };
   }
 
-  /** The conditions of the node that responds, and the time of its clock. A server before 0.3.0 reports only whether it is ready. */
+  /** Returns the responding node's health conditions and clock time. Servers before 0.3.0 report only readiness. */
   async nodeHealth(signal?: AbortSignal): Promise<{ conditions: Condition[]; time?: number }> {
     const options = signal && { signal };
     try {
@@ -118,16 +118,16 @@ export class ClusterClient {
   }
 
   /**
-   * What would fail if the node were stopped now; no obstacles if nothing would. Without `nodeId`, the node that responds is meant.
-   * Throws `not_found` if there is no such node.
+   * Checks whether a node can be stopped safely; `obstacles` lists what would fail. `nodeId` defaults to the responding
+   * node. Throws `not_found` for an unknown node.
    */
   async checkStop(nodeId = '', signal?: AbortSignal): Promise<{ nodeId: string; obstacles: string[] }> {
     const response = await called(this.#service.checkStop({ nodeId }, signal && { signal }));
     return { nodeId: response.nodeId, obstacles: response.obstacles };
   }
 
-  /** All nodes, in order of names. */
-  async nodes(options: ForSteward = {}, signal?: AbortSignal): Promise<ServerNode[]> {
+  /** Lists all nodes by name. */
+  async nodes(options: CoordinatorOptions = {}, signal?: AbortSignal): Promise<ServerNode[]> {
     const found: ServerNode[] = [];
     let pageToken = '';
     do {
@@ -139,7 +139,7 @@ export class ClusterClient {
     return found;
   }
 
-  /** For each hash, in order, the nodes that should have the blob. */
+  /** Returns the replicas of each blob, in order. */
   async locate(hashes: readonly BlobHash[], signal?: AbortSignal): Promise<ServerReplica[][]> {
     const found: ServerReplica[][] = [];
     for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
@@ -149,19 +149,19 @@ export class ClusterClient {
     return found;
   }
 
-  /** `online` takes back all other orders. Throws `not_found` if there is no such node. */
+  /** Sets a node's status. `online` ends maintenance and draining. Throws `not_found` for an unknown node. */
   async order(nodeId: string, status: OrderedStatus): Promise<ServerNode> {
     const ordered = NodeStatus[status.toUpperCase() as Uppercase<OrderedStatus>];
     return decodeNode((await called(this.#service.updateNodeStatus({ nodeId, status: ordered }))).node!);
   }
 
-  /** Forgets a node. Throws `not_found` if there is no such node. */
+  /** Deregisters a node. Throws `not_found` for an unknown node. */
   async forget(nodeId: string): Promise<void> {
     await called(this.#service.deregisterNode({ nodeId }));
   }
 
-  /** Answers how many milliseconds later the next heartbeat is due. */
-  async heartbeat(nodeId: string, stats: ServerNodeStats, options: ForSteward = {}): Promise<number> {
+  /** Sends a heartbeat. Returns the milliseconds until the next one is due. */
+  async heartbeat(nodeId: string, stats: ServerNodeStats, options: CoordinatorOptions = {}): Promise<number> {
     const { capacityBytes, usedBytes, blobCount, ...others } = stats;
     const bytes = { capacityBytes: BigInt(capacityBytes), usedBytes: BigInt(usedBytes), blobCount: BigInt(blobCount) };
     const request = { ...options, nodeId, stats: { ...others, ...bytes } };
@@ -171,8 +171,8 @@ export class ClusterClient {
 
 const notReady: Condition = {
   ...{ part: 'server', code: 'not_ready', state: 'failing', refusesWrites: true },
-  message: 'the server runs an earlier release, and refuses writes',
-  advice: 'read its log',
+  message: 'the server runs an older release and is rejecting writes',
+  advice: 'check its log',
 };
 
 function decodeCondition({ part, code, state, message, advice, nodeId, refusesWrites }: ConditionMessage): Condition {
@@ -181,7 +181,7 @@ function decodeCondition({ part, code, state, message, advice, nodeId, refusesWr
 }
 
 const statuses: Readonly<Record<NodeStatus, ServerNode['status']>> = {
-  // Of a kind that this client does not know.
+  // A status that this client does not know.
   [NodeStatus.UNSPECIFIED]: 'online',
   [NodeStatus.ONLINE]: 'online',
   [NodeStatus.SUSPECT]: 'suspect',
@@ -191,7 +191,7 @@ const statuses: Readonly<Record<NodeStatus, ServerNode['status']>> = {
 };
 
 const replicaRoles: Readonly<Record<ReplicaRole, ServerReplica['role']>> = {
-  // Of a kind that this client does not know.
+  // A role that this client does not know.
   [ReplicaRole.UNSPECIFIED]: 'stale',
   [ReplicaRole.CURRENT]: 'current',
   [ReplicaRole.STALE]: 'stale',
@@ -227,6 +227,6 @@ async function called<T>(call: Promise<T>): Promise<T> {
   } catch (cause) {
     const error = toCairnError(cause);
     if (error.code !== 'unimplemented') throw error;
-    throw new CairnError('unimplemented', 'this server is too old to tell of its cluster', { cause });
+    throw new CairnError('unimplemented', 'this server is too old to report on its cluster', { cause });
   }
 }

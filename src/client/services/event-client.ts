@@ -1,4 +1,4 @@
-// What happens on a server, or anywhere in its cluster, over EventService.
+// The client for EventService, which reports changes anywhere in the cluster.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
@@ -15,16 +15,16 @@ import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.j
 
 type Change = 'created' | 'updated' | 'deleted';
 
-/** What has happened, by its kind. */
-export type Happening =
-  /** Without `file` when it was deleted. */
+/** The payload of an event, by kind. */
+export type EventPayload =
+  /** `file` is undefined for a deletion. */
   | { readonly kind: 'file'; readonly change: Change; readonly fileId: string; readonly file: ChangedFile | undefined }
-  /** `ClusterClient` knows how the node is now. */
+  /** Use `ClusterClient` to get the node's current state. */
   | { readonly kind: 'node'; readonly change: Change; readonly nodeId: string }
   | { readonly kind: 'stream'; readonly change: 'started' | 'stopped'; readonly key: string }
-  /** Work that goes on by itself, such as `recovery`. */
+  /** A background task, such as `recovery`. */
   | { readonly kind: 'task'; readonly taskId: string; readonly work: string; readonly isDone: boolean }
-  /** Blobs belong to other nodes than before. */
+  /** The placement of blobs on nodes has changed. */
   | { readonly kind: 'placement' };
 
 export interface ChangedFile {
@@ -34,17 +34,17 @@ export interface ChangedFile {
   readonly contentType: string;
 }
 
-export type ServerEvent = Happening & {
-  /** `watch` can begin behind it. */
+export type ServerEvent = EventPayload & {
+  /** Pass this as `after` to resume a watch. */
   readonly id: string;
-  /** Milliseconds of Unix time. */
+  /** In Unix milliseconds. */
   readonly time: number;
 };
 
 export interface WatchOptions {
   /** All by default. */
-  readonly kinds?: readonly Happening['kind'][] | undefined;
-  /** The id of an event, to begin behind it; by default with the next one. */
+  readonly kinds?: readonly EventPayload['kind'][] | undefined;
+  /** Starts after the event with this id. By default the watch starts with the next new event. */
   readonly after?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -64,11 +64,11 @@ export class EventClient {
   }
 
   /**
-   * Events as they happen. After a lost connection it goes on where it was, at any server. Throws `out_of_range` when that was too long
-   * ago, nine minutes or more: look then at what there is, and watch anew.
+   * Streams events. After a lost connection it resumes on any server, without a gap. Throws `out_of_range` if the
+   * position is too old (events are kept for at least nine minutes); reload the current state and start a new watch.
    */
   async *watch({ kinds = [], after = '', signal }: WatchOptions = {}): AsyncGenerator<ServerEvent> {
-    const wanted = kinds.map((kind) => EventKind[kind.toUpperCase() as Uppercase<Happening['kind']>]);
+    const wanted = kinds.map((kind) => EventKind[kind.toUpperCase() as Uppercase<EventPayload['kind']>]);
     const reconnection = new Reconnection(this.#deps, signal, Number.POSITIVE_INFINITY);
     try {
       yield* this.#watch(wanted, after, reconnection);
@@ -84,16 +84,16 @@ export class EventClient {
       const request = { kinds: wanted, afterEventId };
       reconnection.begin();
       try {
-        for await (const answer of streamed((options) => this.#service.watchEvents(request, options), signal)) {
-          const { event } = answer;
-          const place = event?.eventId ?? answer.afterEventId;
-          // The first answer says where the call begins.
-          if (place !== afterEventId) reconnection.progress();
-          afterEventId = place;
-          const happening = event && decode(event);
-          if (happening !== undefined) yield { ...happening, id: afterEventId, time: Number(event!.timestampMs) };
+        for await (const response of streamed((options) => this.#service.watchEvents(request, options), signal)) {
+          const { event } = response;
+          const position = event?.eventId ?? response.afterEventId;
+          // The first response only reports the starting position.
+          if (position !== afterEventId) reconnection.progress();
+          afterEventId = position;
+          const payload = event && decode(event);
+          if (payload !== undefined) yield { ...payload, id: afterEventId, time: Number(event!.timestampMs) };
         }
-        throw new CairnError('unavailable', 'the server stops');
+        throw new CairnError('unavailable', 'the server is shutting down');
       } catch (error) {
         await reconnection.failed(error);
       }
@@ -109,7 +109,7 @@ const changes: Readonly<Record<ChangeType, Change>> = {
 };
 
 /** Undefined for kinds that this client does not know. */
-function decode({ payload }: Message): Happening | undefined {
+function decode({ payload }: Message): EventPayload | undefined {
   switch (payload.case) {
     case 'file': {
       const { fileId, name, version, size, contentType } = payload.value.file!;

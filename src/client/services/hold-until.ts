@@ -1,22 +1,22 @@
-// Keeps a call open by which a server holds parts.
+// Keeps open the streaming call that represents a hold (a temporary GC pin).
 
 export interface HoldDeps {
   /** Ends the hold. */
   readonly signal: AbortSignal;
-  /** Told if the server ends it, as when it is restarted: from then on it may collect parts. */
+  /** Called if the server ends the hold, for example by restarting. The blobs can then be garbage-collected. */
   readonly onLost?: (() => void) | undefined;
 }
 
-/** Resolves when the server has begun to hold them. It ends when the call does. */
+/** Resolves when the hold is in effect. The hold lasts as long as the call. */
 export async function holdUntil(call: AsyncIterable<unknown>, { signal, onLost }: HoldDeps): Promise<void> {
-  const signs = call[Symbol.asyncIterator]();
-  await signs.next();
-  // Whoever takes no messages seems to have gone.
-  const goOn = async () => {
-    while (!(await signs.next()).done);
+  const keepalives = call[Symbol.asyncIterator]();
+  await keepalives.next();
+  // Keep reading the keepalives, or the server treats this client as gone.
+  const drain = async () => {
+    while (!(await keepalives.next()).done);
   };
   const ended = () => {
     if (!signal.aborted) onLost?.();
   };
-  goOn().then(ended, ended);
+  drain().then(ended, ended);
 }

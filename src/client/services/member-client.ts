@@ -1,4 +1,4 @@
-// The members of the Raft group behind a server, over MemberService: for admins.
+// The client for MemberService, which manages the Raft group's membership. Requires the admin role.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
@@ -15,17 +15,17 @@ export class MemberClient {
     this.#service = createClient(MemberService, transport);
   }
 
-  /** Throws `unimplemented` if no Raft group keeps the metadata. */
+  /** Throws `unimplemented` if the metadata is not stored in a Raft group. */
   async list(signal?: AbortSignal): Promise<readonly Member[]> {
     return (await called(this.#service.listMembers({}, { ...(signal && { signal }) }))).members;
   }
 
-  /** Removes a member for good, and returns those that are left. Throws `not_found` if no member has that name. */
+  /** Removes a member permanently, and returns the remaining ones. Throws `not_found` for an unknown member. */
   async remove(nodeId: string): Promise<readonly Member[]> {
     return (await called(this.#service.removeMember({ nodeId }))).members;
   }
 
-  /** Throws `failed_precondition` if the server does not lead, or that member has no vote. */
+  /** Throws `failed_precondition` if the server is not the leader, or the target is not a voter. */
   async transferLeadership(nodeId: string): Promise<void> {
     await called(this.#service.transferLeadership({ nodeId }));
   }
@@ -37,8 +37,12 @@ async function called<T>(call: Promise<T>): Promise<T> {
   } catch (cause) {
     const error = toCairnError(cause);
     if (error.code !== 'unimplemented') throw error;
-    throw new CairnError('unimplemented', 'this server has no group of nodes: cairn serve --meta raft starts one', {
-      cause,
-    });
+    throw new CairnError(
+      'unimplemented',
+      'this server is not in a Raft group: start one with cairn serve --meta raft',
+      {
+        cause,
+      },
+    );
   }
 }

@@ -1,4 +1,4 @@
-// Trees that have names on a server. Only a tree whose blobs are all there can be given a name.
+// The client for named trees. A tree can be named only if the server has all of its blobs.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
@@ -11,14 +11,14 @@ import { called } from '../transport/called.js';
 /** One version of a named tree. */
 export interface NamedTree {
   readonly name: string;
-  /** From 1. */
+  /** Starts at 1. */
   readonly version: number;
   readonly tree: BlobHash;
-  /** Milliseconds of Unix time. */
+  /** In Unix milliseconds. */
   readonly storedAt: number;
-  /** The machine that the tree came from; empty if that was not said. */
+  /** The host that the tree came from, or empty if none was given. */
   readonly host: string;
-  /** Files, links and empty directories. */
+  /** The number of files, symlinks and empty directories. */
   readonly itemCount: number;
   readonly fileBytes: number;
 }
@@ -28,9 +28,9 @@ interface CallOptions {
 }
 
 export interface NameOptions extends CallOptions {
-  /** The machine that the tree comes from, for people to read. */
+  /** The host that the tree comes from. Informational only. */
   readonly host?: string | undefined;
-  /** The version that the newest must have; 0 if the name must not exist. Otherwise the call fails with `failed_precondition`. */
+  /** Compare-and-swap: throws `failed_precondition` unless this is the latest version. 0 requires a new name. */
   readonly expectedVersion?: number | undefined;
 }
 
@@ -48,8 +48,8 @@ export class NamedTreeClient {
   }
 
   /**
-   * Gives a tree the name, as its next version; there is no new version if the newest is
-   * this tree already. Throws `failed_precondition` if a blob of the tree is missing.
+   * Stores the tree as the next version of `name`, unless it already is the latest version. Throws
+   * `failed_precondition` if a blob of the tree is missing.
    */
   async set(
     name: string,
@@ -59,36 +59,40 @@ export class NamedTreeClient {
     stringArgument(name, 'name');
     const tree = hashArgument(root, 'tree');
     const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
-    const answer = await called(
+    const response = await called(
       this.#service.setNamedTree({ name, tree, host, ...expected }, withSignal(signal)),
       signal,
     );
-    return decode(answer.tree!);
+    return decode(response.tree!);
   }
 
-  /** Finds `docs`, `docs@3`, or `docs@2026-01-05`: the newest at the end of that day, UTC. `not_found` if there is none. */
+  /**
+   * Resolves `docs`, `docs@3`, or `docs@2026-01-05` (the latest version at the end of that UTC day). Throws `not_found`
+   * if there is no match.
+   */
   async find(name: string, { signal }: CallOptions = {}): Promise<NamedTree> {
     return decode((await called(this.#service.getNamedTree({ name }, withSignal(signal)), signal)).tree!);
   }
 
-  /** The newest version of each name, in order of names. */
+  /** Lists the latest version of each tree, sorted by name. */
   list({ signal }: CallOptions = {}): AsyncGenerator<NamedTree> {
     return paged((page) => called(this.#service.listNamedTrees(page, withSignal(signal)), signal));
   }
 
-  /** The newest first. Throws `not_found` if there is no such name. */
+  /** Lists a tree's versions, newest first. Throws `not_found` for an unknown name. */
   versions(name: string, { signal }: CallOptions = {}): AsyncGenerator<NamedTree> {
     return paged((page) => called(this.#service.listTreeVersions({ ...page, name }, withSignal(signal)), signal));
   }
 
-  /** Deletes `docs` with all its versions, or `docs@3` alone. Throws `not_found` if there is no such tree. */
+  /** Deletes all versions (`docs`) or one version (`docs@3`). Throws `not_found` if there is no match. */
   async delete(name: string, { signal }: CallOptions = {}): Promise<void> {
     await called(this.#service.deleteNamedTree({ name }, withSignal(signal)), signal);
   }
 
   /**
-   * Removes the versions that the rule does not keep, and yields them, the newest first. The newest version of all
-   * stays. Those that come after a caller breaks off stay as well. Throws `invalid_argument` for a rule that keeps nothing.
+   * Removes the versions that the retention rule does not keep, and yields them newest first. The latest version is
+   * always kept. Versions are removed a page at a time, so leaving the loop stops the pruning. Throws
+   * `invalid_argument` for a rule that keeps nothing.
    */
   prune(
     name: string,
@@ -103,17 +107,17 @@ export class NamedTreeClient {
   }
 }
 
-interface Answer {
+interface Page {
   readonly trees: readonly Message[];
   readonly nextPageToken: string;
 }
 
 async function* paged(
-  ask: (page: { readonly pageSize: number; readonly pageToken: string }) => Promise<Answer>,
+  fetchPage: (page: { readonly pageSize: number; readonly pageToken: string }) => Promise<Page>,
 ): AsyncGenerator<NamedTree> {
   let pageToken = '';
   do {
-    const { trees, nextPageToken } = await ask({ pageSize: limits.shortPageCountMax, pageToken });
+    const { trees, nextPageToken } = await fetchPage({ pageSize: limits.shortPageCountMax, pageToken });
     yield* trees.map(decode);
     pageToken = nextPageToken;
   } while (pageToken !== '');

@@ -1,4 +1,5 @@
-// What one publisher sends, over one call or several: records that the server has not called durable are kept, and sent again to the next.
+// A publisher's state across reconnects. Records are buffered until the server acknowledges them as durable, and are
+// resent on the next call.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
@@ -11,9 +12,12 @@ import { sourceError } from '../transport/error-codes.js';
 export interface PublishedRecord {
   /** At least one byte. */
   readonly bytes: BytesInput;
-  /** What readers need before anything else, such as the header of a video. Who joins later first gets the latest. */
+  /**
+   * Marks data that readers need first, such as a video header. A reader that joins later first gets the latest such
+   * record.
+   */
   readonly isMetadata?: boolean | undefined;
-  /** Any whole number; by default the time at which the server gets the record, in milliseconds of Unix time. */
+  /** Any integer. Defaults to the time when the server receives the record, in Unix milliseconds. */
   readonly timestamp?: number | undefined;
 }
 
@@ -25,18 +29,18 @@ type PublishedStream = Pick<Request, 'streamKey' | 'contentType' | 'publisherId'
 export class Publication {
   readonly #source: AsyncIterator<PublishedRecord | BytesInput>;
   readonly #stream: PublishedStream;
-  /** Asked of the source by a call that may have ended since. */
+  /** A pending read from the source, possibly started by an earlier call. */
   #next: Promise<IteratorResult<PublishedRecord | BytesInput>> | undefined;
-  /** Not known to be durable, each with the offset at which it ends. */
-  #kept: { readonly record: ReturnType<typeof toMessage>; readonly end: number }[] = [];
+  /** Unacknowledged records with their end offsets. */
+  #unacknowledged: { readonly record: ReturnType<typeof toMessage>; readonly end: number }[] = [];
   #sentEnd = 0;
   #hasAll = false;
-  /** The number of the present call, whose requests alone are sent. */
+  /** The number of the current call. Generators of earlier calls stop. */
   #call = 0;
-  #hasAnswered = false;
+  #hasResponse = false;
   #wake = () => {};
   id = '';
-  /** What lies before it is durable. */
+  /** Everything before this offset is durable. */
   end = 0;
 
   constructor(records: PublishedRecords, stream: PublishedStream) {
@@ -45,61 +49,64 @@ export class Publication {
     this.#stream = stream;
   }
 
-  /** For one call. What comes behind the first request waits for the first answer, which says where to go on. */
+  /** Yields the requests of one call. Records wait for the first response, which gives the offset to resume at. */
   async *requests(): AsyncGenerator<Request> {
     const call = ++this.#call;
-    this.#hasAnswered = false;
+    this.#hasResponse = false;
     this.#wake();
     const isOpen = () => call === this.#call;
     yield { ...this.#stream, streamId: this.id };
-    while (isOpen() && !this.#hasAnswered) await this.#change();
-    for (const { record } of [...this.#kept]) if (isOpen()) yield { records: [record] };
+    while (isOpen() && !this.#hasResponse) await this.#change();
+    for (const { record } of [...this.#unacknowledged]) if (isOpen()) yield { records: [record] };
     while (isOpen()) {
-      const keptBytes = this.#sentEnd - this.end + this.#kept.length * limits.streamRecordHeadBytes;
-      if (keptBytes > limits.publishedBytesKeptMax) {
+      const bufferedBytes = this.#sentEnd - this.end + this.#unacknowledged.length * limits.streamRecordHeadBytes;
+      if (bufferedBytes > limits.publishedBytesKeptMax) {
         await this.#change();
         continue;
       }
       this.#next ??= this.#source.next().catch((error: unknown) => Promise.reject(sourceError(error)));
       const { done, value } = await this.#next;
-      // A later call has asked for the same.
+      // A later call is waiting for the same record.
       if (!isOpen()) return;
       this.#next = undefined;
       this.#hasAll = done === true;
       if (done) return;
       const record = toMessage(value, 'a record');
       this.#sentEnd += record.data.length;
-      this.#kept.push({ record, end: this.#sentEnd });
+      this.#unacknowledged.push({ record, end: this.#sentEnd });
       yield { records: [record] };
     }
   }
 
-  /** The server has all that lies before `end`. `conflict` unless that is where one of the records ends: somebody else has added to the stream. */
-  answered(id: string, end: number): void {
+  /**
+   * Records that everything before `end` is durable. Throws `conflict` if `end` is not one of our record boundaries,
+   * which means that another publisher has appended.
+   */
+  acknowledge(id: string, end: number): void {
     if (this.id === '') {
       this.id = id;
       this.#sentEnd = end;
       this.end = end;
     }
-    if (end !== this.end && !this.#kept.some((kept) => kept.end === end)) {
-      throw new CairnError('conflict', 'somebody else publishes the same stream');
+    if (end !== this.end && !this.#unacknowledged.some((entry) => entry.end === end)) {
+      throw new CairnError('conflict', 'another publisher is writing to the stream');
     }
-    this.#kept = this.#kept.filter((kept) => kept.end > end);
+    this.#unacknowledged = this.#unacknowledged.filter((entry) => entry.end > end);
     this.end = end;
-    this.#hasAnswered = true;
+    this.#hasResponse = true;
     this.#wake();
   }
 
-  /** The server has ended the call. `unavailable` unless it has everything. */
+  /** Call when the server ends the call. Throws `unavailable` unless every record was acknowledged. */
   ended(): void {
-    if (this.#hasAll && this.#kept.length === 0) return;
-    throw new CairnError('unavailable', 'the server has ended the call before all was published');
+    if (this.#hasAll && this.#unacknowledged.length === 0) return;
+    throw new CairnError('unavailable', 'the server ended the call before all records were published');
   }
 
   close(): void {
     this.#call += 1;
     this.#wake();
-    // A source that never answers is not waited for.
+    // Not awaited, because the source may be stalled.
     void this.#source.return?.()?.catch(() => {});
   }
 

@@ -1,7 +1,7 @@
-// A `KvStore` whose keys are on a server, over MetaService: for admins. It differs from a local engine
-// in one thing: the reads of one transaction together return one page, and say that there is more. The
-// most frequent calls do without Connect, which takes as much time as the server does. A watch that has
-// begun outlives its connections: it goes on behind all that the server has told, for as long as it takes.
+// A `KvStore` over MetaService, for admins. Unlike a local engine, it limits all reads of a transaction together to one
+// page, and sets `more` if they are truncated. The most frequent calls bypass the Connect client, whose overhead equals
+// the server's processing time. Once started, a watch reconnects indefinitely and resumes after the last reported
+// revision.
 
 import {
   create,
@@ -61,15 +61,15 @@ import { PendingCalls } from '../pending-calls.js';
 import type { Call } from '../transport/blob-connection.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 
-/** The server's connections. The caller closes them. */
+/** The connections to the server. The caller closes them. */
 export interface RemoteKvDeps {
-  /** Of the client whose `close()` ends watches. */
+  /** Lets the owning client's `close()` end watches. */
   readonly pending?: PendingCalls | undefined;
   readonly transport: Transport;
   readonly call: Call;
   readonly clock: Clock;
   readonly random: Random;
-  /** `range` also reads accounts, with hashes of their passwords, as backups need them. */
+  /** Makes `range` also return accounts, including their password hashes. Backups need this. */
   readonly withAccounts?: boolean | undefined;
 }
 
@@ -89,7 +89,7 @@ export class RemoteKv implements KvStore {
     checkKey(key);
     checkRead(options);
     try {
-      const { item } = await this.#ask(getKey, { key, ...readFields(options) });
+      const { item } = await this.#unary(getKey, { key, ...readFields(options) });
       return item && fromItem(item);
     } catch (error) {
       if (error instanceof CairnError && error.code === 'not_found') return undefined;
@@ -101,7 +101,7 @@ export class RemoteKv implements KvStore {
     checkRangeRead(range, options);
     const { withAccounts = false } = this.#deps;
     const request = { range: toRange(range), ...pageFields(options), ...readFields(options), withAccounts };
-    const { items, more, revision } = await this.#ask(rangeKeys, request);
+    const { items, more, revision } = await this.#unary(rangeKeys, request);
     return { items: items.map(fromItem), more, revision: Number(revision) };
   }
 
@@ -120,7 +120,7 @@ export class RemoteKv implements KvStore {
       success: success.map(toOperation),
       failure: failure.map(toOperation),
     };
-    const { succeeded, revision, results } = await this.#ask(commitTxn, request);
+    const { succeeded, revision, results } = await this.#unary(commitTxn, request);
     const branch = succeeded ? success : failure;
     return {
       succeeded,
@@ -151,18 +151,18 @@ export class RemoteKv implements KvStore {
       try {
         for await (const batch of this.#watchOnce(range, next, signal, begun)) {
           const isProgress = batch.events.length === 0;
-          // The first answer says where the watch begins.
+          // The first response only reports the starting revision.
           if (isProgress && batch.revision < next) continue;
           if (!isProgress || tellsProgress) yield batch;
           next = batch.revision + 1;
           failures = 0;
         }
-        throw new CairnError('unavailable', 'the server stops');
+        throw new CairnError('unavailable', 'the server is shutting down');
       } catch (error) {
         const failure = this.#failure(error, signal);
-        // If the server was never reached, the address may be wrong.
-        const mayGoOn = hasBegun && !endsWhenCutOff && !this.#closing.signal.aborted;
-        if (!mayGoOn || !isBrokenConnection(failure)) throw failure;
+        // Do not retry if the server was never reached: the address may be wrong.
+        const mayResume = hasBegun && !endsWhenCutOff && !this.#closing.signal.aborted;
+        if (!mayResume || !isBrokenConnection(failure)) throw failure;
       }
       await sleep(this.#deps.clock, backoff(failures++, limits.kvRetryMilliseconds, this.#deps.random), signal);
     }
@@ -222,30 +222,31 @@ export class RemoteKv implements KvStore {
     this.#closing.abort();
   }
 
-  /** Makes one of the most frequent calls. */
-  async #ask<Input extends DescMessage, Output extends DescMessage>(
+  /** Makes a unary call without the Connect client. */
+  async #unary<Input extends DescMessage, Output extends DescMessage>(
     { name, input, output }: { readonly name: string; readonly input: Input; readonly output: Output },
     request: MessageInitShape<Input>,
   ): Promise<MessageShape<Output>> {
     const envelope = envelopeOf(toBinary(input, create(input, request)));
-    const answer = this.#deps.call(`/${MetaService.typeName}/${name}`, envelope, this.#closing.signal);
-    return fromBinary(output, await this.#called(answer));
+    const response = this.#deps.call(`/${MetaService.typeName}/${name}`, envelope, this.#closing.signal);
+    return fromBinary(output, await this.#called(response));
   }
 
   #call() {
     return { signal: this.#closing.signal };
   }
 
-  async #called<Answer>(answer: Promise<Answer>): Promise<Answer> {
+  async #called<T>(response: Promise<T>): Promise<T> {
     try {
-      return await answer;
+      return await response;
     } catch (error) {
       throw this.#failure(error, undefined);
     }
   }
 
   #failure(error: unknown, signal: AbortSignal | undefined): CairnError {
-    if (this.#closing.signal.aborted) return new CairnError('unavailable', 'the metadata is closed', { cause: error });
+    if (this.#closing.signal.aborted)
+      return new CairnError('unavailable', 'the metadata store is closed', { cause: error });
     return toCairnError(error, signal);
   }
 }

@@ -1,4 +1,4 @@
-// What a server keeps, and why, over RetentionService.
+// The client for RetentionService: pins, holds, leases and garbage collection.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
@@ -28,9 +28,9 @@ export interface CollectedDeps {
 }
 
 export interface CollectPartsOptions {
-  /** Goes by the present metadata even if the store has seen another before, or the same with later changes. */
+  /** Trusts the current metadata even if it was replaced or rolled back since the store last saw it. */
   readonly trustMetadata?: boolean | undefined;
-  /** From now on a cache may evict the blobs that 0.2.0 stored under their SHA-256, unless a root needs them. */
+  /** From now on, lets a cache evict unreferenced blobs that 0.2.0 stored under their SHA-256. */
   readonly evictUnclassified?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -40,7 +40,7 @@ interface CallOptions {
 }
 
 interface HoldPartsOptions extends CallOptions, Pick<HoldDeps, 'onLost'> {
-  /** Holds all parts that there are, also those that nobody asks for. */
+  /** Holds every collectable blob, not only those that the caller looks up or stores. */
   readonly all?: boolean | undefined;
 }
 
@@ -49,28 +49,28 @@ export interface Lease {
   readonly keptUntil: number | undefined;
 }
 
-/** Something that is kept under a name. */
+/** A named GC root. */
 export interface Pin {
   readonly name: string;
   readonly hash: BlobHash;
-  /** What the server found it to be: bytes, a tree with its files, or a version of a file. */
+  /** What the server detected: a plain blob, a tree with its files, or a file version. */
   readonly kind: 'blob' | 'tree' | 'file';
-  /** Milliseconds of Unix time. */
+  /** In Unix milliseconds. */
   readonly addedAt: number;
 }
 
-export interface NotedName {
+export interface ListedKeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** What a file, a named tree or a numbered file costs with all its versions, or what a stream or the pins of a name do. */
+/** The storage used by a name: all versions of a file or tree, a stream, or all pins with that name. */
 export interface NameUsage {
   readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs';
   readonly name: string;
-  /** Of all blobs that it reaches, each counted once. */
+  /** The total size of the distinct blobs reachable from this name. */
   readonly bytes: number;
-  /** Of those that no other name reaches. */
+  /** The total size of the blobs reachable from this name only. */
   readonly aloneBytes: number;
 }
 
@@ -83,8 +83,9 @@ export class RetentionClient {
   }
 
   /**
-   * For callers who are going to name or pin what they store: parts that are found or stored from now on, with `asParts`, stay
-   * at least until the returned function is called, or the connection breaks.
+   * Starts a hold: a temporary GC pin for data that is about to be named or pinned. Collectable blobs that are looked
+   * up or stored with `asParts` from now on are not garbage-collected until the returned function is called or the
+   * connection breaks.
    */
   async holdParts({ signal, all = false, onLost }: HoldPartsOptions = {}): Promise<() => void> {
     const ended = new AbortController();
@@ -94,25 +95,25 @@ export class RetentionClient {
   }
 
   /**
-   * In a cache, has the blobs stay for longer, and tells which are missing, and until when the others stay in Unix time;
-   * undefined where they stay until they are deleted.
+   * Extends the leases of blobs in a cache. Returns the missing digests, and the time until which the others are kept
+   * (Unix milliseconds). The time is undefined if they are kept until deleted.
    */
   async extendLease(digests: readonly DigestInput[], { signal }: CallOptions = {}): Promise<Lease> {
     const missing: Digest[] = [];
     let keptUntil: number | undefined;
     for (const run of inRunsOf(arrayArgument(digests, 'digests', digestArgument), limits.negotiateCountMax)) {
       const request = { digests: run.map(encodeDigest) };
-      const answer = await called(this.#service.extendLease(request, signal && { signal }));
-      for (const digest of answer.missing) missing.push(decodeDigest(digest));
-      // The first blobs go first.
-      keptUntil ??= Number(answer.keptUntilMs) || undefined;
+      const response = await called(this.#service.extendLease(request, signal && { signal }));
+      for (const digest of response.missing) missing.push(decodeDigest(digest));
+      // The first batch's lease expires first.
+      keptUntil ??= Number(response.keptUntilMs) || undefined;
     }
     return { missing, keptUntil };
   }
 
   /**
-   * Deletes all parts that nothing needs. Yields how much was deleted so far, and in the end how much it was.
-   * `failed_precondition` when the server cannot find out what is needed.
+   * Runs garbage collection, which deletes all unreferenced collectable blobs. Yields running totals, ending with the
+   * final one. Throws `failed_precondition` if the server cannot determine which blobs are referenced.
    */
   async *collect({
     trustMetadata = false,
@@ -128,14 +129,14 @@ export class RetentionClient {
     }
   }
 
-  /** What keeps a blob from being deleted. */
+  /** Explains why a blob is retained. */
   async explain(hash: HashInput, { signal }: CallOptions = {}): Promise<ExplainBlobResponse> {
     return called(this.#service.explainBlob({ hash: hashArgument(hash, 'hash') }, signal && { signal }));
   }
 
   /**
-   * What each name costs; those that reach the most bytes come first. Returns the bytes of all blobs that any
-   * name reaches. The server looks through all names before the first one comes.
+   * Yields the storage used by each name, largest first, and returns the total size of all blobs reachable from any
+   * name. The server scans all names before the first result.
    */
   async *usage({ signal }: CallOptions = {}): AsyncGenerator<NameUsage, number> {
     let total = 0;
@@ -150,15 +151,15 @@ export class RetentionClient {
   }
 
   /**
-   * Keeps a blob until the pin is removed; of a tree, or the manifest of a file, with all that it reaches. Fails when some
-   * of that is missing. Any number of pins may share a name.
+   * Protects a blob from deletion until the pin is removed. Pinning a tree or a file manifest protects everything
+   * reachable from it, and fails if any of that is missing. Several pins may share a name.
    */
   async pin(name: string, hash: HashInput, { signal }: CallOptions = {}): Promise<Pin> {
     const request = { name: stringArgument(name, 'name'), hash: hashArgument(hash, 'hash') };
     return decode((await called(this.#service.addPin(request, signal && { signal }))).pin!);
   }
 
-  /** All pins, or those of a name, in order of names and digests. Throws `not_found` if nothing has that name. */
+  /** Lists all pins, or those with `name`, sorted by name and digest. Throws `not_found` for an unknown name. */
   async *pins(name = '', { signal }: CallOptions = {}): AsyncGenerator<Pin> {
     let pageToken = '';
     do {
@@ -169,8 +170,8 @@ export class RetentionClient {
     } while (pageToken !== '');
   }
 
-  /** What is noted beside the blobs, in order of keys: their other names, for a backup. */
-  async *notes({ signal }: CallOptions = {}): AsyncGenerator<NotedName> {
+  /** Lists the key records (aliases and cache keys of blobs) in key order, for backups. */
+  async *notes({ signal }: CallOptions = {}): AsyncGenerator<ListedKeyValue> {
     let after: Uint8Array = new Uint8Array(0);
     for (let page = 1; page > 0; ) {
       const { notes } = await called(this.#service.listNotes({ after }, signal && { signal }));
@@ -180,19 +181,19 @@ export class RetentionClient {
     }
   }
 
-  /** Adds notes that `notes` has yielded, here or on another server. An alias that exists stays, and so does a later value of a key. */
-  async writeNotes(notes: readonly NotedName[], { signal }: CallOptions = {}): Promise<void> {
+  /** Restores key records that `notes` returned, from any server. Existing aliases and newer values are kept. */
+  async writeNotes(notes: readonly ListedKeyValue[], { signal }: CallOptions = {}): Promise<void> {
     for (const run of inRunsOf(notes, limits.keyRecordsInResponseCountMax)) {
       await called(this.#service.writeNotes({ notes: [...run] }, signal && { signal }));
     }
   }
 
-  /** Throws `failed_precondition` while the server does not trust its metadata, because it has gone back in time or was replaced. */
+  /** Throws `failed_precondition` while the server distrusts its metadata because it was rolled back or replaced. */
   async checkMetadata({ signal }: CallOptions = {}): Promise<void> {
     await called(this.#service.checkMetadata({}, signal && { signal }));
   }
 
-  /** Removes one pin, or without a hash all pins of the name. Throws `not_found` if there is none. */
+  /** Removes one pin, or all pins with `name` if `hash` is omitted. Throws `not_found` if there is no match. */
   async unpin(name: string, hash?: HashInput, { signal }: CallOptions = {}): Promise<void> {
     const which = hash === undefined ? {} : { hash: hashArgument(hash, 'hash') };
     await called(this.#service.removePins({ name, ...which }, signal && { signal }));
@@ -210,7 +211,7 @@ const nameKinds: Readonly<Record<Kind, NameUsage['kind']>> = {
 };
 
 const kinds: Readonly<Record<PinnedKind, Pin['kind']>> = {
-  // Of a kind that this client does not know.
+  // A kind that this client does not know.
   [PinnedKind.UNSPECIFIED]: 'blob',
   [PinnedKind.BLOB]: 'blob',
   [PinnedKind.TREE]: 'tree',

@@ -1,4 +1,4 @@
-// The server's look at old blobs, over ScrubService.
+// The client for ScrubService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import type { Digest } from '../../base/digest.js';
@@ -9,28 +9,28 @@ import { called, streamed } from '../transport/called.js';
 import { decodeDigest } from '../transport/wire.js';
 
 export interface ScrubState {
-  /** The bytes of every blob were right at this time or later, in Unix time; undefined before all were read once. */
+  /** Every blob was verified at or after this time (Unix milliseconds). Undefined until the first full pass ends. */
   readonly checkedSince: number | undefined;
-  /** How much of the store was read at least once. */
+  /** The percentage of the store that has been verified at least once. */
   readonly checkedPercent: number;
-  /** Blobs that are damaged, and count as missing until they are stored again. */
+  /** The number of damaged blobs. They count as missing until they are stored again. */
   readonly damaged: number;
-  /** Blobs that the disk could not read when they were last looked at. */
+  /** The number of blobs that the disk failed to read at their last check. */
   readonly unreadable: number;
 }
 
 export interface ScrubProgress {
   readonly blobs: number;
   readonly bytes: number;
-  /** How much there is to read, about. */
+  /** The approximate total to read. */
   readonly totalBytes: number;
 }
 
 export interface DamagedBlob {
   readonly digest: Digest;
-  /** The bytes that cannot be read. None where all can, and are not those of the digest. */
+  /** The unreadable ranges. Empty if the blob is readable but does not match its digest. */
   readonly damaged: readonly ByteRange[];
-  /** One of the things that need the blob, in words; undefined when nothing does. */
+  /** A description of one thing that references the blob, or undefined if nothing does. */
   readonly neededBy: string | undefined;
 }
 
@@ -52,7 +52,7 @@ export class ScrubClient {
     };
   }
 
-  /** Has the server read all blobs, as fast as it can. Yields how far it is, and in the end what it has read. */
+  /** Scrubs all blobs now, at full speed. Yields running totals, ending with the final one. */
   async *checkAll({ signal }: CallOptions = {}): AsyncGenerator<ScrubProgress> {
     const checking = streamed((options) => this.#service.checkBlobs({}, options), signal);
     for await (const { blobCount, blobBytes, totalBytes } of checking) {
@@ -60,7 +60,7 @@ export class ScrubClient {
     }
   }
 
-  /** The blobs that are known to be damaged, in order of hash. */
+  /** Lists the blobs known to be damaged, in hash order. */
   async *damaged({ signal }: CallOptions = {}): AsyncGenerator<DamagedBlob> {
     const found = streamed((options) => this.#service.listDamagedBlobs({}, options), signal);
     for await (const { digest, damaged, neededBy } of found) {

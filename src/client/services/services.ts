@@ -1,4 +1,4 @@
-// The generated clients of the services. They load Connect, so this file is loaded with the first call that needs one.
+// The generated RPC clients. This module imports Connect, so it is loaded on first use.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';

@@ -1,4 +1,5 @@
-// Live streams. Who publishes or follows one stays with it when a server is lost: both go on at another, without a gap or a repeat.
+// The client for live streams. If a server fails, publishers and followers resume on another one without gaps or
+// duplicates.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
@@ -16,31 +17,31 @@ import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.j
 import { Publication, type PublishedRecord, type PublishedRecords, toMessage } from './publication.js';
 
 export interface FollowedRecord {
-  /** Where its bytes begin in the stream. */
+  /** The record's byte offset in the stream. */
   readonly offset: number;
   readonly bytes: Uint8Array;
   readonly isMetadata: boolean;
-  /** Whatever the publisher said; by default when the server got it, in milliseconds of Unix time. */
+  /** Set by the publisher. Defaults to the time when the server received the record, in Unix milliseconds. */
   readonly timestamp: number;
 }
 
 export interface StreamStatus {
   readonly key: string;
-  /** Another one for each stream, also under the same key. */
+  /** Unique per stream, even if a key is reused. */
   readonly id: string;
   readonly isLive: boolean;
   readonly contentType: string;
-  /** Milliseconds of Unix time. */
+  /** In Unix milliseconds. */
   readonly startedAt: number;
   /** Undefined while it is live. */
   readonly stoppedAt: number | undefined;
   readonly size: number;
-  /** Bits a second in the last seconds. */
+  /** The recent rate, in bits per second. */
   readonly bitRate: number;
   readonly readers: number;
-  /** The node that got the latest records; empty when the blob has been made. */
+  /** The node that received the latest records. Empty once the stream is stored as a blob. */
   readonly nodeId: string;
-  /** All of the stream as one blob; undefined until that has been made. */
+  /** The blob with the whole stream, or undefined until it has been created. */
   readonly blob: BlobHash | undefined;
 }
 
@@ -49,20 +50,20 @@ interface CallOptions {
 }
 
 export interface PublishOptions extends CallOptions {
-  /** Of the whole stream, for those who read it over HTTP. Only where the stream begins. */
+  /** The Content-Type for HTTP readers. Applies only when the call creates the stream. */
   readonly contentType?: string | undefined;
-  /** Told how far the stream is durable. */
+  /** Called with the offset up to which the stream is durable. */
   readonly onStored?: ((end: number) => void) | undefined;
 }
 
 export interface AppendOptions extends CallOptions {
-  /** Only if the stream ends there, and `conflict` otherwise: so a call without an answer can be made again. */
+  /** Appends only if the stream ends at this offset, and throws `conflict` otherwise. This makes retries safe. */
   readonly at?: number | undefined;
   /** As in `PublishOptions`. */
   readonly contentType?: string | undefined;
 }
 
-/** How far a stream is durable. */
+/** The durable end of a stream. */
 export interface StreamEnd {
   /** As in `StreamStatus`. */
   readonly id: string;
@@ -70,12 +71,12 @@ export interface StreamEnd {
 }
 
 export interface FollowOptions extends CallOptions {
-  /** An offset to begin at. By default the latest metadata comes first, and then what is published from now on. */
+  /** The offset to start at. By default, yields the latest metadata record and then only new records. */
   readonly from?: number | undefined;
 }
 
 export interface StopStreamOptions extends CallOptions {
-  /** Resolves when the stream is a blob, too. */
+  /** Also waits until the stream has been stored as a blob. */
   readonly waitForBlob?: boolean | undefined;
 }
 
@@ -94,8 +95,8 @@ export class StreamClient {
   }
 
   /**
-   * Appends records to a stream, which begins with this if there is none, and resolves when all are durable. The stream stays live
-   * until `stop`. `conflict` when another publisher takes over, or the stream is stopped.
+   * Appends records to a stream, creating it if necessary, and resolves when all are durable. The stream stays live
+   * until `stop`. Throws `conflict` if another publisher takes over or the stream is stopped.
    */
   async publish(
     key: string,
@@ -114,7 +115,7 @@ export class StreamClient {
           for await (const { streamId, endOffset } of publishing()) {
             const end = Number(endOffset);
             if (end > publication.end) reconnection.progress();
-            publication.answered(streamId, end);
+            publication.acknowledge(streamId, end);
             onStored(end);
           }
           publication.ended();
@@ -130,8 +131,8 @@ export class StreamClient {
   }
 
   /**
-   * Appends all of the records with one call, or none: for programs that have a few now and then, and for web pages, which cannot send
-   * streams. Takes the place of whoever publishes the stream.
+   * Appends records atomically in one call. Suits occasional writers, and browsers, which cannot stream requests.
+   * Displaces the stream's current publisher.
    */
   async append(
     key: string,
@@ -139,13 +140,13 @@ export class StreamClient {
     { at, contentType = '', signal }: AppendOptions = {},
   ): Promise<StreamEnd> {
     const messages = arrayArgument(records, 'records', toMessage);
-    const place = at === undefined ? {} : { atOffset: BigInt(at) };
-    const request = { streamKey: stringArgument(key, 'key'), contentType, records: messages, ...place };
-    const answer = await called(this.#service.appendRecords(request, signal && { signal }), signal);
-    return { id: answer.streamId, size: Number(answer.endOffset) };
+    const position = at === undefined ? {} : { atOffset: BigInt(at) };
+    const request = { streamKey: stringArgument(key, 'key'), contentType, records: messages, ...position };
+    const response = await called(this.#service.appendRecords(request, signal && { signal }), signal);
+    return { id: response.streamId, size: Number(response.endOffset) };
   }
 
-  /** The records of a stream, and those to come, until it is over. Throws `not_found` if there is none. */
+  /** Yields a stream's records as they arrive, until it is stopped. Throws `not_found` for an unknown key. */
   async *follow(key: string, { from, signal }: FollowOptions = {}): AsyncGenerator<FollowedRecord> {
     const reconnection = new Reconnection(this.#deps, signal);
     try {
@@ -163,14 +164,14 @@ export class StreamClient {
       const request = { streamKey: key, streamId, ...(next !== undefined && { fromOffset: BigInt(next) }) };
       reconnection.begin();
       try {
-        for await (const answer of streamed((options) => this.#service.subscribe(request, options), signal)) {
-          if (answer.records.length > 0) reconnection.progress();
-          for (const { offset, data, type, timestampMs = 0n } of answer.records) {
+        for await (const response of streamed((options) => this.#service.subscribe(request, options), signal)) {
+          if (response.records.length > 0) reconnection.progress();
+          for (const { offset, data, type, timestampMs = 0n } of response.records) {
             const isMetadata = type === RecordType.METADATA;
             yield { offset: Number(offset), bytes: data, isMetadata, timestamp: Number(timestampMs) };
           }
-          streamId ||= answer.streamId;
-          next = Number(answer.nextOffset);
+          streamId ||= response.streamId;
+          next = Number(response.nextOffset);
         }
         return;
       } catch (error) {
@@ -184,7 +185,7 @@ export class StreamClient {
     return decode(await called(this.#service.getStreamStatus({ streamKey: key }, signal && { signal }), signal));
   }
 
-  /** By key. */
+  /** Lists the streams by key. */
   async *list({ signal }: CallOptions = {}): AsyncGenerator<StreamStatus> {
     let pageToken = '';
     do {
@@ -195,13 +196,15 @@ export class StreamClient {
     } while (pageToken !== '');
   }
 
-  /** Ends a stream; nothing happens to one that is over. Throws `not_found` if there is none. */
+  /** Stops a stream. Idempotent. Throws `not_found` for an unknown key. */
   async stop(key: string, { waitForBlob = false, signal }: StopStreamOptions = {}): Promise<StreamStatus> {
     const request = { streamKey: key, waitForBlob };
     return decode((await called(this.#service.stopStream(request, signal && { signal }), signal)).status!);
   }
 
-  /** Removes a stream, live or not, and its blob, unless something else needs that. Throws `not_found` if there is none. */
+  /**
+   * Deletes a stream, live or stopped, and its blob unless that is referenced. Throws `not_found` for an unknown key.
+   */
   async remove(key: string, { signal }: CallOptions = {}): Promise<void> {
     await called(this.#service.deleteStream({ streamKey: key }, signal && { signal }), signal);
   }

@@ -1,4 +1,4 @@
-// Where a server is. Behind a proxy it may be below a path, which comes before all of the server's own paths.
+// A server address. Behind a proxy it may include a path prefix.
 
 import { CairnError } from '../../base/errors.js';
 
@@ -7,21 +7,24 @@ export interface Address {
   readonly origin: string;
   readonly host: string;
   readonly isTls: boolean;
-  /** What paths begin with: nothing, or for example `/store`. */
+  /** The path prefix: empty, or for example `/store`. */
   readonly prefix: string;
 }
 
-/** Reads `HOST:PORT` or a URL. Throws `invalid_argument` for anything else. */
+/** Parses `HOST:PORT` or a URL. Throws `invalid_argument` for anything else. */
 export function addressOf(text: string): Address {
   const url = text.includes('://') ? text : `http://${text}`;
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   if (parsed === undefined || !/^https?:$/.test(parsed.protocol)) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no server address: expected http://HOST:PORT`);
+    throw new CairnError(
+      'invalid_argument',
+      `${JSON.stringify(text)} is not a server address: expected http://HOST:PORT`,
+    );
   }
   const { origin, host, protocol, pathname, username, password } = parsed;
-  // They would be dropped silently, and every call made without an account.
+  // Credentials in the URL would be silently dropped, and all calls would be anonymous.
   if (username !== '' || password !== '') {
-    throw new CairnError('invalid_argument', `a name and a password do not belong into the address of ${host}`);
+    throw new CairnError('invalid_argument', `the address of ${host} must not contain a user name or password`);
   }
   return { origin, host, isTls: protocol === 'https:', prefix: pathname.replace(/\/+$/, '') };
 }

@@ -1,12 +1,12 @@
-// What a client of blobs needs from its connection. Node's speaks gRPC; a browser's has nothing but `fetch`.
+// The transport interface of the blob client. Node implements it with gRPC, browsers with `fetch`.
 
 import type { BlobSource } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
 
 /**
- * Sends an envelope to a method, named as in `/package.Service/Method`, and returns the message of the answer. `check` may throw for an
- * answer that says that the call has failed: Node's connection then repeats it like any other.
+ * Makes a unary call to `/package.Service/Method` and returns the response message. `check` may throw for a response
+ * that reports a failure; Node's transport then retries it like any other failed call.
  */
 export type Call = (
   method: string,
@@ -19,13 +19,13 @@ export interface UploadOptions {
   readonly signal?: AbortSignal | undefined;
   /** Called with the number of bytes handed to the connection since the last call. */
   readonly onSent?: ((bytes: number) => void) | undefined;
-  /** Opens the bytes again from the start if a connection breaks. Not needed for bytes in memory. */
+  /** Reopens the content from the start for a retry. Not needed for in-memory bytes. */
   readonly reopen?: (() => BlobSource | Promise<BlobSource>) | undefined;
-  /** Stores the blob only as a part of something that will need it. Large blobs of web pages are stored by themselves. */
+  /** Stores the blob as collectable. In browsers, large blobs are always stored as standalone. */
   readonly asParts?: boolean | undefined;
   /**
-   * On how many nodes of a cluster the blob must be durable at least. It is always on a majority of those that keep it.
-   * `failed_precondition` when fewer keep it.
+   * The minimum number of replicas on which the blob must be durable. A write always waits for a majority. Throws
+   * `failed_precondition` if this exceeds the replication factor.
    */
   readonly copiesMin?: number | undefined;
 }
@@ -33,16 +33,16 @@ export interface UploadOptions {
 export interface BlobConnection {
   readonly call: Call;
   /**
-   * Resolves to whether the blob was there before. Throws `digest_mismatch` if
-   * the bytes are not what the digest says, and whatever the source throws.
+   * Resolves to whether the blob already existed. Throws `digest_mismatch` if the content does not match the digest,
+   * and rethrows errors from the source.
    */
   upload(digest: Digest, source: BlobSource | Blob, options: UploadOptions): Promise<boolean>;
-  /** The bytes of a range as they come, from one answer, and unchecked. Breaking off stops the server. */
+  /** Streams a range from one response, unverified. Leaving the loop cancels the call. */
   read(digest: Digest, range: ByteRange, signal: AbortSignal | undefined): AsyncIterable<Uint8Array>;
-  /** The same range as a slice, unchecked, too. */
+  /** Like `read`, but streams the range as a slice. */
   readSlice(digest: Digest, range: ByteRange, signal: AbortSignal | undefined): AsyncIterable<Uint8Array>;
-  /** The number of concurrent transfers that suits the server best. */
+  /** The number of concurrent transfers that the server recommends. */
   concurrency(): Promise<number>;
-  /** Ends the connection and all calls under way. */
+  /** Closes the connection and cancels all calls in flight. */
   close(): void;
 }

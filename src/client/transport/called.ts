@@ -1,24 +1,25 @@
-// Calls of the generated clients, as ours make them: they fail with a `CairnError`, which is `canceled` if the caller's signal has ended them.
+// Wrappers for calls of the generated clients. They convert errors to `CairnError`s, with the code `canceled` if the
+// caller's signal aborted.
 
 import { toCairnError } from './error-codes.js';
 
-export async function called<T>(answer: Promise<T>, signal?: AbortSignal): Promise<T> {
+export async function called<T>(call: Promise<T>, signal?: AbortSignal): Promise<T> {
   try {
-    return await answer;
+    return await call;
   } catch (error) {
     throw toCairnError(error, signal);
   }
 }
 
-/** The messages of an answer. Connect does not end a call whose caller takes no more of them; this does. */
+/** Yields a streaming call's messages, and cancels the call if the consumer stops early, which Connect does not do. */
 export async function* streamed<T>(
-  ask: (options: { readonly signal: AbortSignal }) => AsyncIterable<T>,
+  start: (options: { readonly signal: AbortSignal }) => AsyncIterable<T>,
   signal?: AbortSignal,
 ): AsyncGenerator<T> {
   const ended = new AbortController();
   const signals = signal === undefined ? [ended.signal] : [ended.signal, signal];
   try {
-    yield* ask({ signal: AbortSignal.any(signals) });
+    yield* start({ signal: AbortSignal.any(signals) });
   } catch (error) {
     throw toCairnError(error, signal);
   } finally {

@@ -1,49 +1,49 @@
-// How a client identifies itself to a server, how it verifies the server, and how patient it is.
+// Client options: credentials, TLS, timeouts and retries.
 
 import { CairnError } from '../../base/errors.js';
 
 export interface Credentials {
-  /** An access token: from a login, or one that was made to last. */
+  /** An access token, from a login or from `createToken`. */
   readonly token?: string | undefined;
-  /** An account's name and password, instead of a token. */
+  /** The user name for password authentication, as an alternative to a token. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** Authorities to trust for an https server, in PEM, instead of the usual ones. */
+  /** The CA bundle (PEM) for verifying an https server. Replaces the default CAs. */
   readonly ca?: string | Uint8Array | undefined;
-  /** The client's own certificate and its key, in PEM, for servers that ask for one. */
+  /** The client certificate (PEM) for mutual TLS. `key` is its private key. */
   readonly cert?: string | Uint8Array | undefined;
   readonly key?: string | Uint8Array | undefined;
 }
 
 export interface Timeouts {
-  /** How long a connection may take; five seconds by default. */
+  /** The connect timeout; 5 seconds by default. */
   readonly connectTimeoutMilliseconds?: number | undefined;
-  /** How long a server may be silent; half a minute by default. */
+  /** The idle timeout of a call; 30 seconds by default. */
   readonly timeoutMilliseconds?: number | undefined;
-  /** How often a call that failed at every address is repeated, if it may be made twice. */
+  /** How many times an idempotent call is retried after it has failed at every address. */
   readonly retryCount?: number | undefined;
-  /** The pause before the first repetition; it doubles up to ten seconds. */
+  /** The initial retry delay. Retries use exponential backoff with jitter, up to 10 seconds. */
   readonly retryIntervalMilliseconds?: number | undefined;
 }
 
 export interface ConnectOptions extends Credentials, Timeouts {
-  /** How long a server may be silent while blobs travel, or while it has much to look at; five minutes by default. */
+  /** The idle timeout of blob transfers and long-running calls; 5 minutes by default. */
   readonly streamTimeoutMilliseconds?: number | undefined;
-  /** Send gzip, and ask for it, in calls that carry names and text; never for blobs. Off by default. */
+  /** Uses gzip for calls that carry names and text, but never for blobs. Off by default. */
   readonly compression?: boolean | undefined;
 }
 
-/** The `authorization` of every call. Throws `invalid_argument` for a name without a password, or with a colon. */
+/** Builds the `authorization` header. Throws `invalid_argument` if `user` has no password or contains a colon. */
 export function authorizationOf({ token, user, password }: Credentials): string | undefined {
-  // A token that was read from a file ends with a line break.
+  // A token read from a file usually ends with a newline.
   if (token !== undefined) return `Bearer ${token.trim()}`;
   if (user === undefined) return undefined;
-  if (password === undefined) throw new CairnError('invalid_argument', `there is no password for ${user}`);
-  if (user.includes(':')) throw new CairnError('invalid_argument', 'an account name has no colon');
+  if (password === undefined) throw new CairnError('invalid_argument', `no password was given for ${user}`);
+  if (user.includes(':')) throw new CairnError('invalid_argument', 'an account name must not contain a colon');
   return `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
 }
 
-/** The part that Node's TLS understands. */
+/** Converts the credentials to Node's TLS options. */
 export function tlsOptions({ ca, cert, key }: Credentials) {
   return {
     ...(ca !== undefined && { ca: asText(ca) }),

@@ -1,40 +1,40 @@
-// What went wrong on the way to a server, in a sentence that says what to try.
+// Turns connection errors into messages that suggest a fix.
 
 import { CairnError } from '../../base/errors.js';
 import type { Address } from './address.js';
 
 interface Reason {
-  readonly words: (address: Address) => string;
-  /** Whether the next attempt will fail for the same reason. */
-  readonly stays: boolean;
+  readonly describe: (address: Address) => string;
+  /** True if a retry would fail for the same reason. */
+  readonly isPermanent: boolean;
 }
 
 const refused: Reason = {
-  words: ({ origin }) => `nobody listens at ${origin}: is the server running, and is this its address?`,
-  stays: false,
+  describe: ({ origin }) => `connection to ${origin} refused: is the server running, and is this its address?`,
+  isPermanent: false,
 };
 const unknownName: Reason = {
-  words: ({ host }) => `no machine is known as ${host}: is the address right?`,
-  stays: false,
+  describe: ({ host }) => `cannot resolve ${host}: is the address correct?`,
+  isPermanent: false,
 };
-const unreachable: Reason = { words: ({ host }) => `${host} cannot be reached from here`, stays: false };
-const plain: Reason = { words: ({ host }) => `${host} does not speak TLS: try http://${host}`, stays: true };
+const unreachable: Reason = { describe: ({ host }) => `${host} is unreachable`, isPermanent: false };
+const plain: Reason = { describe: ({ host }) => `${host} does not use TLS: try http://${host}`, isPermanent: true };
 const unknownAuthority: Reason = {
-  words: ({ host }) =>
-    `the certificate of ${host} is by an authority unknown here: name it with --ca, $CAIRN_CA or \`ca\``,
-  stays: true,
+  describe: ({ host }) =>
+    `the certificate of ${host} is signed by an unknown CA: pass the CA bundle with --ca, $CAIRN_CA or \`ca\``,
+  isPermanent: true,
 };
 const wantsCertificate: Reason = {
-  words: ({ host }) => `${host} wants a certificate of its clients: present one with --cert and --key`,
-  stays: true,
+  describe: ({ host }) => `${host} requires a client certificate: pass one with --cert and --key`,
+  isPermanent: true,
 };
 const ended: Reason = {
-  words: ({ host, isTls }) =>
-    `${host} ended the connection without an answer${isTls ? '' : `; if it wants TLS, try https://${host}`}`,
-  stays: false,
+  describe: ({ host, isTls }) =>
+    `${host} closed the connection without a response${isTls ? '' : `; if it requires TLS, try https://${host}`}`,
+  isPermanent: false,
 };
 
-/** By the code of Node's error. */
+/** Keyed by Node's error code. */
 const reasons: Readonly<Record<string, Reason>> = {
   ECONNREFUSED: refused,
   ENOTFOUND: unknownName,
@@ -44,7 +44,10 @@ const reasons: Readonly<Record<string, Reason>> = {
   ENETUNREACH: unreachable,
   ECONNRESET: ended,
   EPIPE: ended,
-  HPE_INVALID_CONSTANT: { words: ({ host }) => `${host} does not speak HTTP/1.1, which files need`, stays: true },
+  HPE_INVALID_CONSTANT: {
+    describe: ({ host }) => `${host} does not support HTTP/1.1, which the file API requires`,
+    isPermanent: true,
+  },
   EPROTO: plain,
   ERR_SSL_WRONG_VERSION_NUMBER: plain,
   ERR_SSL_PACKET_LENGTH_TOO_LONG: plain,
@@ -53,35 +56,39 @@ const reasons: Readonly<Record<string, Reason>> = {
   UNABLE_TO_GET_ISSUER_CERT: unknownAuthority,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: unknownAuthority,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: unknownAuthority,
-  CERT_HAS_EXPIRED: { words: ({ host }) => `the certificate of ${host} has expired`, stays: true },
+  CERT_HAS_EXPIRED: { describe: ({ host }) => `the certificate of ${host} has expired`, isPermanent: true },
   ERR_TLS_CERT_ALTNAME_INVALID: {
-    words: ({ host }) => `the certificate of ${host} is for other names: is the address right?`,
-    stays: true,
+    describe: ({ host }) => `the certificate of ${host} does not match its host name: is the address correct?`,
+    isPermanent: true,
   },
   ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: wantsCertificate,
   ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE: wantsCertificate,
 };
 
-/** `unavailable` with the reason, or the error of ours that ended the connection. `cause` is undefined if there was no error. */
+/**
+ * Returns `cause` if it is a `CairnError`, and otherwise `unavailable` with an explanation. `cause` is undefined if the
+ * connection closed without an error.
+ */
 export function connectionFailure(cause: unknown, address: Address): CairnError {
   if (cause instanceof CairnError) return cause;
-  // An HTTP/2 stream only says that it was cancelled; its cause says why.
+  // An HTTP/2 stream only reports that it was cancelled. Its cause has the reason.
   if (cause instanceof Error && cause.cause instanceof Error) return connectionFailure(cause.cause, address);
   const reason = cause === undefined ? ended : reasonOf(cause);
-  const words = reason?.words(address) ?? `${address.host}: ${cause instanceof Error ? cause.message : String(cause)}`;
-  return new CairnError('unavailable', words, { cause });
+  const message =
+    reason?.describe(address) ?? `${address.host}: ${cause instanceof Error ? cause.message : String(cause)}`;
+  return new CairnError('unavailable', message, { cause });
 }
 
-/** Whether trying again is of no use, because the address or a certificate is wrong. */
-export function isLasting(failure: CairnError): boolean {
-  return reasonOf(failure.cause)?.stays === true;
+/** True if retrying is pointless, because the address or a certificate is wrong. */
+export function isPermanent(failure: CairnError): boolean {
+  return reasonOf(failure.cause)?.isPermanent === true;
 }
 
-/** Describes an answer that does not come from Cairn, but from another program at the address or a proxy before the server. */
+/** Describes a response that came from a proxy or another program instead of Cairn. */
 export function foreignResponse(status: number, { host }: Address): string {
-  if (status === 413) return `a proxy at ${host} takes no body so large (HTTP 413): raise its limit`;
-  if (status >= 500) return `${host} answers HTTP ${status}, as a proxy does that cannot reach its server`;
-  return `${host} answers, but not as Cairn does (HTTP ${status}): is this its address?`;
+  if (status === 413) return `a proxy at ${host} rejected the request body as too large (HTTP 413): raise its limit`;
+  if (status >= 500) return `${host} returned HTTP ${status}, probably from a proxy that cannot reach the server`;
+  return `${host} responded, but is not a Cairn server (HTTP ${status}): is the address correct?`;
 }
 
 function reasonOf(cause: unknown): Reason | undefined {

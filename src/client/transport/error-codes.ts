@@ -1,10 +1,10 @@
-// What a failed call means to the caller: the one table from gRPC status codes back to Cairn's. Several of
-// Cairn's codes share a status on the wire; the server then names the one it means in a header. Where it does
-// not, as in the items of a batch, the table gives the most common one, and callers that know better replace it.
+// Maps gRPC status codes back to Cairn's error codes. Several Cairn codes share a status, so the server also sends the
+// exact code in a header. Without that header, as for batch items, the table gives the most common code, which callers
+// may refine.
 
 import { CairnError, type ErrorCode, errorCodes } from '../../base/errors.js';
 
-/** By gRPC status number; none for success. */
+/** Indexed by gRPC status number. 0 (OK) has no code. */
 const codeOf: readonly (ErrorCode | undefined)[] = [
   undefined,
   'canceled',
@@ -34,12 +34,12 @@ export function codeOfStatus(status: number): ErrorCode {
   return codeOf[status] ?? 'internal';
 }
 
-/** The code of a call that ended with this status, and with `named` in the header for Cairn's code. */
+/** Returns a call's error code. `named`, the value of Cairn's error code header, takes precedence. */
 export function codeOfCall(status: number, named: unknown): ErrorCode {
   return errorCodes.find((code) => code === named) ?? codeOfStatus(status);
 }
 
-/** Connect's names for codes that have other names here. */
+/** Connect's code names that differ from Cairn's. */
 const connectNames: Readonly<Record<string, ErrorCode>> = {
   unknown: 'internal',
   deadline_exceeded: 'timeout',
@@ -48,32 +48,32 @@ const connectNames: Readonly<Record<string, ErrorCode>> = {
   data_loss: 'corrupt',
 };
 
-/** The code that an answer in JSON names, in our words or Connect's. */
+/** Parses the error code of a JSON response, which may use Cairn's or Connect's names. */
 export function codeOfName(name: string): ErrorCode {
   return (
     errorCodes.find((code) => code === name) ?? (Object.hasOwn(connectNames, name) ? connectNames[name]! : 'internal')
   );
 }
 
-/** The code for an answer that does not come from a gRPC server, but perhaps from something on the way to it. */
+/** Returns the code for a non-gRPC response, such as a proxy's error page. */
 export function codeOfHttpStatus(status: number): ErrorCode {
   if (status === 401) return 'unauthenticated';
   if (status === 403) return 'permission_denied';
   return status === 404 ? 'unimplemented' : 'unavailable';
 }
 
-/** Turns whatever a call threw into a `CairnError`; `canceled` if the caller's signal ended the call. */
+/** Converts any thrown value to a `CairnError`. The code is `canceled` if the caller's signal aborted. */
 export function toCairnError(error: unknown, signal?: AbortSignal): CairnError {
   if (signal?.aborted) return new CairnError('canceled', 'canceled', { cause: error });
   return error instanceof CairnError ? error : new CairnError('internal', String(error), { cause: error });
 }
 
-/** Whether asking again, on a new connection or another node of the cluster, might succeed. */
+/** True if a retry on a new connection or another node might succeed. */
 export function isBrokenConnection({ code }: CairnError): boolean {
   return code === 'unavailable' || code === 'timeout' || code === 'replication_failed' || code === 'too_few_replicas';
 }
 
-/** The error for what the caller's own source of bytes threw: `failed_precondition`, unless it is a `CairnError` already. */
+/** Wraps an error from the caller's content source as `failed_precondition`, unless it is already a `CairnError`. */
 export function sourceError(error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   const reason = error instanceof Error ? error.message : String(error);

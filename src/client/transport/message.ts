@@ -1,6 +1,6 @@
-// The messages of a sync, encoded by hand: the generated code takes several times as long
-// for thousands of small items, and loading it takes longer than asking one question.
-// proto/ says what the messages hold. Requests are envelopes, each in one piece.
+// Hand-written codecs for the messages of a sync (see proto/). The generated code is several times slower for thousands
+// of small items, and takes longer to load than an RPC takes to run. Each request is encoded as one contiguous
+// envelope.
 
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import {
@@ -23,7 +23,7 @@ export function encodeDigests(digests: readonly Digest[]): Uint8Array {
   return writer.finish();
 }
 
-/** A message that has one field with these bytes; by default the first field. */
+/** Encodes a message with a single bytes field, by default field 1. */
 export function encodeBytes(bytes: Uint8Array, tag: number = tags.bytes1): Uint8Array {
   const writer = new EnvelopeWriter(fieldLength(bytes.length));
   writer.tag(tag, bytes.length);
@@ -31,7 +31,7 @@ export function encodeBytes(bytes: Uint8Array, tag: number = tags.bytes1): Uint8
   return writer.finish();
 }
 
-/** `UploadRequest` that names the blob that follows, which may be stored as a part. */
+/** The first `UploadRequest`, which identifies the blob and carries the write options. */
 export function encodeUpload(
   digest: Digest,
   { asParts, copiesMin = 0 }: { readonly asParts?: boolean | undefined; readonly copiesMin?: number | undefined },
@@ -42,17 +42,17 @@ export function encodeUpload(
   writer.bytes(envelope.subarray(envelopeHeadBytes));
   if (asParts) writer.bytes(asPartField);
   if (copiesMin > 0) {
-    // Tags of fields from 16 on have two bytes: this is field 101.
+    // Field numbers from 16 have two-byte tags. This is field 101.
     writer.bytes(Uint8Array.of(0xa8));
     writer.tag(0x06, copiesMin);
   }
   return writer.finish();
 }
 
-/** What `asParts` and `copiesMin` add to a message. */
+/** The most bytes that `asParts` and `copiesMin` add to a message. */
 const extraBytesMax = 16;
 
-/** The same question or order, a `FindMissingRequest` or a `BatchWriteRequest`, for so many copies at least. */
+/** Adds `copies_min` to an encoded `FindMissingRequest` or `BatchWriteRequest`. */
 export function withCopiesMin(envelope: Uint8Array, copiesMin: number | undefined): Uint8Array {
   if (!copiesMin) return envelope;
   const writer = new EnvelopeWriter(envelope.length + extraBytesMax);
@@ -95,7 +95,7 @@ export function encodeChunk(bytes: Uint8Array): Uint8Array {
   return encodeBytes(bytes, tags.bytes2);
 }
 
-/** The bytes of a `DownloadResponse` or a `ReadSliceResponse`, within the message. */
+/** Returns the data of a `DownloadResponse` or `ReadSliceResponse`, as a view into the message. */
 export function decodeData(message: Uint8Array): Uint8Array {
   const reader = new Reader(message);
   while (reader.next()) if (reader.field === 1) return reader.bytes();
@@ -117,7 +117,7 @@ export function decodeDigests(message: Uint8Array): Digest[] {
   return digests;
 }
 
-export interface BatchAnswer {
+export interface BatchItemResult {
   readonly existed: boolean;
   /** A gRPC status; 0 is success. */
   readonly code: number;
@@ -125,11 +125,11 @@ export interface BatchAnswer {
 }
 
 /** `BatchWriteResponse`. */
-export function decodeBatchAnswers(message: Uint8Array): BatchAnswer[] {
-  const answers: BatchAnswer[] = [];
+export function decodeBatchResults(message: Uint8Array): BatchItemResult[] {
+  const results: BatchItemResult[] = [];
   const reader = new Reader(message);
-  while (reader.next()) if (reader.field === 1) answers.push(decodeBatchAnswer(reader.bytes()));
-  return answers;
+  while (reader.next()) if (reader.field === 1) results.push(decodeBatchResult(reader.bytes()));
+  return results;
 }
 
 /** `CheckTreeResponse`. */
@@ -154,7 +154,7 @@ export function decodeTransportDetails(message: Uint8Array): { authToken: string
   return details;
 }
 
-function decodeBatchAnswer(item: Uint8Array): BatchAnswer {
+function decodeBatchResult(item: Uint8Array): BatchItemResult {
   let [existed, code, message] = [false, 0, ''];
   const reader = new Reader(item);
   while (reader.next()) {
@@ -180,7 +180,7 @@ function decodeDigest(bytes: Uint8Array): Digest {
   return toDigest(toHash(hash), size);
 }
 
-/** Goes over the fields of a message. Throws `internal` if the message is cut off. */
+/** Iterates over the fields of a protobuf message. Throws `internal` if it is truncated or malformed. */
 class Reader {
   field = 0;
   /** The field's value, or the length of its bytes. */
@@ -208,7 +208,7 @@ class Reader {
     return true;
   }
 
-  /** The field's bytes, within the message. */
+  /** Returns the field's bytes, as a view into the message. */
   bytes(): Uint8Array {
     if (this.#wireType !== 2) throw malformed();
     return this.message.subarray(this.#valueAt, this.#valueAt + this.number);

@@ -1,44 +1,43 @@
-// What a client has to know of methods beside their messages. Methods are named by path, as in `/package.Service/Method`.
+// Properties of RPC methods, derived from their paths (`/package.Service/Method`).
 
-/** Methods with such names change nothing, or at most how long something stays. */
+/** Methods that change nothing, or at most extend a lease. */
 const reads =
   /\/(Get|List|Find|Extend|Stat|Check|Diff|Count|Range|Negotiate|Download|BatchRead|Read|StreamRead|Watch)\w*$/;
-/** Done twice, they have the same effect as done once. */
 const idempotentWrites = /\/(Upload|BatchWrite|StopStream)$/;
-/** These carry blobs, or make the server look at all there is of something. */
+/** Methods that transfer blobs or run full scans. */
 const long =
   /\/(Download|Read|ReadSlice|StreamRead|Upload|Write|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
 const watches = /\/Watch\w*$/;
 const streams =
   /\/(Download|ReadSlice|StreamRead|Watch\w*|HoldParts|CollectParts|MeasureNames|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold)$/;
 
-/** These carry names and text, which compression shortens; it does not shorten blobs and digests. */
+/** Services that carry names and text, which compress well, unlike blobs and digests. */
 const texts = /\.(Tree|Account|Meta|Member|Cluster|Event)Service\//;
 
-/** Both sides speak when they have something to say. */
-const conversations = /\/(SyncEvents|MessageStream|Publish|Subscribe)$/;
-/** The server speaks at once, and then when it has something to say. */
-const greetings = /\.StreamService\/(Publish|Subscribe)$/;
+/** Long-lived streams that may be idle indefinitely. */
+const longLived = /\/(SyncEvents|MessageStream|Publish|Subscribe)$/;
+/** Long-lived streams whose first response is immediate. */
+const respondsImmediately = /\.StreamService\/(Publish|Subscribe)$/;
 
-/** Whether a call may be repeated if its outcome is not known. */
-export function isRepeatable(method: string): boolean {
+/** True if a call is safe to retry when its outcome is unknown. */
+export function isIdempotent(method: string): boolean {
   return reads.test(method) || idempotentWrites.test(method);
 }
 
-/** Whether an answer may have more than one message. */
-export function answersMany(method: string): boolean {
-  return streams.test(method) || conversations.test(method);
+/** True if the response is a stream of messages. */
+export function isServerStreaming(method: string): boolean {
+  return streams.test(method) || longLived.test(method);
 }
 
-/** How long a silence means that something is wrong; `never` if it only means that there is no news. */
-export function silenceIn(method: string): 'short' | 'long' | 'never' {
+/** Selects the idle timeout of a method. `never` means that an idle call is normal. */
+export function idleTimeoutOf(method: string): 'short' | 'long' | 'never' {
   if (long.test(method)) return 'long';
-  return watches.test(method) || conversations.test(method) ? 'never' : 'short';
+  return watches.test(method) || longLived.test(method) ? 'never' : 'short';
 }
 
-/** Whether an answer may begin without a message. */
-export function mayBeginSilently(method: string): boolean {
-  return silenceIn(method) === 'never' && !greetings.test(method);
+/** True if the response may start with headers only. */
+export function mayStartEmpty(method: string): boolean {
+  return idleTimeoutOf(method) === 'never' && !respondsImmediately.test(method);
 }
 
 export function isWorthCompressing(method: string): boolean {

@@ -1,14 +1,14 @@
-// What callers may say of a read.
+// Options for reads.
 
 export interface RangeOptions {
-  /** Offset of the first byte wanted; 0 by default. */
+  /** The offset of the first byte; 0 by default. */
   readonly start?: number;
-  /** How many bytes; to the end by default. */
+  /** The number of bytes. By default the read continues to the end. */
   readonly length?: number;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ReadOptions extends RangeOptions {
-  /** Hand out only bytes that are proven to be those of the digest, also of a range. */
+  /** Yields only bytes that have been verified against the digest, even for a range. */
   readonly verify?: boolean | undefined;
 }

@@ -1,5 +1,5 @@
-// Who publishes, reads or watches a stream stays with it from one call to the next. He gives up when many calls in a row have failed soon
-// and brought nothing: a line that is idle may well break every minute.
+// The reconnect policy for streaming calls. It gives up after many consecutive calls that fail quickly without
+// progress. A long-lived call resets the count, because an idle connection may be dropped every minute.
 
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
@@ -11,7 +11,7 @@ import { isBrokenConnection, toCairnError } from './error-codes.js';
 export interface ReconnectionDeps {
   readonly clock: Clock;
   readonly random: Random;
-  /** Of the client whose `close()` ends the stream. */
+  /** Lets the owning client's `close()` end the stream. */
   readonly pending?: PendingCalls | undefined;
 }
 
@@ -23,7 +23,7 @@ export class Reconnection {
   #failures = 0;
   #hasBegun = false;
 
-  /** So many calls in a row may fail once one of them has brought something. */
+  /** `retriesCountMax` limits consecutive failures once any call has made progress. */
   constructor(
     deps: ReconnectionDeps,
     signal: AbortSignal | undefined,
@@ -34,28 +34,28 @@ export class Reconnection {
     this.#retriesCountMax = retriesCountMax;
   }
 
-  /** For each call: aborts with the caller's signal, and when the client is closed. */
+  /** The signal for each call. It aborts when the caller's signal does or the client is closed. */
   get signal(): AbortSignal {
     return this.#linked.signal;
   }
 
-  /** Must be called when no further call follows. */
+  /** Must be called after the last call. */
   end(): void {
     this.#linked.release();
   }
 
-  /** A call begins. */
+  /** Records the start of a call. */
   begin(): void {
     this.#begunAt = this.#deps.clock.monotonic();
   }
 
-  /** The call has brought something. */
+  /** Records that the call made progress. */
   progress(): void {
     this.#failures = 0;
     this.#hasBegun = true;
   }
 
-  /** Resolves after a pause if another call may do better, and throws the failure otherwise. */
+  /** Backs off if a retry may succeed, and otherwise throws the failure. */
   async failed(error: unknown): Promise<void> {
     const { clock, random } = this.#deps;
     const failure = toCairnError(error, this.signal);

@@ -1,4 +1,4 @@
-// Translates digests to messages and back.
+// Converts digests to and from their protobuf form.
 
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
 
@@ -16,7 +16,7 @@ export function decodeDigest(wire: WireDigest): Digest {
   return toDigest(toHash(new Uint8Array(wire.blake3)), wire.sizeBytes);
 }
 
-/** Cuts an array into runs of at most `length`. */
+/** Splits an array into runs of at most `length`. */
 export function* inRunsOf<Item>(items: readonly Item[], length: number): Generator<readonly Item[]> {
   for (let start = 0; start < items.length; start += length) yield items.slice(start, start + length);
 }

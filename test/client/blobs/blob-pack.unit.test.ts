@@ -1,4 +1,4 @@
-// Packs against the generated code: made blob by blob, at once, and from other packs.
+// Compares packs with the generated code, whether built incrementally, in one call, or from other packs.
 
 import { fromBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ const blobs = [0, 1, 79, 80, 127, 128, 5000, 16_383, 16_384, 65_536].map((size):
   return { digest: digestBlob(bytes), bytes };
 });
 
-/** What the message in an envelope holds, whose header must be right. */
+/** Checks an envelope's header and decodes its message. */
 function itemsIn(envelope: Uint8Array) {
   expect(envelope[0]).toBe(0);
   expect(new DataView(envelope.buffer, envelope.byteOffset).getUint32(1)).toBe(envelope.length - envelopeHeadBytes);
@@ -34,7 +34,7 @@ describe('packBlobs', () => {
 });
 
 describe('selectBlobs', () => {
-  it.each([[[]], [[0]], [[9]], [[1, 2, 7]], [blobs.map((_, i) => i)]])('takes %j', (indexes) => {
+  it.each([[[]], [[0]], [[9]], [[1, 2, 7]], [blobs.map((_, i) => i)]])('selects %j', (indexes) => {
     const pack = selectBlobs(packBlobs(blobs), indexes);
     const selected = indexes.map((index) => blobs[index]!);
     expect(itemsIn(pack.envelope)).toMatchObject(itemsOf(selected));
@@ -43,15 +43,15 @@ describe('selectBlobs', () => {
 });
 
 describe('BlobPacker', () => {
-  it('has no room for what does not fit, and forgets what was not added', () => {
+  it('refuses a blob that does not fit, and discards one that was not added', () => {
     const packer = new BlobPacker(2, 100);
     packer.room(90)!.fill(7);
     const blob = { bytes: Uint8Array.of(1, 2, 3), digest: digestBlob(Uint8Array.of(1, 2, 3)) };
-    const room = packer.room(3)!;
-    expect(room).toHaveLength(4);
-    room.set(blob.bytes);
+    const space = packer.room(3)!;
+    expect(space).toHaveLength(4);
+    space.set(blob.bytes);
     // One byte more than the blob.
-    room[3] = 9;
+    space[3] = 9;
     packer.add(blob.digest);
     expect(packer.room(10_000)).toBeUndefined();
     expect(itemsIn(packer.finish())).toMatchObject(itemsOf([blob]));

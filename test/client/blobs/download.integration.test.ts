@@ -1,4 +1,4 @@
-// Downloads over connections that break: through a proxy that cuts them.
+// Downloads through a proxy that drops connections.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
@@ -13,7 +13,7 @@ import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-prox
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
-/** Waits between attempts are noted and cut short. */
+/** Records the backoff delays and skips them. */
 class HastyClock implements Clock {
   readonly waits: number[] = [];
   onWait: () => void = () => {};
@@ -35,7 +35,7 @@ let client: CairnClient;
 let digest: Digest;
 
 beforeEach(async () => {
-  // Tokens are required, so that each new connection needs one of its own.
+  // Require tokens, so that each new connection needs its own.
   served = await serve(new WatchedStore(), { transportTokens: 'required' });
   const direct = connect(served.url);
   digest = (await direct.put(bytes)).digest;
@@ -58,14 +58,14 @@ async function hashOf(pieces: AsyncIterable<Uint8Array>): Promise<string> {
 }
 
 describe('a download', () => {
-  it('goes on where the connection broke, until it is whole', async () => {
+  it('resumes after each interruption until it is complete', async () => {
     proxy.cutAfterBytes = 1_000_000;
     expect(await hashOf(client.get(digest))).toBe(hashHex(digest.hash));
     expect(proxy.connectionCount).toBeGreaterThan(4);
     expect(proxy.connectionCount).toBeLessThan(20);
   });
 
-  it('does so for ranges', async () => {
+  it('resumes ranges too', async () => {
     proxy.cutAfterBytes = 700_000;
     const pieces = [];
     for await (const piece of client.get(digest, { start: 1_234_567, length: 3_000_000 })) pieces.push(piece.slice());
@@ -73,7 +73,7 @@ describe('a download', () => {
     expect(proxy.connectionCount).toBeGreaterThan(3);
   });
 
-  it('gives up after so many attempts that brought nothing, waiting longer each time', async () => {
+  it('gives up after several attempts without progress, backing off between them', async () => {
     const reading = (async () => {
       for await (const _ of client.get(digest)) {
         proxy.refuses = true;
@@ -87,9 +87,9 @@ describe('a download', () => {
     expect(clock.waits[0]).toBeLessThan(limits.clientRetryMilliseconds);
   });
 
-  it('of no bytes asks until it is told whether the blob is there', async () => {
+  it('of an empty range retries until it knows whether the blob exists', async () => {
     const absent = digestBlob(seededRandom(6).bytes(10));
-    // The connections that are there already stay.
+    // Existing connections stay open.
     await client.recommendedConcurrency();
     proxy.refuses = true;
     clock.onWait = () => {
@@ -100,10 +100,10 @@ describe('a download', () => {
     expect(clock.waits).toHaveLength(1);
   });
 
-  it('that waits to try again can be given up', async () => {
+  it('can be canceled during the backoff', async () => {
     const stopping = new AbortController();
     clock.after = () => {
-      // A wait without an end.
+      // Wait forever.
       stopping.abort();
       return () => {};
     };
@@ -113,7 +113,7 @@ describe('a download', () => {
     await expect(reading.catch((error: unknown) => Promise.reject(errorCode(error)))).rejects.toBe('canceled');
   });
 
-  it('reports a server that cannot be reached at once', async () => {
+  it('fails immediately if the server is unreachable', async () => {
     await proxy.close();
     await expect(hashOf(client.get(digest)).catch((error: unknown) => Promise.reject(errorCode(error)))).rejects.toBe(
       'unavailable',
@@ -121,7 +121,7 @@ describe('a download', () => {
     expect(clock.waits).toEqual([]);
   });
 
-  it('does not go on when the server was there and said no', async () => {
+  it('is not retried if the server rejected it', async () => {
     const direct = connect(served.url);
     let pieces = 0;
     const reading = (async () => {

@@ -1,4 +1,4 @@
-// Files read by their manifests, from a server that serves them to the client for pages and the one for Node.
+// Reads files by manifest digest, with the Node and browser clients.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type BlobHash, parseHash } from '../../../src/base/digest.js';
@@ -38,8 +38,8 @@ async function read(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
 }
 
 describe.each<{ name: string; open: (url: string) => BlobClient }>([
-  { name: 'the client for Node', open: connect },
-  { name: 'the client for pages', open: connectPage },
+  { name: 'the Node client', open: connect },
+  { name: 'the browser client', open: connectPage },
 ])('$name', ({ open }) => {
   const content = seededRandom(6).bytes(700_123);
   let client: BlobClient;
@@ -52,11 +52,11 @@ describe.each<{ name: string; open: (url: string) => BlobClient }>([
   afterAll(() => client.close());
 
   it.each([
-    { name: 'a part of a chunk', start: 512_300, length: 50 },
-    { name: 'parts of two chunks and one between them', start: 511_500, length: 2000 },
+    { name: 'part of a chunk', start: 512_300, length: 50 },
+    { name: 'two partial chunks around a whole one', start: 511_500, length: 2000 },
     { name: 'the end', start: 699_000 },
-    { name: 'no byte', start: 700_123 },
-    { name: 'all', start: 0 },
+    { name: 'an empty range', start: 700_123 },
+    { name: 'the whole file', start: 0 },
   ])('reads $name', async ({ start, length }) => {
     const part = await read(client.getFile(manifest, { start, ...(length !== undefined && { length }) }));
     expect(part.equals(content.subarray(start, start + (length ?? content.length)))).toBe(true);
@@ -70,7 +70,7 @@ describe.each<{ name: string; open: (url: string) => BlobClient }>([
     await expect.poll(() => store.openHandles).toBe(0);
   });
 
-  it('says what is wrong with the question', async () => {
+  it('rejects invalid requests', async () => {
     const other = (await client.put(Buffer.from('no manifest'))).digest.hash;
     await expect(read(client.getFile(other))).rejects.toMatchObject({ code: 'invalid_argument' });
     await expect(read(client.getFile(digestBlob(Buffer.from('absent')).hash))).rejects.toMatchObject({
@@ -79,7 +79,7 @@ describe.each<{ name: string; open: (url: string) => BlobClient }>([
     await expect(read(client.getFile(manifest, { start: 700_124 }))).rejects.toMatchObject({ code: 'out_of_range' });
   });
 
-  it('refuses a chunk that was changed on the way, also of a part', async () => {
+  it('rejects a chunk that was modified in transit, also in a partial read', async () => {
     const sevens = await stored('sevens', new Uint8Array(5000).fill(7));
     const proxy = await startCuttingProxy(served.url);
     const deceived = open(proxy.url);

@@ -1,9 +1,9 @@
-// Verified reads, from honest servers and from some that lie.
+// Verified reads from correct servers and from servers that tamper with the data.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { toDigest } from '../../../src/base/digest.js';
 import type { BlobClient } from '../../../src/client/blob-client.js';
-import { checkedSlice, provenRange } from '../../../src/client/blobs/proven-range.js';
+import { checkedSlice, verifiedRange } from '../../../src/client/blobs/proven-range.js';
 import { connect as connectPage } from '../../../src/client/browser/connect.js';
 import { connect } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -13,7 +13,7 @@ import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 import { openSlice, sliceOf } from '../../support/slices.js';
 
-/** What came, and the code of the error that it ended with. */
+/** Returns the bytes received and the code of the final error. */
 async function read(pieces: AsyncIterable<Uint8Array>): Promise<{ readonly bytes: Buffer; readonly code: unknown }> {
   const all: Uint8Array[] = [];
   try {
@@ -29,29 +29,30 @@ describe('a slice', () => {
   const digest = digestBlob(blob);
   const range = { start: 20_000, end: 90_000 };
 
-  const lies: { name: string; tell: (slice: Uint8Array) => Uint8Array; code?: string; provenBytes?: number }[] = [
-    { name: 'is refused when its last byte is wrong', tell: (slice) => flipped(slice, slice.length - 1) },
-    { name: 'is refused when a parent is wrong', tell: (slice) => flipped(slice, 8), provenBytes: 0 },
-    { name: 'is refused when it ends early', tell: (slice) => slice.subarray(0, -1) },
-    {
-      name: 'is refused when it goes on',
-      tell: (slice) => Buffer.concat([slice, Buffer.from('x')]),
-      provenBytes: 70_000,
-    },
-    { name: 'is refused when it is empty', tell: () => new Uint8Array(0), provenBytes: 0 },
-    {
-      name: 'of another size is of another blob',
-      tell: (slice) => flipped(slice, 0),
-      code: 'not_found',
-      provenBytes: 0,
-    },
-  ];
-  it.each(lies)('$name', async ({ tell, code = 'corrupt', provenBytes = 65_536 + 16_384 - 20_000 }) => {
-    const slice = tell(await sliceOf(blob, range));
+  const tamperings: { name: string; tamper: (slice: Uint8Array) => Uint8Array; code?: string; provenBytes?: number }[] =
+    [
+      { name: 'is rejected when its last byte is wrong', tamper: (slice) => flipped(slice, slice.length - 1) },
+      { name: 'is rejected when a parent is wrong', tamper: (slice) => flipped(slice, 8), provenBytes: 0 },
+      { name: 'is rejected when it ends early', tamper: (slice) => slice.subarray(0, -1) },
+      {
+        name: 'is rejected when it has trailing bytes',
+        tamper: (slice) => Buffer.concat([slice, Buffer.from('x')]),
+        provenBytes: 70_000,
+      },
+      { name: 'is rejected when it is empty', tamper: () => new Uint8Array(0), provenBytes: 0 },
+      {
+        name: 'with a different size belongs to a different blob',
+        tamper: (slice) => flipped(slice, 0),
+        code: 'not_found',
+        provenBytes: 0,
+      },
+    ];
+  it.each(tamperings)('$name', async ({ tamper, code = 'corrupt', provenBytes = 65_536 + 16_384 - 20_000 }) => {
+    const slice = tamper(await sliceOf(blob, range));
     async function* readSlice() {
       for (let at = 0; at < slice.length; at += 1000) yield slice.subarray(at, at + 1000);
     }
-    const proven = await read(provenRange(readSlice, digest, range, undefined));
+    const proven = await read(verifiedRange(readSlice, digest, range, undefined));
     expect({ code: proven.code, length: proven.bytes.length }).toEqual({ code, length: provenBytes });
     expect(proven.bytes.equals(blob.subarray(range.start, range.start + provenBytes))).toBe(true);
     expect((await read(checkedSlice(readSlice, digest, range, undefined))).code).toBe(code);
@@ -65,8 +66,8 @@ describe('a slice', () => {
 });
 
 describe.each<{ name: string; open: (url: string) => BlobClient }>([
-  { name: 'the client for Node', open: connect },
-  { name: 'the client for pages', open: connectPage },
+  { name: 'the Node client', open: connect },
+  { name: 'the browser client', open: connectPage },
 ])('$name', ({ open }) => {
   const blob = new Uint8Array(3_000_000).fill(7);
   const digest = digestBlob(blob);
@@ -89,11 +90,11 @@ describe.each<{ name: string; open: (url: string) => BlobClient }>([
 
   it.each([
     { name: 'a whole blob', range: { start: 0 } },
-    { name: 'a part', range: { start: 5, length: 100_000 } },
+    { name: 'a range', range: { start: 5, length: 100_000 } },
     { name: 'the last byte', range: { start: 2_999_999 } },
-    { name: 'that the blob has an end', range: { start: 3_000_000 } },
-    { name: 'nothing in the middle', range: { start: 9, length: 0 } },
-  ])('proves $name', async ({ range }) => {
+    { name: 'an empty range at the end', range: { start: 3_000_000 } },
+    { name: 'an empty range in the middle', range: { start: 9, length: 0 } },
+  ])('verifies $name', async ({ range }) => {
     const { bytes, code } = await read(client.get(digest.hash, { ...range, verify: true }));
     expect(code).toBeUndefined();
     const { start, length = blob.length } = range;
@@ -104,14 +105,14 @@ describe.each<{ name: string; open: (url: string) => BlobClient }>([
     expect(bytes.equals(proven)).toBe(true);
   });
 
-  it('says what is not there', async () => {
+  it('reports a missing blob', async () => {
     const absent = digestBlob(new Uint8Array(9));
     expect((await read(client.get(absent, { verify: true }))).code).toBe('not_found');
     expect((await read(client.get(toDigest(digest.hash, 10), { verify: true }))).code).toBe('not_found');
     expect((await read(client.get(digest, { start: 3_000_001, verify: true }))).code).toBe('out_of_range');
   });
 
-  it('refuses a bit that was changed on the way, and what comes after it', async () => {
+  it('rejects a bit flipped in transit, and everything after it', async () => {
     proxy.alter = flipInSevens(1_500_000);
     const part = { start: 10, length: 2_900_000 };
     const believed = await read(client.get(digest, part));
@@ -127,7 +128,7 @@ describe.each<{ name: string; open: (url: string) => BlobClient }>([
   });
 });
 
-it('goes on with a verified download where the connection broke', async () => {
+it('resumes a verified download after an interruption', async () => {
   const blob = seededRandom(5).bytes(6_000_000);
   const store = new WatchedStore();
   const { digest } = await store.write(blob);

@@ -1,4 +1,4 @@
-// Putting many, against calls that are counted and can fail.
+// `putMany` against fake RPCs that are counted and can fail.
 
 import { fromBinary } from '@bufbuild/protobuf';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -13,7 +13,7 @@ import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 
-/** A server's side, in a map. */
+/** An in-memory server. */
 class FakeCalls implements PutCalls {
   readonly blobs = new Map<string, Uint8Array>();
   readonly batches: number[] = [];
@@ -57,7 +57,7 @@ class FakeCalls implements PutCalls {
     return 3;
   }
 
-  async #transfer<Answer>(work: () => Answer): Promise<Answer> {
+  async #transfer<T>(work: () => T): Promise<T> {
     this.mostRunning = Math.max(this.mostRunning, ++this.running);
     await new Promise((resolve) => setImmediate(resolve));
     this.running--;
@@ -106,7 +106,7 @@ function run(all: Iterable<PutItem>, signal?: AbortSignal) {
 }
 
 describe('putMany', () => {
-  it('sends what is missing once, small ones together, and settles every item', async () => {
+  it('uploads each missing blob once, batches small ones, and reports every item', async () => {
     const all = [...items(3000, 4000), ...items(40, 300_000, 2)];
     const bytes = all.reduce((sum, { digest }) => sum + digest.size, 0);
     expect(await run(all)).toEqual({
@@ -128,7 +128,7 @@ describe('putMany', () => {
     expect([calls.batches.length, calls.uploads.length]).toEqual([batches, uploads]);
   });
 
-  it('asks how many transfers there may be once, and only when something is to be sent', async () => {
+  it('requests the concurrency once, and only if there is something to upload', async () => {
     const all = items(2000, 4000);
     await run(all);
     expect(calls.concurrencyAsked).toBe(1);
@@ -138,21 +138,21 @@ describe('putMany', () => {
     expect(calls.concurrencyAsked).toBe(1);
   });
 
-  it('sends what is missing of a pack, and tells how each blob of it fared', async () => {
+  it('uploads the missing blobs of a pack, and reports each outcome', async () => {
     const all = items(300, 2000);
     const [known, unwanted] = [all[7]!, all[9]!];
     calls.blobs.set(hashHex(known.digest.hash), known.bytes);
     calls.fails = { [hashHex(unwanted.digest.hash)]: 'too_large' };
     const blobs = [...all, all[0]!, all[7]!];
     const whole = packBlobs(items(50, 500, 3));
-    const told: string[][] = [[], []];
+    const statuses: string[][] = [[], []];
     const missing: Digest[] = [];
     const ended: number[] = [];
     const packs = [packBlobs(blobs), whole].map((pack, number) => ({ pack, number }));
     const summary = await putMany<never, (typeof packs)[number]>(calls, packs, {
       onPackOutcome: ({ number }, index, { status }) => {
-        expect(told[number]![index]).toBeUndefined();
-        told[number]![index] = status;
+        expect(statuses[number]![index]).toBeUndefined();
+        statuses[number]![index] = status;
       },
       onMissing: (digest) => missing.push(digest),
       onPackEnd: ({ number }) => ended.push(number),
@@ -162,11 +162,11 @@ describe('putMany', () => {
     expect(ended.sort()).toEqual([0, 1]);
     const wanted: string[] = blobs.map((blob, i) => (i >= 300 || blob === known ? 'present' : 'uploaded'));
     wanted[9] = 'failed';
-    expect(told).toEqual([wanted, whole.digests.map(() => 'uploaded')]);
+    expect(statuses).toEqual([wanted, whole.digests.map(() => 'uploaded')]);
     expect(calls.batches).toHaveLength(2);
   });
 
-  it('sends nothing of a pack that is all there, and ends all when one of its blobs says so', async () => {
+  it('skips a pack that is fully present, and aborts on a fatal item error', async () => {
     const all = items(20, 500);
     await run(all);
     const pack = { pack: packBlobs(all) };
@@ -178,7 +178,7 @@ describe('putMany', () => {
     await expect(putting.catch((error: unknown) => Promise.reject(errorCode(error)))).rejects.toBe('no_space');
   });
 
-  it('sends equal blobs of one group once', async () => {
+  it('uploads duplicates within a group once', async () => {
     for (const size of [100, 100_000]) {
       outcomes.clear();
       const bytes = seededRandom(size).bytes(size);
@@ -189,7 +189,7 @@ describe('putMany', () => {
     expect(calls.uploads).toEqual([100_000]);
   });
 
-  it('fails an unreadable item alone, and takes an equal one instead', async () => {
+  it('fails only the unreadable item, and uses a duplicate instead', async () => {
     for (const size of [100, 100_000]) {
       outcomes.clear();
       const good = item(seededRandom(size).bytes(size));
@@ -209,7 +209,7 @@ describe('putMany', () => {
     }
   });
 
-  it('notices a small source of another length by itself', async () => {
+  it('detects a small source of the wrong length locally', async () => {
     const short = item(new Uint8Array(100));
     const summary = await run([{ ...short, open: () => new Uint8Array(99) }]);
     expect(summary.failedCount).toBe(1);
@@ -217,7 +217,7 @@ describe('putMany', () => {
   });
 
   it.each(['no_space', 'unavailable', 'permission_denied'] as const)(
-    'ends all on %s and lets go of the rest',
+    'aborts on %s and closes the remaining sources',
     async (code) => {
       const all = items(50, 300_000);
       const bad = all.find(({ digest }) => digest.size > limits.batchedBlobBytesMax)!;
@@ -237,7 +237,7 @@ describe('putMany', () => {
     },
   );
 
-  it('stops when it is told to', async () => {
+  it('stops when the signal aborts', async () => {
     const stop = new AbortController();
     function* source() {
       for (let i = 0; ; i++) {
@@ -250,7 +250,7 @@ describe('putMany', () => {
     );
   });
 
-  it('does not run ahead of what it can send', async () => {
+  it('applies backpressure to its source', async () => {
     let taken = 0;
     let most = 0;
     function* source() {

@@ -1,4 +1,4 @@
-// Nodes of trees from a server.
+// Fetching tree nodes from a server.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Digest } from '../../../src/base/digest.js';
@@ -70,13 +70,13 @@ describe('treeSource', () => {
     const read: TreeItem[] = [];
     for await (const item of reader.items()) read.push(item);
     expect(read.map(({ path }) => path)).toEqual(items.map(({ path }) => path));
-    // The root's size alone is unknown.
+    // Only the root's size is unknown.
     expect(calls.stat).toBe(1);
     expect(calls.readBatch).toBeLessThan(nodes.length / 8);
     counted.close();
   });
 
-  it('fetches what is asked for in one turn together, known or not', async () => {
+  it('batches the requests of one event loop turn, whether or not their sizes are known', async () => {
     const { calls, counted } = counting();
     const source = treeSource(counted);
     const absent = digestBlob(Buffer.from('absent')).hash;
@@ -89,7 +89,7 @@ describe('treeSource', () => {
     counted.close();
   });
 
-  it('refuses a blob larger than any node without reading it', async () => {
+  it('rejects a blob that is too large for a node without reading it', async () => {
     const bytes = new Uint8Array(limits.treeNodeBytesMax + 1);
     await store.write(bytes);
     let reads = 0;
@@ -102,7 +102,7 @@ describe('treeSource', () => {
     expect(reads).toBe(1);
   });
 
-  it('tells everybody who asked when the call fails', async () => {
+  it('rejects every pending read when the call fails', async () => {
     const lost = connect(silentUrl);
     const source = treeSource(lost);
     const outcomes = await Promise.allSettled([source(nodes[0]!.hash), source(nodes[1]!.hash)]);

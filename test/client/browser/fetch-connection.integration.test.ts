@@ -1,4 +1,4 @@
-// The client of pages, whose `fetch` Node has, too: on a real server, and on ones that answer otherwise.
+// The browser client on Node's `fetch`, against a real server and misbehaving ones.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -21,7 +21,7 @@ async function read(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(all);
 }
 
-describe('a client of pages', () => {
+describe('the browser client', () => {
   let store: WatchedStore;
   let served: Served;
   let client: BlobClient;
@@ -43,7 +43,7 @@ describe('a client of pages', () => {
     { name: 'a small file', source: () => new Blob([small]), bytes: small },
     { name: 'a large file', source: () => new Blob([large]), bytes: large },
     { name: 'a stream', source: () => new Blob([large]).stream(), bytes: large },
-    { name: 'nothing', source: () => new Uint8Array(0), bytes: new Uint8Array(0) },
+    { name: 'empty content', source: () => new Uint8Array(0), bytes: new Uint8Array(0) },
   ])('stores $name once, and reads it back', async ({ source, bytes }) => {
     const digest = digestBlob(bytes);
     expect(await client.missing([digest])).toEqual(bytes.length === 0 ? [] : [digest]);
@@ -55,7 +55,7 @@ describe('a client of pages', () => {
     expect((await read(client.get(digest.hash))).equals(bytes)).toBe(true);
   });
 
-  it('reads ranges, and none of what is not there', async () => {
+  it('reads ranges, and fails for missing data', async () => {
     const { digest } = await client.put(large);
     const part = await read(client.get(digest, { start: 70_000, length: 300_000 }));
     expect(part.equals(large.subarray(70_000, 370_000))).toBe(true);
@@ -73,11 +73,11 @@ describe('a client of pages', () => {
     ] as const) {
       await expect(read(client.get(blob, options))).rejects.toMatchObject({ code: 'not_found' });
     }
-    // Nothing of an answer that was not wanted stays under way.
+    // No discarded response remains in flight.
     await expect.poll(() => store.openHandles).toBe(0);
   });
 
-  it('refuses bytes that are not what was expected', async () => {
+  it('rejects content that does not match the expected digest', async () => {
     await expect(client.put(new Blob([large]), { expect: digestBlob(large.subarray(1)) })).rejects.toMatchObject({
       code: 'digest_mismatch',
     });
@@ -100,7 +100,7 @@ describe('a client of pages', () => {
     await expect(client.tree('f'.repeat(64))).rejects.toMatchObject({ code: 'not_found' });
   });
 
-  it('ends all when it is closed', async () => {
+  it('cancels all calls on close', async () => {
     const { digest } = await client.put(large);
     const pieces = client.get(digest);
     await pieces.next();
@@ -109,7 +109,7 @@ describe('a client of pages', () => {
     await expect(client.missing([digest])).rejects.toMatchObject({ code: 'canceled' });
   });
 
-  it('ends what is canceled', async () => {
+  it('cancels a call when its signal aborts', async () => {
     const { digest } = await client.put(large);
     const controller = new AbortController();
     const pieces = client.get(digest, { signal: controller.signal });
@@ -119,14 +119,14 @@ describe('a client of pages', () => {
   });
 });
 
-describe('what lies between', () => {
+describe('an intermediary', () => {
   let server: Server;
   let client: BlobClient;
-  let answer: (request: IncomingMessage, response: ServerResponse) => void;
+  let respond: (request: IncomingMessage, response: ServerResponse) => void;
   const digest: Digest = digestBlob(large);
 
   beforeEach(async () => {
-    server = createServer((request, response) => answer(request, response)).listen(0, '127.0.0.1');
+    server = createServer((request, response) => respond(request, response)).listen(0, '127.0.0.1');
     await new Promise((resolve) => server.once('listening', resolve));
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/store/`;
     client = connect(url, { retryCount: 1, retryIntervalMilliseconds: 1, user: 'zoë', password: 'pass' });
@@ -138,22 +138,22 @@ describe('what lies between', () => {
     server.close();
   });
 
-  it('cannot change a byte', async () => {
+  it('cannot change a byte undetected', async () => {
     const other = Uint8Array.from(large);
     other[1_000_000]! ^= 1;
-    answer = (_, response) => response.end(other);
+    respond = (_, response) => response.end(other);
     await expect(read(client.get(digest))).rejects.toMatchObject({ code: 'corrupt' });
   });
 
-  it('may know no ranges', async () => {
-    answer = (_, response) => response.end(large);
+  it('may ignore ranges', async () => {
+    respond = (_, response) => response.end(large);
     const part = await read(client.get(digest, { start: 100_000, length: 10 }));
     expect(part.equals(large.subarray(100_000, 100_010))).toBe(true);
   });
 
-  it('may break off: the rest is asked for', async () => {
+  it('may interrupt a response, and the client requests the rest', async () => {
     const asked: (string | undefined)[] = [];
-    answer = ({ headers, url }, response) => {
+    respond = ({ headers, url }, response) => {
       expect(url).toMatch(/^\/store\/blobs\/[0-9a-f]{64}$/);
       expect(headers.authorization).toBe(`Basic ${Buffer.from('zoë:pass').toString('base64')}`);
       asked.push(headers.range);
@@ -178,12 +178,17 @@ describe('what lies between', () => {
       body: '{"code":"resource_exhausted","message":"busy"}',
       code: 'overloaded',
     },
-    { status: 401, headers: {}, body: '{"code":"unauthenticated","message":"who?"}', code: 'unauthenticated' },
+    {
+      status: 401,
+      headers: {},
+      body: '{"code":"unauthenticated","message":"no credentials"}',
+      code: 'unauthenticated',
+    },
     { status: 404, headers: {}, body: '<h1>Not here</h1>', code: 'not_found' },
     { status: 200, headers: {}, body: '<h1>Welcome</h1>', code: 'unavailable' },
     { status: 502, headers: {}, body: '<h1>Bad gateway</h1>', code: 'unavailable' },
-  ])('answers $status with $body', async ({ status, headers, body, code }) => {
-    answer = (_, response) => response.writeHead(status, headers).end(body);
+  ])('may respond $status with $body', async ({ status, headers, body, code }) => {
+    respond = (_, response) => response.writeHead(status, headers).end(body);
     await expect(client.missing([digest])).rejects.toMatchObject({ code });
   });
 });

@@ -1,11 +1,11 @@
-// Calls with many answers, as pages make them.
+// Server-streaming calls from the browser client.
 
 import { expect, it } from 'vitest';
 import { FileClient } from '../../../src/client/browser/browser-file-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
 import { serve, WatchedStore } from '../../support/served.js';
 
-it('hands out every message, and then how the call has ended', async () => {
+it('yields every message, then reports the status', async () => {
   const { server, url } = await serve(new WatchedStore());
   const client = connect(url);
   const files = new FileClient({ addresses: [url] });
@@ -19,7 +19,7 @@ it('hands out every message, and then how the call has ended', async () => {
     for (; !next.done; next = await usage.next()) found.push(next.value.name);
     expect(found).toEqual(['b', 'a']);
     expect(next.value).toBeGreaterThan(15);
-    // A store in memory does not look at old blobs.
+    // An in-memory store does not support scrubbing.
     await expect((await client.scrub()).damaged().next()).rejects.toMatchObject({ code: 'unimplemented' });
   } finally {
     client.close();

@@ -1,4 +1,4 @@
-// Files of pages, sent by their chunks. Node has what the browser's client needs.
+// Chunked uploads with the browser client, running in Node.
 
 import { randomFillSync } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -26,7 +26,7 @@ afterEach(async () => {
   await served.server.close();
 });
 
-/** Stores the files, and tells what became of them, and how many bytes were sent. */
+/** Stores the files, and returns their outcomes and the number of bytes uploaded. */
 async function send(...all: readonly FileToStore[]) {
   const ended = new Map<string, CairnError | undefined>();
   const bytes = { uploaded: 0, present: 0 };
@@ -45,7 +45,7 @@ const named = (name: string, ...content: readonly (string | Uint8Array<ArrayBuff
 });
 
 describe('storeFiles', () => {
-  it('stores files as an upload would, with equal chunks', async () => {
+  it('produces the same chunks as a regular upload', async () => {
     const large = new Uint8Array(seededRandom(1).bytes(5_000_000));
     const sent = await send(named('a/empty'), named('a/small', 'hello'), named('large', large));
     expect(sent).toEqual({
@@ -67,7 +67,7 @@ describe('storeFiles', () => {
     expect(Buffer.from(await files.download(byChunks.file_id)).equals(large)).toBe(true);
   });
 
-  it('sends of a changed file what has changed, and of the same file nothing', async () => {
+  it('uploads only the changed chunks of an edited file, and none of an unchanged one', async () => {
     const start = new Uint8Array(4_000_000);
     randomFillSync(start);
     await send(named('log', start));
@@ -79,13 +79,13 @@ describe('storeFiles', () => {
     expect(await files.find('log')).toMatchObject({ version: 2, file_size: 4_000_013 });
   });
 
-  it('leaves nothing behind when the file is deleted', async () => {
+  it('leaves no blobs behind when the file is deleted', async () => {
     await send(named('gone', seededRandom(2).bytes(3_000_000) as Uint8Array<ArrayBuffer>));
     await files.delete((await files.find('gone'))!.file_id);
     await expect.poll(async () => (await blobs.usage()).blobs).toBe(0);
   });
 
-  it('loses nothing to a collection that runs meanwhile', async () => {
+  it('loses nothing to a concurrent garbage collection', async () => {
     const large = seededRandom(3).bytes(12_000_000) as Uint8Array<ArrayBuffer>;
     const collector = await blobs.retention();
     const collect = async () => {
@@ -99,10 +99,10 @@ describe('storeFiles', () => {
     expect(await files.find('film')).toMatchObject({ file_size: 12_000_000 });
   });
 
-  it('sends again what was collected because the server no longer held it', async () => {
+  it('uploads chunks again that were collected after the hold was lost', async () => {
     const large = seededRandom(4).bytes(3_000_000) as Uint8Array<ArrayBuffer>;
     const retention = await blobs.retention();
-    // As if the connection had been lost by which the server holds what has no name yet.
+    // Simulates losing the connection that carries the hold.
     vi.spyOn(retention, 'holdParts').mockResolvedValueOnce(() => {});
     vi.spyOn(blobs, 'retention').mockResolvedValue(retention);
     vi.spyOn(files, 'addStored').mockImplementationOnce(async (...file) => {
@@ -118,7 +118,7 @@ describe('storeFiles', () => {
     expect(Buffer.from(await files.download((await files.find('film'))!.file_id)).equals(large)).toBe(true);
   });
 
-  it('tells of a file that cannot be stored, and stores the others', async () => {
+  it('reports a file that cannot be stored, and stores the others', async () => {
     const unreadable = {
       name: 'unreadable',
       content: Object.assign(new Blob(['x']), {
@@ -134,7 +134,7 @@ describe('storeFiles', () => {
     expect((await files.list()).files.map(({ file_name }) => file_name)).toEqual(['good']);
   });
 
-  it('ends when it is canceled', async () => {
+  it('stops when it is canceled', async () => {
     const left = AbortSignal.abort();
     await expect(storeFiles({ blobs, files }, [named('a', 'b')], { signal: left })).rejects.toMatchObject({
       code: 'canceled',

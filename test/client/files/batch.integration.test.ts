@@ -1,4 +1,4 @@
-// Many files in one request, against a real server, and against servers that fail as servers do.
+// Batch uploads and downloads against a real server and failing ones.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
@@ -33,8 +33,8 @@ function client(options: Partial<FileClientOptions> = {}): FileClient {
   return made;
 }
 
-async function fake(answer: (request: IncomingMessage, response: ServerResponse) => void): Promise<string> {
-  const server = createServer(answer).listen(0, '127.0.0.1');
+async function fake(respond: (request: IncomingMessage, response: ServerResponse) => void): Promise<string> {
+  const server = createServer(respond).listen(0, '127.0.0.1');
   closing.push(server);
   await new Promise((resolve) => server.once('listening', resolve));
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -65,7 +65,7 @@ async function* inPieces(content: Uint8Array, size: number): AsyncGenerator<Uint
 }
 
 describe('a batch', () => {
-  it('comes back as it went', async () => {
+  it('round-trips', async () => {
     const files = client();
     const contents = [Buffer.alloc(0), Buffer.from('\r\n--'), bytes(3_000_000), bytes(70_000)];
     const uploaded = await files.uploadBatch([
@@ -91,7 +91,7 @@ describe('a batch', () => {
     expect(i).toBe(4);
   });
 
-  it('keeps names as they are', async () => {
+  it('preserves names', async () => {
     const names = [
       '"',
       '\\',
@@ -116,13 +116,13 @@ describe('a batch', () => {
     const downloaded: string[] = [];
     for await (const { content, ...rest } of files.downloadBatch(ids)) {
       downloaded.push(`${await contentOf(content)}`);
-      // What comes before a slash is left out, for who saves the file.
+      // The download name omits the directory.
       expect(rest).toMatchObject({ fileName: basename(downloaded.at(-1)!) });
     }
     expect(downloaded).toEqual(names);
   });
 
-  it('says of each file why it is not stored', async () => {
+  it('reports why each rejected file was not stored', async () => {
     const files = client({ enableCache: true });
     const { file_id } = await files.upload('taken', Buffer.from('x'));
     await files.info(file_id);
@@ -134,12 +134,12 @@ describe('a batch', () => {
       ['', 'invalid_argument'],
       ['newer', undefined],
     ]);
-    // Without that it is a new version, and what was known of the file is forgotten.
+    // Without the option it adds a version, and invalidates the cached details.
     expect((await files.uploadBatch(batch.slice(1, 2)))[0]).toMatchObject({ stored: { file_id, version: 2 } });
     expect(await files.info(file_id)).toMatchObject({ version: 2 });
   });
 
-  it('says of each file why it cannot be had', async () => {
+  it('reports why each unavailable file cannot be downloaded', async () => {
     const files = client();
     const stored = await files.upload('whole', Buffer.from('whole'));
     const damaged = await files.upload('damaged', Buffer.from('damaged'));
@@ -161,7 +161,7 @@ describe('a batch', () => {
     ]);
   });
 
-  it('of nothing, or of too much, is none', async () => {
+  it('may be empty, but not oversized or malformed', async () => {
     const files = client({ addresses: [await unusedAddress()] });
     expect(await files.uploadBatch([])).toEqual([]);
     expect(await files.downloadBatch([]).next()).toMatchObject({ done: true });
@@ -177,7 +177,7 @@ describe('a batch', () => {
 });
 
 describe('a batch upload', () => {
-  it('fails as its source does, and keeps what was whole', async () => {
+  it('fails with the error of its source, and keeps the completed files', async () => {
     let returned = false;
     async function* failing() {
       try {
@@ -200,7 +200,7 @@ describe('a batch upload', () => {
     expect(await files.find('behind')).toBeUndefined();
   });
 
-  it('can be given up, and lets go of its source', async () => {
+  it('can be canceled, and closes its source', async () => {
     const abort = new AbortController();
     let returned = false;
     async function* endless() {
@@ -220,7 +220,7 @@ describe('a batch upload', () => {
     expect(await files.find('endless')).toBeUndefined();
   });
 
-  it('is sent to the next address when nobody has heard of it, streams too, and otherwise only once', async () => {
+  it('fails over only if no server can have received it, even with streams', async () => {
     const files = client({ addresses: [await unusedAddress(), served.url] });
     const content = bytes(200_000);
     const [result] = await files.uploadBatch([{ name: 'x', content: inPieces(content, 9000) }]);
@@ -237,7 +237,7 @@ describe('a batch upload', () => {
     expect(asked).toBe(1);
   });
 
-  it('that is refused before its end is not read on', async () => {
+  it('stops reading its source when it is rejected early', async () => {
     const refusing = await fake((_request, response) => response.writeHead(403).end());
     let returned = false;
     async function* endless() {
@@ -252,7 +252,7 @@ describe('a batch upload', () => {
     await until(() => returned);
   });
 
-  it('may pause for longer than a server may be silent', async () => {
+  it('may stall in its source for longer than the idle timeout', async () => {
     async function* slow() {
       yield Buffer.from('one ');
       await new Promise((resolve) => setTimeout(resolve, 300));
@@ -267,7 +267,7 @@ describe('a batch upload', () => {
 describe('a batch download', () => {
   const large = bytes(8_000_000);
 
-  /** The head of a part that has the first of the digits 1234567890, each a chunk. */
+  /** The headers of a part whose content is a prefix of 1234567890, with one chunk per digit. */
   const head = (length: number) => {
     const { etag, 'cairn-manifest': manifest } = fileHeaders(
       ...[...'1234567890'.slice(0, length)].map((digit) => Buffer.from(digit)),
@@ -280,7 +280,7 @@ describe('a batch download', () => {
     return (await client().uploadBatch(batch)).map(({ stored }) => stored!.file_id);
   }
 
-  it('that is left early closes its connection', async () => {
+  it('closes its connection when the caller leaves early', async () => {
     const ids = await idsOf(4);
     for await (const { content } of client({ maxConnections: 1 }).downloadBatch(ids)) {
       for await (const _piece of content!) break;
@@ -290,7 +290,7 @@ describe('a batch download', () => {
     expect(store.misuses).toBe(0);
   });
 
-  it('that is left while its server says nothing closes its connection, too', async () => {
+  it('closes its connection when the caller leaves while the server is stalled', async () => {
     let closed = false;
     const address = await fake((_request, response) => {
       response.writeHead(200, { 'content-type': 'multipart/mixed; boundary=b' }).write(`${head(10)}12345`);
@@ -300,14 +300,14 @@ describe('a batch download', () => {
     });
     for await (const { content } of client({ addresses: [address] }).downloadBatch(['a', 'b'])) {
       for await (const _piece of content!) break;
-      // By now the next piece has been asked for, in vain.
+      // By now a read of the next piece is pending.
       await setImmediate();
       break;
     }
     await until(() => closed);
   });
 
-  it('passes over what nobody reads', async () => {
+  it('skips content that the caller does not read', async () => {
     const ids = await idsOf(3);
     const files = client({ maxConnections: 1 });
     const sizes: number[] = [];
@@ -320,7 +320,7 @@ describe('a batch download', () => {
     expect((await files.list()).total).toBe(3);
   });
 
-  it('can be given up', async () => {
+  it('can be canceled', async () => {
     const ids = await idsOf(2);
     const abort = new AbortController();
     const parts = client().downloadBatch(ids, { signal: abort.signal });
@@ -347,13 +347,13 @@ describe('a batch download', () => {
   });
 
   it.each([
-    { name: 'breaks off in a file', body: `${head(10)}12345`, code: 'unavailable' },
-    { name: 'breaks off in a head', body: '--b\r\nX-Co', code: 'unavailable' },
-    { name: 'ends behind a part', body: `${head(1)}1\r\n`, code: 'unavailable' },
+    { name: 'is interrupted in a file', body: `${head(10)}12345`, code: 'unavailable' },
+    { name: 'is interrupted in the headers', body: '--b\r\nX-Co', code: 'unavailable' },
+    { name: 'ends after a part', body: `${head(1)}1\r\n`, code: 'unavailable' },
     { name: 'has fewer parts', body: `${head(1)}1\r\n--b--`, code: 'internal' },
     { name: 'has more parts', body: `${`${head(1)}1\r\n`.repeat(3)}--b--`, code: 'internal' },
-    { name: 'is something else', body: '', type: 'text/html', code: 'corrupt' },
-  ])('whose answer $name fails', async ({ body, type = 'multipart/mixed; boundary=b', code }) => {
+    { name: 'is not multipart', body: '', type: 'text/html', code: 'corrupt' },
+  ])('fails if the response $name', async ({ body, type = 'multipart/mixed; boundary=b', code }) => {
     const address = await fake((_request, response) => response.writeHead(200, { 'content-type': type }).end(body));
     const read = async () => {
       for await (const { content } of client({ addresses: [address] }).downloadBatch(['a', 'b'])) {

@@ -1,4 +1,4 @@
-// Whole files through a proxy that changes them. sdk/cases.json has the cases that all three languages share.
+// Whole-file downloads through a proxy that modifies them. sdk/cases.json has the cases shared by all three languages.
 
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type IncomingHttpHeaders, request } from 'node:http';
@@ -17,7 +17,7 @@ import { withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 
-/** In chunks of 1 KiB: a manifest that travels in a header, and one with two leaves. */
+/** With 1 KiB chunks, one manifest is inlined in a header and the other has two leaves. */
 const contents = { short: Buffer.from(seededRandom(1).bytes(3000)), long: Buffer.from(seededRandom(2).bytes(600_000)) };
 const ids = { short: '', long: '' };
 
@@ -61,7 +61,7 @@ afterAll(async () => {
 
 const isDownload = (path: string) => /^\/api\/v1\/files\/(f_\w+|batch\/download)(\?|$)/.test(path);
 
-/** Changes the first byte of the long file's last but one chunk. */
+/** Changes the first byte of the long file's penultimate chunk. */
 const flippedAt = 584 * 1024;
 const flipBit: Change = (_, body) => {
   const at = body.indexOf(contents.long.subarray(flippedAt, flippedAt + 16));
@@ -73,7 +73,7 @@ const loginPage: Change = (path, body, headers) => {
   Object.assign(headers, { 'content-type': 'text/html', etag: '"login"' });
   return Buffer.from('<html>Please sign in</html>');
 };
-/** The manifest of another content is as wrong as that content. */
+/** Substitutes the manifest of different content. */
 const flipNode: Change = (path, body) => {
   if (path.startsWith('/blobs/')) body[60]! ^= 1;
   return body;
@@ -101,28 +101,28 @@ describe.each<{ name: string; read(id: string): AsyncIterable<Uint8Array> }>([
   { name: 'downloadStream in browsers', read: (id) => new BrowserFileClient({ addresses: [url] }).downloadStream(id) },
 ])('$name', ({ read }) => {
   it.each<{ name: string; change: Change }>([
-    { name: 'as it is', change: (_, body) => body },
+    { name: 'unmodified', change: (_, body) => body },
     {
-      name: 'without entity tags',
+      name: 'without ETags',
       change(_, body, headers) {
         delete headers.etag;
         return body;
       },
     },
     {
-      name: 'from a server of 0.1.0, which names the manifest only in the entity tag of a single download',
+      name: 'from a 0.1.0 server, which names the manifest only in the ETag of a single download',
       change(_, body, headers) {
         delete headers['cairn-manifest'];
         const text = body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n|,"manifest":"[^"]*"/gm, '');
         return Buffer.from(text, 'latin1');
       },
     },
-  ])('brings a right file $name', async (given) => {
+  ])('downloads a correct file $name', async (given) => {
     change = given.change;
     for (const name of ['short', 'long'] as const) expect(await buffer(read(ids[name]))).toEqual(contents[name]);
   });
 
-  it('fails before it hands out a changed byte', async () => {
+  it('fails before yielding a modified byte', async () => {
     change = flipBit;
     let length = 0;
     const reading = async () => {
@@ -135,13 +135,13 @@ describe.each<{ name: string; read(id: string): AsyncIterable<Uint8Array> }>([
   it.each([
     { name: 'a login page', change: loginPage },
     { name: 'a changed manifest', change: flipNode },
-  ])('refuses $name', async (given) => {
+  ])('rejects $name', async (given) => {
     change = given.change;
     expect(await buffer(read(ids.long)).catch(errorCode)).toBe('corrupt');
   });
 });
 
-it('costs no further request for a short file, and one for each node of a long one', async () => {
+it('needs no extra request for a small file, and one per manifest node for a large one', async () => {
   await node.download(ids.short);
   for await (const { content } of node.downloadBatch([ids.short, ids.short])) await buffer(content!);
   expect(paths).toHaveLength(2);
@@ -152,7 +152,7 @@ it('costs no further request for a short file, and one for each node of a long o
 it.each([
   { name: 'a changed bit', change: flipBit },
   { name: 'a login page', change: loginPage },
-])('ends `cairn file get` with 5 for $name, and leaves the old file', (given) =>
+])('exits `cairn file get` with 5 for $name, and keeps the old file', (given) =>
   withDirectory(async (cwd) => {
     change = given.change;
     await writeFile(join(cwd, 'copy'), 'old');

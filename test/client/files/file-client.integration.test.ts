@@ -1,4 +1,4 @@
-// The client of files against a real server, and against servers that fail as servers do.
+// The file client against a real server and failing ones.
 
 import { appendFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -19,7 +19,7 @@ import { fileHeaders } from '../../support/file-headers.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 
-/** Waits are noted and cut short. */
+/** Records the backoff delays and skips them. */
 class HastyClock implements Clock {
   readonly waits: number[] = [];
   now = () => systemClock.now();
@@ -54,22 +54,22 @@ function client(options: Partial<FileClientOptions> = {}): FileClient {
   return made;
 }
 
-async function fake(answer: RequestListener): Promise<string> {
-  const server = createServer(answer).listen(0, '127.0.0.1');
+async function fake(respond: RequestListener): Promise<string> {
+  const server = createServer(respond).listen(0, '127.0.0.1');
   fakes.push(server);
   await new Promise((resolve) => server.once('listening', resolve));
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** How many bytes travel. */
+/** Counts the bytes on the wire. */
 function fetchRaw(url: string, acceptEncoding = ''): Promise<number> {
   return new Promise((resolve, reject) => {
-    get(url, { headers: { 'accept-encoding': acceptEncoding } }, (answer) => {
+    get(url, { headers: { 'accept-encoding': acceptEncoding } }, (response) => {
       let length = 0;
-      answer.on('data', (piece: Buffer) => {
+      response.on('data', (piece: Buffer) => {
         length += piece.length;
       });
-      answer.on('end', () => resolve(length));
+      response.on('end', () => resolve(length));
     }).on('error', reject);
   });
 }
@@ -77,7 +77,7 @@ function fetchRaw(url: string, acceptEncoding = ''): Promise<number> {
 const bytes = (size: number) => Buffer.from(seededRandom(size).bytes(size));
 
 describe('files', () => {
-  it.each([false, true])('come back as they were, compressed: %s', async (compression) => {
+  it.each([false, true])('round-trip, with compression: %s', async (compression) => {
     const files = client({ compression });
     for (const content of [
       Buffer.alloc(0),
@@ -96,7 +96,7 @@ describe('files', () => {
     }
   });
 
-  it('are sent in parts, as they come', async () => {
+  it('are uploaded in parts as the stream produces them', async () => {
     const files = client();
     const content = bytes(limits.filePartBytes * 2 + 12_345);
     const progress: number[] = [];
@@ -110,7 +110,7 @@ describe('files', () => {
     expect((await files.download(stored.file_id)).equals(content)).toBe(true);
   });
 
-  it('have versions, names and an end', async () => {
+  it('can be versioned, found by name and deleted', async () => {
     const files = client();
     const { file_id } = await files.upload('name', Buffer.from('one'));
     await files.upload('name', Buffer.from('two'));
@@ -128,7 +128,7 @@ describe('files', () => {
     expect(await files.download(file_id).catch(errorCode)).toBe('not_found');
   });
 
-  it('are remembered as long as they have not changed', async () => {
+  it('have their details cached until they change', async () => {
     const mine = client({ enableCache: true, cacheSize: 2 });
     const others = client();
     const { file_id } = await mine.upload('name', Buffer.from('one'));
@@ -141,9 +141,9 @@ describe('files', () => {
   });
 });
 
-describe('what is remembered of a file', () => {
+describe('a cache entry', () => {
   const info = { file_id: 'f_000000000001', file_name: 'name', file_size: 3, version: 1 };
-  /** Whether the client has asked for news of it alone, each time it has asked. */
+  /** For each request, whether it was conditional. */
   let askedForNews: boolean[];
   let files: FileClient;
 
@@ -166,8 +166,8 @@ describe('what is remembered of a file', () => {
   it.each([
     { name: 'a batch', change: () => files.uploadBatch([{ name: 'name', content: bytes(3) }]) },
     { name: 'a deletion', change: () => files.delete(info.file_id) },
-    { name: 'the return of an earlier version', change: () => files.restore(info.file_id, 1) },
-  ])('is forgotten with $name', async ({ change }) => {
+    { name: 'a restore', change: () => files.restore(info.file_id, 1) },
+  ])('is invalidated by $name', async ({ change }) => {
     await change();
     await files.info(info.file_id);
     expect(askedForNews).toEqual([false, true, false]);
@@ -175,7 +175,7 @@ describe('what is remembered of a file', () => {
 });
 
 describe('a compressed download', () => {
-  /** The first part of a long gzip body, and what becomes of its connection. */
+  /** Sends the start of a long gzip body, and reports what happens to the connection. */
   async function begun(): Promise<{ address: string; socket(): Socket; closed: Promise<void> }> {
     let socket: Socket | undefined;
     let onClosed = () => {};
@@ -193,7 +193,7 @@ describe('a compressed download', () => {
     return { address, socket: () => socket!, closed };
   }
 
-  it('is asked for so that the server compresses', async () => {
+  it('sends an Accept-Encoding that makes the server compress', async () => {
     const files = client({ compression: true });
     const { file_id } = await files.upload('plain', Buffer.alloc(100_000, 'a'));
     let bytesRead = 0;
@@ -210,7 +210,7 @@ describe('a compressed download', () => {
     expect(bytesRead).toBeLessThan(10_000);
   });
 
-  it('that breaks off says so', async () => {
+  it('reports an interruption', async () => {
     const { address, socket } = await begun();
     const body = await client({ addresses: [address], compression: true }).downloadStream('f_000000000000');
     const reading = (async () => {
@@ -219,7 +219,7 @@ describe('a compressed download', () => {
     await expect(reading).rejects.toThrow();
   });
 
-  it('that nobody wants any more lets its connection go', async () => {
+  it('closes its connection when it is abandoned', async () => {
     const { address, closed } = await begun();
     const body = await client({ addresses: [address], compression: true }).downloadStream('f_000000000000');
     for await (const _ of body) break;
@@ -228,7 +228,7 @@ describe('a compressed download', () => {
 });
 
 describe('uploads', () => {
-  it('are gone on with by another client', async () => {
+  it('can be resumed by another client', async () => {
     const content = bytes(100_000);
     const session = await client().createUploadSession('half', content.length);
     await session.uploadChunk(content.subarray(0, 60_000));
@@ -240,7 +240,7 @@ describe('uploads', () => {
     expect(await files.listUploadSessions()).toEqual([]);
   });
 
-  it('by its path, sends a file as it was when that began', async () => {
+  it('by path use the size that the file had at the start', async () => {
     const path = join(await mkdtemp(join(tmpdir(), 'cairn-upload-')), 'log');
     const content = bytes(1_000_000);
     await writeFile(path, content);
@@ -261,7 +261,7 @@ describe('uploads', () => {
       upload: (files: FileClient, content: Buffer) =>
         files.uploadResumable('long', content.length, (start) => slicesOf(new Blob([content.subarray(start)]))),
     },
-  ])('go on over connections that break again and again, $name', async ({ upload }) => {
+  ])('resume across repeated connection failures, $name', async ({ upload }) => {
     const proxy = await startCuttingProxy(served.url);
     proxy.cutAfterBytesToServer = 100_000;
     const files = client({ addresses: [proxy.url] });
@@ -271,11 +271,11 @@ describe('uploads', () => {
     await proxy.close();
   });
 
-  it('that are short are not completed, and can be given up', async () => {
+  it('cannot be completed with bytes missing, and can be aborted', async () => {
     const files = client();
     const session = await files.createUploadSession('short', 10, { chunkSize: 4 });
-    const answer = await fetch(`${served.url}/api/v1/uploads/${session.uploadId}`);
-    expect(await answer.json()).toMatchObject({ data: { chunk_size: 4 } });
+    const response = await fetch(`${served.url}/api/v1/uploads/${session.uploadId}`);
+    expect(await response.json()).toMatchObject({ data: { chunk_size: 4 } });
     await session.uploadChunk(Buffer.from('12345'));
     expect(await session.complete().catch(errorCode)).toBe('invalid_argument');
     await session.abort();
@@ -283,13 +283,13 @@ describe('uploads', () => {
   });
 });
 
-describe('a server that fails', () => {
+describe('a failing server', () => {
   const busy: RequestListener = (_request, response) => {
     response.writeHead(503, { 'content-type': 'application/json' });
     response.end('{"code":3001,"message":"busy","error":"NETWORK_ERROR","details":{}}');
   };
 
-  it('is asked again, with pauses that double, and no more often than told', async () => {
+  it('is retried with exponential backoff, up to retryCount times', async () => {
     let asked = 0;
     const address = await fake((request, response) => {
       asked++;
@@ -306,7 +306,7 @@ describe('a server that fails', () => {
     }
   });
 
-  it('is left for the next address', async () => {
+  it('causes a failover to the next address', async () => {
     const gone = await fake(busy);
     fakes.pop()?.close();
     const files = client({ addresses: [gone, await fake(busy), served.url] });
@@ -314,7 +314,7 @@ describe('a server that fails', () => {
     expect(`${await files.download(stored.file_id)}`).toBe('b');
   });
 
-  it('is not asked twice for what may not be done twice, or was refused', async () => {
+  it('is not retried for non-idempotent or rejected calls', async () => {
     let asked = 0;
     const files = client({
       addresses: [
@@ -330,12 +330,12 @@ describe('a server that fails', () => {
     expect(clock.waits.filter((wait) => wait >= 400)).toEqual([]);
   });
 
-  it('that says nothing is given up', async () => {
+  it('times out if it does not respond', async () => {
     const files = client({ addresses: [await fake(() => {})], timeoutMilliseconds: 50, retryCount: 1 });
     expect(await files.list().catch(errorCode)).toBe('timeout');
   });
 
-  it('is no server of ours', async () => {
+  it('is reported if it is not a Cairn server', async () => {
     const files = client({ addresses: [await fake((_request, response) => response.writeHead(404).end('<html>'))] });
     expect(await files.list().catch(errorCode)).toBe('not_found');
     expect(() => client({ addresses: ['ftp://x'] })).toThrow();

@@ -26,19 +26,19 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-const addressOf = async (answer: RequestListener) => `127.0.0.1:${await portOf(createServer(answer))}`;
+const addressOf = async (respond: RequestListener) => `127.0.0.1:${await portOf(createServer(respond))}`;
 
 describe('a GET', () => {
   function callerOf(addresses: readonly string[], options: Partial<HttpCallerOptions> = {}): HttpCaller {
-    const patience = { connectTimeoutMilliseconds: 5000, timeoutMilliseconds: 5000 };
+    const timeouts = { connectTimeoutMilliseconds: 5000, timeoutMilliseconds: 5000 };
     const few = { maxConnections: 2, retryCount: 0, retryIntervalMilliseconds: 1 };
-    const caller = new HttpCaller({ ...patience, ...few, addresses, ...options }, systemClock, systemRandom);
+    const caller = new HttpCaller({ ...timeouts, ...few, addresses, ...options }, systemClock, systemRandom);
     open.push(caller);
     return caller;
   }
   const get = { method: 'GET', path: '/a?b=c', isIdempotent: true } as const;
 
-  it('brings its path, its headers and who asks', async () => {
+  it('sends its path, headers and credentials', async () => {
     const address = await addressOf(({ url, headers: { authorization, range } }, response) => {
       response.writeHead(206, { 'content-range': 'bytes 0-3/8' }).end(JSON.stringify([url, authorization, range]));
     });
@@ -50,7 +50,7 @@ describe('a GET', () => {
     expect(JSON.parse(await textOf(body))).toEqual(['/below/a?b=c', 'Bearer t', 'bytes=0-3']);
   });
 
-  it('fails as the server says', async () => {
+  it('fails with the error from the server', async () => {
     const address = await addressOf((_request, response) => {
       response.writeHead(404).end('{"code":1002,"message":"no such file","error":"FILE_NOT_FOUND","details":{}}');
     });
@@ -61,19 +61,19 @@ describe('a GET', () => {
     });
   });
 
-  it('asks the next server where nobody listens, or nobody answers', async () => {
+  it('fails over if the connection is refused or times out', async () => {
     const gone = createServer();
-    const nobody = `127.0.0.1:${await portOf(gone)}`;
+    const closedPort = `127.0.0.1:${await portOf(gone)}`;
     gone.close();
     const silent = await addressOf(() => {});
     const good = await addressOf((_request, response) => response.end('good'));
-    const { body } = await callerOf([nobody, silent, good], { timeoutMilliseconds: 50 }).call(get);
+    const { body } = await callerOf([closedPort, silent, good], { timeoutMilliseconds: 50 }).call(get);
     expect(await textOf(body)).toBe('good');
     expect(await callerOf([silent], { timeoutMilliseconds: 50 }).call(get).catch(errorCode)).toBe('timeout');
-    expect(await callerOf([nobody]).call(get).catch(String)).toContain('nobody listens');
+    expect(await callerOf([closedPort]).call(get).catch(String)).toContain('refused');
   });
 
-  it('ends with its signal, and when the client is closed', async () => {
+  it('is canceled by its signal and by close', async () => {
     const address = await addressOf((_request, response) => {
       response.write('first');
     });
@@ -88,28 +88,28 @@ describe('a GET', () => {
     body.destroy();
   });
 
-  it('brings a long answer as it was, over TLS or not, no sooner than its reader wants it', async () => {
+  it('streams a large response with backpressure, with and without TLS', async () => {
     const bytes = seededRandom(1).bytes(24 << 20);
-    const answers: ServerResponse[] = [];
-    const answer: RequestListener = (_request, response) => answers.push(response.end(bytes));
+    const responses: ServerResponse[] = [];
+    const respond: RequestListener = (_request, response) => responses.push(response.end(bytes));
     const { cert, key } = authority.server;
-    const secure = createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, answer);
+    const secure = createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, respond);
     for (const [server, scheme] of [
-      [createServer(answer), 'http'],
+      [createServer(respond), 'http'],
       [secure, 'https'],
     ] as const) {
       const address = `${scheme}://localhost:${await portOf(server)}`;
       const { body } = await callerOf([address], { ca: readFileSync(authority.ca) }).call(get);
       await expect.poll(() => body.readableLength).toBeGreaterThan(0);
       await sleep(100);
-      expect(answers.at(-1)!.writableFinished).toBe(false);
+      expect(responses.at(-1)!.writableFinished).toBe(false);
       const pieces: Uint8Array[] = [];
       for await (const piece of body) pieces.push(piece);
       expect(Buffer.concat(pieces).equals(bytes)).toBe(true);
     }
   });
 
-  it('trusts the authority that it was given, and unpacks what comes compressed', async () => {
+  it('trusts the configured CA, and decompresses the response', async () => {
     const { cert, key } = authority.server;
     const server = createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, (_request, response) => {
       response.writeHead(200, { 'content-encoding': 'gzip' }).end(gzipSync('film'));
@@ -117,6 +117,6 @@ describe('a GET', () => {
     const address = `https://localhost:${await portOf(server)}`;
     const { body } = await callerOf([address], { ca: readFileSync(authority.ca) }).call(get);
     expect(await textOf(body)).toBe('film');
-    expect(await callerOf([address]).call(get).catch(String)).toContain('by an authority unknown here');
+    expect(await callerOf([address]).call(get).catch(String)).toContain('signed by an unknown CA');
   });
 });

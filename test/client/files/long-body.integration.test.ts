@@ -6,7 +6,7 @@ import type { AddressInfo, Server, Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
-import { bodyOf, readingIntoOwnMemory } from '../../../src/client/files/long-body.js';
+import { bodyOf, withOwnBuffers } from '../../../src/client/files/long-body.js';
 import { useAuthority } from '../../support/certificates.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -27,45 +27,40 @@ function whole(socket: Socket, head: string): void {
   socket.write(Buffer.concat([Buffer.from(head), content]));
 }
 
-/** Asks a server that answers as it is told, over an agent that reads into memory of its own. */
+/** Sends a request to a scripted server, through an agent with its own read buffers. */
 async function ask(
   respond: Respond,
   { method = 'GET', isTls = false }: { readonly method?: string; readonly isTls?: boolean } = {},
-): Promise<{ readonly answer: IncomingMessage; readonly body: Readable }> {
+): Promise<{ readonly response: IncomingMessage; readonly body: Readable }> {
   const listener = ({ socket }: IncomingMessage) =>
     void respond(socket, `HTTP/1.1 200 OK\r\ncontent-length: ${content.length}\r\n\r\n`);
   const server: Server = isTls ? createTlsServer(certificate(), listener) : createServer(listener);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const agent: Agent = readingIntoOwnMemory(
-    isTls ? new HttpsAgent({ ca: readFileSync(authority.ca) }) : new HttpAgent(),
-  );
+  const agent: Agent = withOwnBuffers(isTls ? new HttpsAgent({ ca: readFileSync(authority.ca) }) : new HttpAgent());
   open.push(
     () => server.close(),
     () => agent.destroy(),
   );
   const options = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, agent, method };
-  const [answer] = await once(
+  const [response] = await once(
     (isTls ? httpsGet : httpGet)(options).on('error', () => {}),
     'response',
   );
-  return { answer, body: bodyOf(answer) };
+  return { response, body: bodyOf(response) };
 }
 
 describe('a long body', () => {
-  it.each([false, true])(
-    'comes whole past the parser, with TLS: %s, in pieces that stay as they are',
-    async (isTls) => {
-      const { answer, body } = await ask(whole, { isTls });
-      expect(body).not.toBe(answer);
-      const pieces: Buffer[] = [];
-      for await (const piece of body) pieces.push(piece);
-      expect(Buffer.compare(Buffer.concat(pieces), content)).toBe(0);
-      expect(answer.socket.destroyed).toBe(true);
-    },
-  );
+  it.each([false, true])('bypasses the parser and never overwrites its pieces, with TLS: %s', async (isTls) => {
+    const { response, body } = await ask(whole, { isTls });
+    expect(body).not.toBe(response);
+    const pieces: Buffer[] = [];
+    for await (const piece of body) pieces.push(piece);
+    expect(Buffer.compare(Buffer.concat(pieces), content)).toBe(0);
+    expect(response.socket.destroyed).toBe(true);
+  });
 
-  it('takes no more memory than its bytes when they come in small pieces', async () => {
+  it('wastes no memory when it arrives in small pieces', async () => {
     const { body } = await ask(async (socket, head) => {
       socket.setNoDelay(true);
       socket.write(head);
@@ -84,7 +79,7 @@ describe('a long body', () => {
     expect(memory.size).toBeLessThan(4);
   });
 
-  it('is read no faster than its reader takes it', async () => {
+  it('applies backpressure', async () => {
     let sender: Socket | undefined;
     const { body } = await ask((socket, head) => {
       sender = socket;
@@ -98,7 +93,7 @@ describe('a long body', () => {
     expect(bytes).toBe(content.length);
   });
 
-  it('fails when the connection breaks off', async () => {
+  it('fails when the connection is interrupted', async () => {
     const { body } = await ask((socket, head) => {
       socket.write(head);
       socket.write(content.subarray(0, 1_000_000), () => socket.destroy());
@@ -106,7 +101,7 @@ describe('a long body', () => {
     await expect(Readable.from(body).toArray()).rejects.toThrow('aborted');
   });
 
-  it('ends the connection when its reader leaves', async () => {
+  it('closes the connection when its reader leaves', async () => {
     let isClosed = false;
     const { body } = await ask((socket, head) => {
       socket
@@ -120,8 +115,8 @@ describe('a long body', () => {
     await expect.poll(() => isClosed).toBe(true);
   });
 
-  it('is none in the answer to HEAD', async () => {
-    const { answer, body } = await ask((socket, head) => void socket.write(head), { method: 'HEAD' });
-    expect(body).toBe(answer);
+  it('is not expected in the response to HEAD', async () => {
+    const { response, body } = await ask((socket, head) => void socket.write(head), { method: 'HEAD' });
+    expect(body).toBe(response);
   });
 });

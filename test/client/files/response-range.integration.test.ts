@@ -1,4 +1,4 @@
-// Downloads of parts, where what lies between answers as caches and proxies do.
+// Range downloads through intermediaries that behave like caches and proxies.
 
 import { createServer, type IncomingHttpHeaders, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -13,12 +13,12 @@ const entry = { ...file, created_at: '', modified_at: '' };
 
 const checkable = fileHeaders(content);
 
-let answer: (response: ServerResponse, headers: IncomingHttpHeaders) => void;
+let respond: (response: ServerResponse, headers: IncomingHttpHeaders) => void;
 let server: Server;
 let files: FileClient;
 
 beforeEach(async () => {
-  server = createServer((request, response) => answer(response, request.headers)).listen(0, '127.0.0.1');
+  server = createServer((request, response) => respond(response, request.headers)).listen(0, '127.0.0.1');
   await new Promise((resolve) => server.once('listening', resolve));
   files = new FileClient({ addresses: [`127.0.0.1:${(server.address() as AddressInfo).port}`], retryCount: 0 });
 });
@@ -38,48 +38,48 @@ async function read(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(all);
 }
 
-describe('a part of a file', () => {
+describe('a file range', () => {
   it.each([
     { name: 'the end', start: 99_000, length: undefined },
     { name: 'the middle', start: 40_000, length: 30_000 },
     { name: 'the beginning', start: 0, length: 10 },
-    { name: 'more than there is', start: 99_999, length: 10 },
-  ])('is cut out of a whole one: $name', async ({ start, length }) => {
-    answer = whole;
+    { name: 'past the end', start: 99_999, length: 10 },
+  ])('is extracted from a full response: $name', async ({ start, length }) => {
+    respond = whole;
     const end = start + (length ?? content.length);
     expect((await files.download('f_1', { start, length })).equals(content.subarray(start, end))).toBe(true);
   });
 
   it.each([
-    { name: 'another one', range: 'bytes 0-9/100000', start: 10, length: 10 },
-    { name: 'less than asked for', range: 'bytes 10-14/100000', start: 10, length: 10 },
-    { name: 'no end of the file', range: 'bytes 10-19/100000', start: 10, length: undefined },
-    { name: 'one nobody asked for', range: 'bytes 0-9/100000', start: 0, length: undefined },
-    { name: 'several at once', range: '', start: 10, length: 10 },
-  ])('is not believed to be what came: $name', async ({ range, start, length }) => {
-    answer = partly(range, content.subarray(0, 10));
+    { name: 'a different range', range: 'bytes 0-9/100000', start: 10, length: 10 },
+    { name: 'less than requested', range: 'bytes 10-14/100000', start: 10, length: 10 },
+    { name: 'short of the end of the file', range: 'bytes 10-19/100000', start: 10, length: undefined },
+    { name: 'an unrequested range', range: 'bytes 0-9/100000', start: 0, length: undefined },
+    { name: 'multiple ranges', range: '', start: 10, length: 10 },
+  ])('is rejected if the response has $name', async ({ range, start, length }) => {
+    respond = partly(range, content.subarray(0, 10));
     expect(await files.download('f_1', { start, length }).catch(errorCode)).toBe('corrupt');
   });
 
-  it('does not begin behind the end', async () => {
-    answer = whole;
+  it('cannot start past the end', async () => {
+    respond = whole;
     expect(await files.download('f_1', { start: 100_000 }).catch(errorCode)).toBe('out_of_range');
   });
 
-  it('lets the connection go when it is whole', async () => {
+  it('closes the connection once it is complete', async () => {
     const closed = new Promise((resolve) => {
-      answer = (response) => response.on('close', resolve).writeHead(200).write(content);
+      respond = (response) => response.on('close', resolve).writeHead(200).write(content);
     });
     expect((await files.download('f_1', { start: 10, length: 10 })).equals(content.subarray(10, 20))).toBe(true);
     await closed;
   });
 });
 
-describe('a download that broke off', () => {
-  /** Half of the file, and what the next request gets. */
-  function breakingOff(next: typeof answer): IncomingHttpHeaders[] {
+describe('an interrupted download', () => {
+  /** Serves half of the file, then passes the next request to `next`. */
+  function interruptOnce(next: typeof respond): IncomingHttpHeaders[] {
     const asked: IncomingHttpHeaders[] = [];
-    answer = (response, headers) => {
+    respond = (response, headers) => {
       asked.push(headers);
       if (asked.length > 1) next(response, headers);
       else {
@@ -90,8 +90,8 @@ describe('a download that broke off', () => {
     return asked;
   }
 
-  it('goes on behind what came, where ranges are not known', async () => {
-    const asked = breakingOff(whole);
+  it('resumes after the received bytes even if the server ignores ranges', async () => {
+    const asked = interruptOnce(whole);
     expect((await read(files.downloadAll(entry))).equals(content)).toBe(true);
     expect(asked[1]).toMatchObject({ 'if-range': checkable.etag, range: 'bytes=50000-' });
   });
@@ -101,17 +101,17 @@ describe('a download that broke off', () => {
       name: 'another content',
       next: (response: ServerResponse) => response.writeHead(200, { etag: '"b"' }).end(content),
     },
-    { name: 'a content that nobody names', next: partly('bytes 50000-99999/100000', content.subarray(50_000)) },
-  ])('does not go on with $name', async ({ next }) => {
-    breakingOff(next);
+    { name: 'a response without an ETag', next: partly('bytes 50000-99999/100000', content.subarray(50_000)) },
+  ])('does not resume with $name', async ({ next }) => {
+    interruptOnce(next);
     expect(await read(files.downloadAll(entry)).catch(errorCode)).toBe('conflict');
   });
 
   it.each([
     { name: 'more bytes than the file has', size: 99_999, code: 'corrupt' },
-    { name: 'fewer', size: 100_001, code: 'out_of_range' },
-  ])('is no success with $name', async ({ size, code }) => {
-    answer = whole;
+    { name: 'fewer bytes than the file has', size: 100_001, code: 'out_of_range' },
+  ])('fails with $name', async ({ size, code }) => {
+    respond = whole;
     expect(await read(files.downloadAll({ ...entry, file_size: size })).catch(errorCode)).toBe(code);
   });
 });

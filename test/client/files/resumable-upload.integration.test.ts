@@ -1,4 +1,4 @@
-// Uploads that go on where others were broken off, and what must not be taken for the same upload.
+// Resuming interrupted uploads, and sessions that must not be resumed.
 
 import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -25,7 +25,7 @@ afterAll(async () => {
   await served.server.close();
 });
 
-/** Where the content was read from. */
+/** The offsets that the content was read from. */
 let starts: number[];
 beforeEach(() => {
   starts = [];
@@ -39,7 +39,7 @@ function put(name: string, content: Buffer, options?: Parameters<FileClient['upl
   return client.uploadResumable(name, content.length, read, options);
 }
 
-async function brokenOff(name: string, content: Buffer, sent: number) {
+async function interruptedUpload(name: string, content: Buffer, sent: number) {
   const session = await files.createUploadSession(name, content.length);
   await session.uploadChunk(content.subarray(0, sent));
   return session;
@@ -48,11 +48,11 @@ async function brokenOff(name: string, content: Buffer, sent: number) {
 const isLeft = async (uploadId: string) =>
   (await files.listUploadSessions({ pageSize: 100 })).some((session) => session.uploadId === uploadId);
 
-describe('an upload that was broken off', () => {
+describe('an interrupted upload', () => {
   const content = Buffer.from(random.bytes(1_500_000));
 
-  it('is gone on with where it is the beginning of the same content', async () => {
-    const { uploadId } = await brokenOff('same', content, 1_200_000);
+  it('is resumed if it is a prefix of the same content', async () => {
+    const { uploadId } = await interruptedUpload('same', content, 1_200_000);
     const { file_id } = await put('same', content);
     expect(starts).toEqual([0, 1_200_000]);
     expect((await files.download(file_id)).equals(content)).toBe(true);
@@ -62,29 +62,29 @@ describe('an upload that was broken off', () => {
   it.each([
     { name: 'the first byte', at: 0 },
     { name: 'the last byte that was sent', at: 1_199_999 },
-  ])('is left alone where $name is another', async ({ at }) => {
+  ])('is not resumed if $name differs', async ({ at }) => {
     const other = Buffer.from(content);
     other[at]! ^= 1;
-    const { uploadId } = await brokenOff('other', other, 1_200_000);
+    const { uploadId } = await interruptedUpload('other', other, 1_200_000);
     const { file_id } = await put('other', content);
     expect((await files.download(file_id)).equals(content)).toBe(true);
     expect(await isLeft(uploadId)).toBe(true);
   });
 
-  it('does not make others forget that the name must be new', async () => {
+  it('does not override ifExists of a later upload', async () => {
     await files.upload('taken', Buffer.from('x'));
-    await brokenOff('taken', content, 1_200_000);
+    await interruptedUpload('taken', content, 1_200_000);
     expect(await put('taken', content, { ifExists: 'fail' }).catch(errorCode)).toBe('already_exists');
     expect(await files.find('taken')).toMatchObject({ version: 1 });
   });
 });
 
-describe('between the client and the server', () => {
+describe('behind a proxy', () => {
   let between: Server;
   let client: FileClient;
-  /** Says of an answer what becomes of it; undefined: it is lost. */
+  /** Transforms a response. Returning undefined drops it. */
   let pass: (method: string, body: string) => string | undefined;
-  /** The lengths of parts that were sent, and the most that are let through. */
+  /** The lengths of the uploaded parts, and the largest that the proxy accepts. */
   const lengths: number[] = [];
   let lengthMax = Number.POSITIVE_INFINITY;
 
@@ -98,18 +98,18 @@ describe('between the client and the server', () => {
         response.writeHead(413).end();
         return;
       }
-      const onward = request(new URL(url!, served.url), { method, headers }, async (answer) => {
+      const onward = request(new URL(url!, served.url), { method, headers }, async (upstream) => {
         const pieces: Buffer[] = [];
-        for await (const piece of answer) pieces.push(piece as Buffer);
+        for await (const piece of upstream) pieces.push(piece as Buffer);
         const body = pass(method, `${Buffer.concat(pieces)}`);
         if (body === undefined) response.destroy();
-        else response.writeHead(answer.statusCode!, { 'content-type': 'application/json' }).end(body);
+        else response.writeHead(upstream.statusCode!, { 'content-type': 'application/json' }).end(body);
       });
       asked.pipe(onward);
     }).listen(0, '127.0.0.1');
     await new Promise((resolve) => between.once('listening', resolve));
     const addresses = [`127.0.0.1:${(between.address() as AddressInfo).port}`];
-    // Nothing takes long by this clock.
+    // This clock makes every part look fast.
     const clock: Clock = { ...systemClock, monotonic: () => 0 };
     client = new FileClient({ addresses, retryCount: 1, retryIntervalMilliseconds: 1 }, clock);
   });
@@ -118,7 +118,7 @@ describe('between the client and the server', () => {
     between.close();
   });
 
-  it('an answer is lost, and the bytes are known again as its own', async () => {
+  it('recognizes its own bytes after a lost response', async () => {
     const content = Buffer.from(random.bytes(50_000));
     let lost = 0;
     pass = (method, body) => (method === 'PUT' && lost++ === 0 ? undefined : body);
@@ -127,7 +127,7 @@ describe('between the client and the server', () => {
     expect((await files.download(file_id)).equals(content)).toBe(true);
   });
 
-  it('stands something that takes no long parts: they are short again', async () => {
+  it('falls back to small parts if large ones are rejected', async () => {
     const most = limits.filePartBytes;
     [lengths.length, lengthMax] = [0, most];
     pass = (_, body) => body;
@@ -138,18 +138,18 @@ describe('between the client and the server', () => {
     expect([file_size, (await files.download(file_id)).equals(content)]).toEqual([content.length, true]);
   });
 
-  it('stands an earlier release, which knows of no senders: the upload begins anew', async () => {
+  it('starts a new upload if the server is too old to track senders', async () => {
     const content = Buffer.from(random.bytes(50_000));
     pass = (_, body) => body.replaceAll(/,"(sender|if_exists)":("\w+"|null)/g, '');
-    await brokenOff('earlier', content, 20_000);
+    await interruptedUpload('earlier', content, 20_000);
     const { file_id } = await put('earlier', content, {}, client);
     expect(starts).toEqual([0]);
     expect((await files.download(file_id)).equals(content)).toBe(true);
   });
 });
 
-it('one that finds the bytes of another where its own should be stops', async () => {
-  const { uploadId } = await brokenOff('found', Buffer.from('abcdef'), 1);
+it('stops if another sender has written to the session', async () => {
+  const { uploadId } = await interruptedUpload('found', Buffer.from('abcdef'), 1);
   const found = async () => (await files.listUploadSessions()).find((session) => session.uploadId === uploadId)!;
   const [one, two] = [await found(), await found()];
   await one.uploadChunk(Buffer.from('bc'));
@@ -158,11 +158,11 @@ it('one that finds the bytes of another where its own should be stops', async ()
   expect(`${await files.download((await one.complete()).file_id)}`).toBe('abcdef');
 });
 
-itRandom('two that meet in one session never mix their bytes', 5, async (random) => {
+itRandom('never mixes the bytes of two senders in one session', 5, async (random) => {
   const contents = [0, 1, 2].map(() => Buffer.from(random.bytes(400)));
   const common = random.between(1, 300);
   for (const content of contents) contents[0]!.copy(content, 0, 0, common);
-  const { uploadId } = await brokenOff(`met ${random.seed}`, contents[0]!, random.between(1, common));
+  const { uploadId } = await interruptedUpload(`met ${random.seed}`, contents[0]!, random.between(1, common));
   const listed = async () =>
     (await files.listUploadSessions({ pageSize: 100 })).find((session) => session.uploadId === uploadId)!;
   let writers = await Promise.all(contents.map(async (content) => ({ content, session: await listed() })));

@@ -12,23 +12,23 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-async function addressOf(answer: RequestListener): Promise<string> {
-  const server = createServer(answer).listen(0, '127.0.0.1');
+async function addressOf(respond: RequestListener): Promise<string> {
+  const server = createServer(respond).listen(0, '127.0.0.1');
   servers.push(server);
   await new Promise((resolve) => server.once('listening', resolve));
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-const breaksOff: RequestListener = (_request, response) => {
+const interrupts: RequestListener = (_request, response) => {
   response.writeHead(200, { 'content-length': 4 }).flushHeaders();
   setImmediate(() => response.destroy());
 };
 
-/** Reads four bytes from servers of which each answers so. */
-async function download(...answers: readonly RequestListener[]): Promise<string> {
-  const patience = { connectTimeoutMilliseconds: 5000, timeoutMilliseconds: 5000 };
-  const options = { ...patience, maxConnections: 1, retryCount: 0, retryIntervalMilliseconds: 1 };
-  const addresses = await Promise.all(answers.map(addressOf));
+/** Downloads four bytes, with one server per handler. */
+async function download(...handlers: readonly RequestListener[]): Promise<string> {
+  const timeouts = { connectTimeoutMilliseconds: 5000, timeoutMilliseconds: 5000 };
+  const options = { ...timeouts, maxConnections: 1, retryCount: 0, retryIntervalMilliseconds: 1 };
+  const addresses = await Promise.all(handlers.map(addressOf));
   const caller = new HttpCaller({ ...options, addresses }, systemClock, systemRandom);
   const open = async () => {
     const { body } = await caller.call({ method: 'GET', path: '/', isIdempotent: true });
@@ -43,10 +43,10 @@ async function download(...answers: readonly RequestListener[]): Promise<string>
   }
 }
 
-it('goes on at another server when an answer breaks off before its first byte', async () => {
-  expect(await download(breaksOff, (_request, response) => response.end('film'))).toBe('film');
+it('fails over if a response is interrupted before its first byte', async () => {
+  expect(await download(interrupts, (_request, response) => response.end('film'))).toBe('film');
 });
 
-it('fails when all answers do', async () => {
-  expect(await download(breaksOff, breaksOff).catch(errorCode)).toBe('unavailable');
+it('fails if every response is interrupted', async () => {
+  expect(await download(interrupts, interrupts).catch(errorCode)).toBe('unavailable');
 });

@@ -1,4 +1,4 @@
-// What travels when both sides compress, and when one of them does not care to.
+// Bytes on the wire with and without compression.
 
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => served.server.close());
 
-/** Writes and reads the value over connections that carry so many bytes back. Answers the bytes that went to the server. */
+/** Writes and reads the value, and checks the response size. Returns the number of bytes sent to the server. */
 async function roundTrip(options: ConnectOptions, bytesBack: number): Promise<number> {
   const proxy = await startCuttingProxy(served.url);
   proxy.cutAfterBytes = bytesBack;
@@ -36,17 +36,17 @@ async function roundTrip(options: ConnectOptions, bytesBack: number): Promise<nu
 }
 
 describe('text', () => {
-  it('travels compressed both ways for those who want it so', async () => {
+  it('is compressed in both directions if enabled', async () => {
     expect(await roundTrip({ compression: true }, 20_000)).toBeLessThan(20_000);
   });
 
-  it('travels as it is for others', async () => {
+  it('is not compressed by default', async () => {
     expect(await roundTrip({}, Number.POSITIVE_INFINITY)).toBeGreaterThan(value.length);
     await expect(roundTrip({}, 20_000)).rejects.toMatchObject({ code: 'unavailable' });
   });
 });
 
-it('gzip that holds more than any message is refused, and what is no gzip', () => {
+it('rejects gzip that exceeds the message limit, and invalid gzip', () => {
   expect(decompressed(gzipSync(value)).length).toBe(value.length);
   expect(() => decompressed(gzipSync(Buffer.alloc(20_000_000), { level: 1 }))).toThrow(
     expect.objectContaining({ code: 'too_large' }),

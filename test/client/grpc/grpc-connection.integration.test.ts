@@ -1,4 +1,4 @@
-// Calls over HTTP/2 sessions that come and go, seen from a bare server.
+// Calls across HTTP/2 sessions that open and close, against a minimal server.
 
 import { createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo, Socket } from 'node:net';
@@ -17,11 +17,11 @@ let sessions: ServerHttp2Session[];
 /** Window sizes that the client has announced. */
 let windows: (number | undefined)[];
 let connection: GrpcConnection;
-/** What the server does with a stream. */
+/** The server's stream handler. */
 let onStream: (stream: ServerHttp2Stream, path: string) => void;
 
-/** Answers with one message of so many bytes as the path says. */
-function answer(stream: ServerHttp2Stream, path: string): void {
+/** Responds with one message whose size is given by the path. */
+function respond(stream: ServerHttp2Stream, path: string): void {
   stream.resume();
   stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' }, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
@@ -31,7 +31,7 @@ function answer(stream: ServerHttp2Stream, path: string): void {
 beforeEach(async () => {
   sessions = [];
   windows = [];
-  onStream = answer;
+  onStream = respond;
   server = createServer({ settings: { maxConcurrentStreams: 20 } });
   server.on('session', (opened) => {
     sessions.push(opened);
@@ -52,9 +52,9 @@ afterEach(async () => {
 });
 
 describe('a session', () => {
-  it('has a wide window and large envelopes from the start, also after another was lost', async () => {
+  it('starts with a large window and frame size, also after a reconnect', async () => {
     for (const round of [1, 2]) {
-      // The first call may find the lost one before its end is known.
+      // The first call may still pick the lost session.
       await vi.waitFor(() => connection.call('/1000', envelope), { timeout: 60_000 });
       expect(sessions).toHaveLength(round);
       const session = sessions.at(-1)!;
@@ -67,14 +67,14 @@ describe('a session', () => {
     }
   });
 
-  it('widens the windows of its streams when much was read', async () => {
+  it('widens its stream windows after sustained reading', async () => {
     expect(await connection.call('/1000', envelope)).toHaveLength(1000);
     expect(windows).toEqual([small]);
     expect(await connection.call('/3000000', envelope)).toHaveLength(3_000_000);
     await expect.poll(() => windows).toEqual([small, wide]);
   });
 
-  it('is replaced before the server loses patience with streams that are given up', async () => {
+  it('is replaced before canceled streams trigger the flood protection of the server', async () => {
     onStream = (stream) => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' });
       stream.write(envelope);
@@ -84,14 +84,14 @@ describe('a session', () => {
       (await connection.open({ method: '/Download', envelopes: envelope })).giveUp();
     }
     expect(sessions).toHaveLength(2);
-    // What is under way on the first goes on.
+    // Calls in flight on the first session continue.
     expect(await long.next()).toHaveLength(3);
     expect(sessions[0]!.destroyed).toBe(false);
   });
 });
 
-describe('a server that says goodbye', () => {
-  /** Answers so many streams of each session, and is gone for the others. */
+describe('a server that sends GOAWAY', () => {
+  /** Serves this many streams per session, and refuses the rest. */
   function retireAfter(count: number): void {
     const seen = new Map<object, number>();
     onStream = (stream, path) => {
@@ -99,18 +99,18 @@ describe('a server that says goodbye', () => {
       const number = (seen.get(session!) ?? 0) + 1;
       seen.set(session!, number);
       if (number === count) session!.close();
-      setTimeout(() => answer(stream, path), 5);
+      setTimeout(() => respond(stream, path), 5);
     };
   }
 
-  it('costs no call: those it refused are made again', async () => {
+  it('loses no call, because refused ones are retried', async () => {
     retireAfter(7);
     const calls = Array.from({ length: 60 }, (_, i) => connection.call(`/${i}`, envelope));
     expect((await Promise.all(calls)).map(({ length }) => length)).toEqual(calls.map((_, i) => i));
     expect(sessions.length).toBeGreaterThanOrEqual(60 / 20);
   });
 
-  it('gets all of a streamed request again', async () => {
+  it('receives the whole streamed request again', async () => {
     retireAfter(1);
     const received: Buffer[] = [];
     const respond = onStream;
@@ -129,7 +129,7 @@ describe('a server that says goodbye', () => {
   });
 });
 
-it('takes no answer for whole of which the end was lost with the connection', async () => {
+it('does not accept a response whose last data was lost with the connection', async () => {
   const socket = new Promise<Socket>((resolve) => server.once('connection', resolve));
   const sent = new Promise<void>((resolve) => {
     onStream = (stream) => {
@@ -140,31 +140,31 @@ it('takes no answer for whole of which the end was lost with the connection', as
       stream.end();
     };
   });
-  const answered = await connection.open({ method: '/Download', envelopes: envelope });
+  const response = await connection.open({ method: '/Download', envelopes: envelope });
   await sent;
-  // When the client answers this, it has the trailers, and has not taken all that stands before them.
+  // Once the client acknowledges this, it has the trailers but has not read all the data before them.
   await new Promise((resolve) => sessions[0]!.ping(resolve));
   (await socket).resetAndDestroy();
-  onStream = answer;
+  onStream = respond;
   await vi.waitFor(() => connection.call('/1', envelope), { timeout: 60_000 });
   const readAll = async () => {
-    while ((await answered.next()) !== undefined);
+    while ((await response.next()) !== undefined);
   };
   await expect(readAll()).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-it('lets many calls share one signal in silence', async () => {
+it('lets many calls share one signal without a warning', async () => {
   const warnings: Error[] = [];
-  const note = (warning: Error) => warnings.push(warning);
-  process.on('warning', note);
+  const onWarning = (warning: Error) => warnings.push(warning);
+  process.on('warning', onWarning);
   const { signal } = new AbortController();
   await Promise.all(Array.from({ length: 30 }, () => connection.call('/1', envelope, signal)));
   await new Promise((resolve) => setImmediate(resolve));
-  process.off('warning', note);
+  process.off('warning', onWarning);
   expect(warnings).toEqual([]);
 });
 
-it('a call ends with its signal, also on a server that says nothing', async () => {
+it('cancels a call by its signal even if the server does not respond', async () => {
   onStream = () => {};
   const stop = new AbortController();
   const call = connection.call('/1', envelope, stop.signal);

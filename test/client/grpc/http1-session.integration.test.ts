@@ -1,4 +1,4 @@
-// A server behind proxies that speak HTTP/1.1 to it, as most do unless told otherwise.
+// A server behind proxies that use HTTP/1.1 upstream, as most do by default.
 
 import { createServer, request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createHttp2Server, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
@@ -15,15 +15,15 @@ let served: Served;
 let proxy: Server;
 let client: CairnClient;
 
-/** Passes a request on, and its answer back without trailers. */
+/** Forwards a request, and its response without the trailers. */
 function pass(request: IncomingMessage | Http2ServerRequest, response: ServerResponse | Http2ServerResponse): void {
   const { te: _, ...headers } = Object.fromEntries(
     Object.entries(request.headers).filter(([name]) => !name.startsWith(':') && name !== 'connection'),
   );
-  const onward = httpRequest(`${served.url}${request.url}`, { method: request.method!, headers }, (answer) => {
-    response.writeHead(answer.statusCode!, { 'content-type': answer.headers['content-type'] ?? 'text/plain' });
-    answer.pipe(response as ServerResponse);
-    answer.on('error', () => response.destroy());
+  const onward = httpRequest(`${served.url}${request.url}`, { method: request.method!, headers }, (upstream) => {
+    response.writeHead(upstream.statusCode!, { 'content-type': upstream.headers['content-type'] ?? 'text/plain' });
+    upstream.pipe(response as ServerResponse);
+    upstream.on('error', () => response.destroy());
   });
   onward.on('error', () => response.destroy());
   response.on('close', () => onward.destroy());
@@ -51,7 +51,7 @@ describe.each(Object.entries(proxies))('a proxy %s', (_, create) => {
 
   it('passes blobs, calls and watches', async () => {
     const blobs = [10, 300_000, 3_000_000].map((size) => seededRandom(size).bytes(size));
-    // At the same time, so that several calls find out how to speak.
+    // Run concurrently, so that several calls detect the protocol.
     const stored = await Promise.all(blobs.map((bytes) => client.put(bytes)));
     for (const [i, { digest }] of stored.entries()) {
       const pieces: Uint8Array[] = [];

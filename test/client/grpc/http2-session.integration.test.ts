@@ -7,14 +7,14 @@ import { connect } from '../../../src/client/client.js';
 import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { serve } from '../../support/served.js';
 
-it('a client that retries nothing gets through a proxy of HTTP/1.1', async () => {
+it('passes through an HTTP/1.1 proxy even with retries disabled', async () => {
   const { url, server } = await serve(new MemoryStore());
-  const proxy = createServer(({ method, headers, url: path }, answer) => {
-    const onwards = request(url + path, { method, headers }, (answered) => {
-      answer.writeHead(answered.statusCode!, answered.headers);
-      answered.pipe(answer);
+  const proxy = createServer(({ method, headers, url: path }, response) => {
+    const onwards = request(url + path, { method, headers }, (upstream) => {
+      response.writeHead(upstream.statusCode!, upstream.headers);
+      upstream.pipe(response);
     });
-    answer.req.pipe(onwards);
+    response.req.pipe(onwards);
   }).listen(0, '127.0.0.1');
   await once(proxy, 'listening');
   const client = connect(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`, { retryCount: 0 });

@@ -33,7 +33,7 @@ function readMuch(): void {
 }
 
 describe('ReceiveWindows', () => {
-  it('widen once something reads much', () => {
+  it('widen after sustained reading', () => {
     open(1);
     windows.read();
     expect(set).toEqual([]);
@@ -42,7 +42,7 @@ describe('ReceiveWindows', () => {
     expect(set).toEqual([wide]);
   });
 
-  it('are narrow while many streams are open, and wide again when they are not', () => {
+  it('narrow while many streams are open, and widen again afterwards', () => {
     const streams = open(wideStreams);
     readMuch();
     streams.push(...open(1));
@@ -54,7 +54,7 @@ describe('ReceiveWindows', () => {
     expect(set).toEqual([wide, narrow, wide]);
   });
 
-  it('wait until the server knows of the last change', () => {
+  it('wait for the server to acknowledge the previous change', () => {
     open(1);
     session.pendingSettingsAck = true;
     readMuch();

@@ -14,15 +14,15 @@ beforeAll(async () => {
 });
 afterAll(() => served.server.close());
 
-it('tells what happens, also what happened while the connection was lost', async () => {
+it('reports events, including those that occurred while disconnected', async () => {
   const proxy = await startCuttingProxy(served.url);
   const client = connect(proxy.url);
   const files = new FileClient({ addresses: [served.url] });
   const events = (await client.events()).watch({ kinds: ['file', 'stream'], after: '0.0' });
   const next = async () => (await events.next()).value as ServerEvent;
 
-  const { file_id: fileId } = await files.upload('notes', Buffer.from('one'));
-  const file = { name: 'notes', version: 1, size: 3 };
+  const { file_id: fileId } = await files.upload('diary', Buffer.from('one'));
+  const file = { name: 'diary', version: 1, size: 3 };
   expect(await next()).toMatchObject({ kind: 'file', change: 'created', fileId, file });
   proxy.refuses = true;
   proxy.cutAll();
@@ -37,7 +37,7 @@ it('tells what happens, also what happened while the connection was lost', async
   await proxy.close();
 });
 
-it('goes on where it was, also when nothing had happened', async () => {
+it('resumes at its position even if there were no events', async () => {
   const asked: string[] = [];
   const transport = createRouterTransport(({ service }) => {
     service(EventService, {

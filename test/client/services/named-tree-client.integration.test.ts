@@ -1,4 +1,4 @@
-// Names of trees over a whole server: what the client says and what the service answers.
+// Named trees, through the client against a real server.
 
 import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
@@ -31,18 +31,18 @@ afterAll(async () => {
 const planted = async (tree: TestTree): Promise<BlobHash> => parseHash(await uploadTree(client, tree));
 const codeOf = (call: Promise<unknown>) => call.then(() => 'ok', errorCode);
 
-it('names a tree, and tells what it was told', async () => {
+it('names a tree, and returns its details', async () => {
   const tree = await planted({ a: 'aa', b: { directory: true } });
   const before = Date.now();
-  const set = await names.set('told', tree, { host: 'laptop' });
-  expect(set).toMatchObject({ name: 'told', version: 1, tree, host: 'laptop', itemCount: 2, fileBytes: 2 });
+  const set = await names.set('site', tree, { host: 'laptop' });
+  expect(set).toMatchObject({ name: 'site', version: 1, tree, host: 'laptop', itemCount: 2, fileBytes: 2 });
   expect(set.storedAt).toBeGreaterThanOrEqual(before);
-  expect(await names.find('told@1')).toEqual(set);
-  expect(await codeOf(names.set('told', tree, { expectedVersion: 0 }))).toBe('failed_precondition');
+  expect(await names.find('site@1')).toEqual(set);
+  expect(await codeOf(names.set('site', tree, { expectedVersion: 0 }))).toBe('failed_precondition');
   expect(await codeOf(names.set('a/b', tree))).toBe('invalid_argument');
 });
 
-it('names no tree that is not there as a whole', async () => {
+it('refuses to name an incomplete tree', async () => {
   const tree = await planted({ a: 'kept', b: 'deleted' });
   const [b] = await client.delete([(await client.put(Buffer.from('deleted'))).digest.hash]);
   expect(b).toBe(true);
@@ -83,7 +83,7 @@ it('deletes a version, or all', async () => {
   expect(await codeOf(all(names.versions('short')))).toBe('not_found');
 });
 
-it('prunes as many versions as there are', async () => {
+it('prunes more than one page of versions', async () => {
   const trees = await Promise.all(['0', '1'].map((content) => planted({ file: content })));
   for (let i = 0; i < 120; i++) await names.set('pruned', trees[i % 2]!);
   const versions = async (pruned: AsyncIterable<{ version: number }>) =>

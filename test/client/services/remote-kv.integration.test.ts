@@ -1,4 +1,4 @@
-// Watches over a network that breaks.
+// Watches over an unreliable network.
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import { createRouterTransport } from '@connectrpc/connect';
@@ -21,7 +21,7 @@ import { type Served, serve } from '../../support/served.js';
 let served: Served;
 let proxy: CuttingProxy;
 let clients: CairnClient[];
-/** Straight to the server. */
+/** Connected directly to the server. */
 let direct: KvStore;
 /** Through the proxy. */
 let kv: KvStore;
@@ -45,7 +45,7 @@ const puts = async (count: number) => {
   return revisions;
 };
 
-it('a watch goes on where it was when its connection broke, and leaves nothing out', async () => {
+it('resumes a watch after a broken connection, without a gap', async () => {
   const [from, ...before] = await puts(3);
   const watch = iterate(kv.watch(everyKey, { from: from! + 1 }));
   const seen = await take(watch, 2);
@@ -61,7 +61,7 @@ it('a watch goes on where it was when its connection broke, and leaves nothing o
   await watch.return?.();
 });
 
-it('a watch of who takes silence for no news ends with its connection', async () => {
+it('ends a watch with its connection if endsWhenCutOff is set', async () => {
   const [from] = await puts(1);
   const watch = iterate(kv.watch(everyKey, { from: from!, endsWhenCutOff: true }));
   await take(watch, 1);
@@ -70,7 +70,7 @@ it('a watch of who takes silence for no news ends with its connection', async ()
   await expectCode(next, 'unavailable');
 });
 
-it('a watch that nothing has come to yet goes on, too', async () => {
+it('resumes a watch that has not received an event yet', async () => {
   let asked = 0;
   const first = toBinary(WatchKeysResponseSchema, create(WatchKeysResponseSchema, { revision: 7n }));
   const next = async () => {
@@ -84,7 +84,7 @@ it('a watch that nothing has come to yet goes on, too', async () => {
   expect(await take(iterate(watch), 1)).toEqual([{ revision: 7, events: [] }]);
 });
 
-it('a watch of a quiet range goes on behind all that it was told of, since older history may be gone', async () => {
+it('resumes an idle watch after the last progress report, since older history may be compacted', async () => {
   const asked: bigint[] = [];
   const transport = createRouterTransport(({ service }) => {
     service(MetaService, {
@@ -106,7 +106,7 @@ it('a watch of a quiet range goes on behind all that it was told of, since older
   await expectCode(relying.next(), 'unavailable');
 });
 
-it('a watch fails when what it missed has been compacted', async () => {
+it('fails a watch if the changes that it missed were compacted', async () => {
   const [from] = await puts(1);
   const watch = iterate(kv.watch(everyKey, { from: from! }));
   await take(watch, 1);
@@ -118,12 +118,12 @@ it('a watch fails when what it missed has been compacted', async () => {
   await waiting;
 });
 
-it('a watch of a server that was never there fails', async () => {
+it('fails a watch if the server was never reached', async () => {
   proxy.refuses = true;
   await expectCode(iterate(kv.watch(everyKey, { from: 1 })).next(), 'unavailable');
 });
 
-it('a watch that waits for its server ends with its signal', async () => {
+it('cancels a watch that is waiting to reconnect', async () => {
   const [from] = await puts(1);
   const end = new AbortController();
   const watch = iterate(kv.watch(everyKey, { from: from!, signal: end.signal }));

@@ -1,4 +1,4 @@
-// Pins and leases over a whole server: what the client says and what the service answers.
+// Pins and leases, through the client against a real server.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -36,7 +36,7 @@ afterAll(async () => {
 const stored = async (content: string) => (await client.put(Buffer.from(content))).digest.hash;
 const codeOf = (call: Promise<unknown>) => call.then(() => 'ok', errorCode);
 
-it('pins blobs, trees and files, and says what they are', async () => {
+it('pins blobs, trees and files, and reports their kind', async () => {
   const { file_id } = await files.upload('film', Buffer.from('a film'));
   const pinned: readonly (readonly [BlobHash, string])[] = [
     [await stored('a blob'), 'blob'],
@@ -50,7 +50,7 @@ it('pins blobs, trees and files, and says what they are', async () => {
   }
 });
 
-it('pins nothing that is not there as a whole', async () => {
+it('refuses to pin incomplete data', async () => {
   const tree = parseHash(await uploadTree(client, { a: 'kept', b: 'deleted from a tree' }));
   const { file_id } = await files.upload('torn', Buffer.from('deleted from a file'));
   const manifest = parseHash((await files.info(file_id)).manifest!);
@@ -62,7 +62,7 @@ it('pins nothing that is not there as a whole', async () => {
   expect(await codeOf(all(retention.pins('torn')))).toBe('not_found');
 });
 
-it('lists as many pins as there are, and removes one or all', async () => {
+it('lists more than one page of pins, and removes one or all', async () => {
   const hashes = await Promise.all(Array.from({ length: 120 }, (_, i) => stored(`${i}`)));
   for (const hash of hashes) await retention.pin('many', hash);
   expect(await all(retention.pins('many'))).toHaveLength(120);
@@ -72,7 +72,7 @@ it('lists as many pins as there are, and removes one or all', async () => {
   expect(await codeOf(retention.unpin('many'))).toBe('not_found');
 });
 
-it('prolongs how long blobs of a cache stay, and says which are missing', async () => {
+it('extends leases in a cache, and reports missing blobs', async () => {
   const here = (await client.put(Buffer.from('in the cache'))).digest;
   const gone = digestBlob(Buffer.from('not in the cache'));
   expect(await retention.extendLease([gone, here])).toEqual({ missing: [gone], keptUntil: undefined });

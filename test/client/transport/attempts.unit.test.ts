@@ -4,39 +4,42 @@ import { Attempts } from '../../../src/client/transport/attempts.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { seededRandom } from '../../support/random.js';
 
-type Answers = Readonly<Record<string, ErrorCode | 'done'>>;
+type Outcomes = Readonly<Record<string, ErrorCode | 'done'>>;
 
-const attemptsOn = (answers: Answers, retryCount: number) =>
-  new Attempts(Object.keys(answers), { retryCount, retryIntervalMilliseconds: 1 }, new ManualClock(), seededRandom(1));
+const attemptsOn = (outcomes: Outcomes, retryCount: number) =>
+  new Attempts(Object.keys(outcomes), { retryCount, retryIntervalMilliseconds: 1 }, new ManualClock(), seededRandom(1));
 
-/** Calls servers of which each answers, or fails with a code. Returns the order in which they were asked, and the outcome. */
-async function call(answers: Answers, { calls = 1, retryCount = 5, attempts = attemptsOn(answers, retryCount) } = {}) {
+/** Calls servers that each succeed or fail with a code. Returns the order in which they were tried, and the outcome. */
+async function call(
+  outcomes: Outcomes,
+  { calls = 1, retryCount = 5, attempts = attemptsOn(outcomes, retryCount) } = {},
+) {
   const asked: string[] = [];
   const attempt = async (server: string) => {
     asked.push(server);
-    const answer = answers[server]!;
-    if (answer !== 'done') throw new CairnError(answer, server);
+    const outcome = outcomes[server]!;
+    if (outcome !== 'done') throw new CairnError(outcome, server);
     return server;
   };
   let outcome = '';
   for (let i = 0; i < calls; i++) {
-    outcome = await attempts.call(attempt, { mayRepeat: () => true }).catch((error: CairnError) => error.code);
+    outcome = await attempts.call(attempt, { mayRetry: () => true }).catch((error: CairnError) => error.code);
   }
   return [asked.join(' '), outcome];
 }
 
-describe.each(['no_space', 'no_node'] as const)('a server that takes nothing new (%s)', (code) => {
-  it('has its work done by another, which then gets the next call, too', async () => {
+describe.each(['no_space', 'no_node'] as const)('a server that rejects new work (%s)', (code) => {
+  it('causes a failover to another, which also gets the next call', async () => {
     expect(await call({ a: code, b: 'done' }, { calls: 2 })).toEqual(['a b b', 'b']);
   });
 
-  it('is asked once when all are like it', async () => {
+  it('is tried only once if all servers reject the call', async () => {
     expect(await call({ a: code, b: code })).toEqual(['a b', code]);
     expect(await call({ a: code })).toEqual(['a', code]);
   });
 });
 
-it('every server is asked once, however few repetitions there may be', async () => {
+it('tries every server once, even without retries', async () => {
   expect(await call({ a: 'unavailable', b: 'timeout', c: 'unavailable', d: 'done' }, { retryCount: 0 })).toEqual([
     'a b c d',
     'd',
@@ -44,28 +47,28 @@ it('every server is asked once, however few repetitions there may be', async () 
   expect(await call({ a: 'unavailable', b: 'unavailable' }, { retryCount: 0 })).toEqual(['a b', 'unavailable']);
 });
 
-it('a server is not passed over because others have left one meanwhile', async () => {
-  const answers: Answers = { a: 'unavailable', b: 'done', c: 'unavailable' };
-  const attempts = attemptsOn(answers, 0);
+it('does not skip a server because a concurrent call failed over', async () => {
+  const outcomes: Outcomes = { a: 'unavailable', b: 'done', c: 'unavailable' };
+  const attempts = attemptsOn(outcomes, 0);
   const asked: string[] = [];
   const outcome = await attempts.call(
     async (server) => {
       asked.push(server);
-      if (answers[server] === 'done') return server;
-      // Another call has found that `b` was not there.
+      if (outcomes[server] === 'done') return server;
+      // A concurrent call found `b` unreachable.
       if (server === 'a') for (const lost of ['a', 'b']) attempts.leave(lost);
       throw new CairnError('unavailable', server);
     },
-    { mayRepeat: () => true },
+    { mayRetry: () => true },
   );
   expect([asked, outcome]).toEqual([['a', 'c', 'b'], 'b']);
 });
 
-it('a server whose answer broke off does not get the next call', async () => {
-  const answers: Answers = { a: 'done', b: 'done' };
-  const attempts = attemptsOn(answers, 0);
-  expect(await call(answers, { attempts })).toEqual(['a', 'a']);
+it('avoids a server after its response was interrupted', async () => {
+  const outcomes: Outcomes = { a: 'done', b: 'done' };
+  const attempts = attemptsOn(outcomes, 0);
+  expect(await call(outcomes, { attempts })).toEqual(['a', 'a']);
   attempts.leave('a');
   attempts.leave('a');
-  expect(await call(answers, { attempts })).toEqual(['b', 'b']);
+  expect(await call(outcomes, { attempts })).toEqual(['b', 'b']);
 });

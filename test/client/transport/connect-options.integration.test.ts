@@ -1,4 +1,4 @@
-// A client that makes itself known: by token, password or certificate, in plain text and by TLS, for small blobs and large.
+// Authentication by token, password or certificate, with and without TLS, for small and large blobs.
 
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -35,7 +35,7 @@ afterAll(async () => {
   for (const { server } of [plain, secure]) await server.close();
 });
 
-it('credentials in the address are refused, and not repeated', () => {
+it('rejects credentials in the address without echoing them', () => {
   for (const credentials of ['root:secret', 'root', ':secret']) {
     const address = plain.url.replace('//', `//${credentials}@`);
     expect(() => connect(address)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
@@ -62,7 +62,7 @@ describe.each(['plain', 'secure'] as const)('%s', (name) => {
   it.each([
     ['a token', () => ({ token: tokens.get(served())! })],
     ['a password', () => ({ user: 'root', password })],
-  ])('moves blobs with %s', async (_, options) => {
+  ])('transfers blobs with %s', async (_, options) => {
     await using(served(), options(), async (client) => {
       for (const size of [10, 300_000]) {
         const bytes = Buffer.alloc(size, Math.floor(size / 7));
@@ -79,7 +79,7 @@ describe.each(['plain', 'secure'] as const)('%s', (name) => {
     ['nothing', {}],
     ['a wrong password', { user: 'root', password: 'wrong horse' }],
     ['a token of others', { token: 'x.y.z' }],
-  ])('is refused with %s', async (_, options) => {
+  ])('is rejected with %s', async (_, options) => {
     await using(served(), options, async (client) => {
       const codes = [client.put(new Uint8Array(1)), client.put(new Uint8Array(300_000)), client.missing([])].map(
         (call) =>
@@ -93,14 +93,14 @@ describe.each(['plain', 'secure'] as const)('%s', (name) => {
   });
 });
 
-it('does not believe a server of an unknown authority', async () => {
+it('rejects a server certificate from an unknown CA', async () => {
   const client = connect(secure.url, { user: 'root', password });
   await expect(client.put(new Uint8Array(1))).rejects.toMatchObject({ code: 'unavailable' });
   await expect(client.put(new Uint8Array(300_000))).rejects.toMatchObject({ code: 'unavailable' });
   client.close();
 });
 
-it('comes by its certificate, on every way', async () => {
+it('authenticates with a client certificate on every transport', async () => {
   const clientCa = authority.ca;
   const served = await serve(new MemoryStore(), { tls: { ...authority.issue('localhost'), clientCa } });
   const identity = (name: string) => {
@@ -119,7 +119,7 @@ it('comes by its certificate, on every way', async () => {
   await served.server.close();
 });
 
-it('accounts and tokens come page by page, and go', async () => {
+it('lists accounts and tokens in pages, and removes them', async () => {
   await using(plain, { user: 'root', password }, async (client) => {
     const accounts = await client.accounts();
     for (let i = 0; i < 101; i++)
@@ -160,6 +160,6 @@ it.each<[ConnectOptions, string | undefined]>([
 it.each<[string, ConnectOptions]>([
   ['no password', { user: 'ann' }],
   ['a colon in the name', { user: 'a:b', password }],
-])('refuses %s', (_, options) => {
+])('rejects %s', (_, options) => {
   expect(() => connect('http://127.0.0.1:1', options)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
 });

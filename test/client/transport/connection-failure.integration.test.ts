@@ -1,4 +1,4 @@
-// People who got the address wrong, by both clients: each is told what to try.
+// Both clients suggest a fix when the address is wrong.
 
 import { createServer } from 'node:http';
 import type { AddressInfo, Server } from 'node:net';
@@ -12,7 +12,7 @@ import { silentUrl } from '../../support/silent-address.js';
 const authority = useAuthority();
 let plain: Served;
 let secure: Served;
-/** By the status they answer everything with. */
+/** Keyed by the status that they return for every request. */
 const webServers = new Map<number, Server>();
 const webServerUrl = (status: number) => `http://127.0.0.1:${(webServers.get(status)!.address() as AddressInfo).port}`;
 
@@ -20,7 +20,7 @@ beforeAll(async () => {
   plain = await serve(new MemoryStore());
   secure = await serve(new MemoryStore(), { tls: { ...authority.server, clientCa: undefined } });
   for (const status of [200, 404]) {
-    const server = createServer((_, answer) => answer.writeHead(status).end('hello'));
+    const server = createServer((_, response) => response.writeHead(status).end('hello'));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     webServers.set(status, server);
   }
@@ -54,11 +54,11 @@ describe.each(Object.entries(clients))('the client of %s', (_, call) => {
   it.each([
     ['https for a plain server', () => plain.url.replace('http:', 'https:'), /try http:/],
     ['http for a server with TLS', () => secure.url.replace('https:', 'http:'), /try https:/],
-    ['a server of an unknown authority', () => secure.url, /authority/],
+    ['a server with an unknown CA', () => secure.url, /unknown CA/],
     ['another web server', () => webServerUrl(404), /HTTP 404.*address/],
-    ['a web server that answers everything', () => webServerUrl(200), /HTTP 200.*address/],
-    ['a port where nobody listens', () => silentUrl, /running/],
-  ])('says what to try about %s', async (_name, url, words) => {
+    ['a web server that accepts every request', () => webServerUrl(200), /HTTP 200.*address/],
+    ['a closed port', () => silentUrl, /running/],
+  ])('suggests a fix for %s', async (_name, url, words) => {
     await expect(call(url())).rejects.toMatchObject({ name: 'CairnError', message: expect.stringMatching(words) });
   });
 });

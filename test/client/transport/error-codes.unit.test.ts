@@ -6,18 +6,18 @@ describe('the code of a call', () => {
   it.each([
     { name: 'damage', status: 15, named: undefined, want: 'corrupt' },
     { name: 'a full server', status: 8, named: undefined, want: 'no_space' },
-    { name: 'too much', status: 8, named: 'too_large', want: 'too_large' },
-    { name: 'a newer word', status: 8, named: 'too_odd', want: 'no_space' },
+    { name: 'an oversized request', status: 8, named: 'too_large', want: 'too_large' },
+    { name: 'an unknown code', status: 8, named: 'too_odd', want: 'no_space' },
   ])('$name: $want', ({ status, named, want }) => {
     expect(codeOfCall(status, named)).toBe(want);
   });
 
-  it('is there for every status number', () => {
+  it('exists for every status number', () => {
     for (let status = 1; status <= 16; status++) expect(codeOfStatus(status)).toBeTruthy();
     expect(codeOfStatus(99)).toBe('internal');
   });
 
-  it('is that of whoever answered in the place of the server', () => {
+  it('follows the HTTP status if a proxy responded', () => {
     expect([401, 403, 404, 502].map(codeOfHttpStatus)).toEqual([
       'unauthenticated',
       'permission_denied',
@@ -27,7 +27,7 @@ describe('the code of a call', () => {
   });
 });
 
-it('whatever was thrown is an error of ours, and canceled when the signal was raised', () => {
+it('converts any thrown value to a CairnError, which is canceled if the signal aborted', () => {
   const own = new CairnError('too_large', '');
   expect(toCairnError(own)).toBe(own);
   expect(toCairnError(new TypeError('undefined is no function')).code).toBe('internal');

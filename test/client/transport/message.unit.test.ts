@@ -1,11 +1,11 @@
-// The hand-made encoding against the generated code, in both directions.
+// Compares the hand-written codecs with the generated code, in both directions.
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import { toDigest } from '../../../src/base/digest.js';
 import { envelopeHeadBytes } from '../../../src/base/envelope.js';
 import {
-  decodeBatchAnswers,
+  decodeBatchResults,
   decodeCommittedSize,
   decodeData,
   decodeDigests,
@@ -40,7 +40,7 @@ const blobs = [0, 1, 127, 128, 5000, 16_383, 16_384, 65_536].map((size) => {
 const sizes = [0, 127, 128, 2 ** 31, 2 ** 32 + 1, 2 ** 40, Number.MAX_SAFE_INTEGER];
 const digests = sizes.map((size, i) => toDigest(blobs[i]!.digest.hash, size));
 
-/** The message in an envelope, whose header must be right. */
+/** Checks an envelope's header and returns its message. */
 function messageIn(envelope: Uint8Array): Uint8Array {
   expect(envelope[0]).toBe(0);
   expect(new DataView(envelope.buffer).getUint32(1)).toBe(envelope.length - envelopeHeadBytes);
@@ -48,13 +48,13 @@ function messageIn(envelope: Uint8Array): Uint8Array {
 }
 
 describe('requests', () => {
-  it('name digests of every size', () => {
+  it('encode digests of every size', () => {
     const { blobDigests } = fromBinary(NegotiateBlobsRequestSchema, messageIn(encodeDigests(digests)));
     expect(blobDigests).toMatchObject(digests.map(encodeDigest));
     expect(messageIn(encodeDigests([]))).toHaveLength(0);
   });
 
-  it('name a blob, or a range of it', () => {
+  it('encode a blob or a range', () => {
     for (const digest of digests) {
       const metadata = { digest: encodeDigest(digest) };
       const whole = messageIn(encodeResource(digest));
@@ -81,38 +81,38 @@ describe('requests', () => {
     }
   });
 
-  it('hold a tree', () => {
+  it('encode a tree', () => {
     const { hash } = digests[0]!;
     expect(fromBinary(CheckTreeRequestSchema, messageIn(encodeBytes(hash))).tree).toEqual(hash);
   });
 });
 
-describe('answers', () => {
-  it('name missing digests', () => {
-    const answer = create(NegotiateBlobsResponseSchema, { missingBlobDigests: digests.map(encodeDigest) });
-    expect(decodeDigests(toBinary(NegotiateBlobsResponseSchema, answer))).toEqual(digests);
+describe('responses', () => {
+  it('list missing digests', () => {
+    const response = create(NegotiateBlobsResponseSchema, { missingBlobDigests: digests.map(encodeDigest) });
+    expect(decodeDigests(toBinary(NegotiateBlobsResponseSchema, response))).toEqual(digests);
   });
 
-  it('carry bytes, and tell how many were stored', () => {
+  it('carry bytes and the committed size', () => {
     for (const { bytes } of blobs) {
       expect(decodeData(toBinary(DownloadResponseSchema, create(DownloadResponseSchema, { data: bytes })))).toEqual(
         bytes,
       );
     }
     for (const size of sizes) {
-      const answer = create(UploadResponseSchema, { committedSize: BigInt(size) });
-      expect(decodeCommittedSize(toBinary(UploadResponseSchema, answer))).toBe(size);
+      const response = create(UploadResponseSchema, { committedSize: BigInt(size) });
+      expect(decodeCommittedSize(toBinary(UploadResponseSchema, response))).toBe(size);
     }
   });
 
-  it('tell how each item fared', () => {
+  it('report the status of each item', () => {
     const items = [
       { digest: encodeDigest(digests[4]!), existed: true },
       { status: { code: 8, message: 'no space – none' } },
       {},
       { status: {} },
     ];
-    expect(decodeBatchAnswers(toBinary(BatchWriteResponseSchema, create(BatchWriteResponseSchema, { items })))).toEqual(
+    expect(decodeBatchResults(toBinary(BatchWriteResponseSchema, create(BatchWriteResponseSchema, { items })))).toEqual(
       [
         { existed: true, code: 0, message: '' },
         { existed: false, code: 8, message: 'no space – none' },
@@ -122,7 +122,7 @@ describe('answers', () => {
     );
   });
 
-  it('tell of trees and transports, passing over what is not asked for', () => {
+  it('describe trees and transports, skipping unused fields', () => {
     const check = create(CheckTreeResponseSchema, { complete: true, missing: digests.map(encodeDigest) });
     expect(decodeTreeCheck(toBinary(CheckTreeResponseSchema, check))).toEqual({ complete: true, missing: digests });
     const details = { serverAddr: {}, authToken: 'a-token', recommendedConcurrency: 300 };
@@ -130,9 +130,9 @@ describe('answers', () => {
     expect(decodeTransportDetails(message)).toEqual({ authToken: 'a-token', recommendedConcurrency: 300 });
   });
 
-  it('are refused when they are cut off', () => {
-    const answer = create(NegotiateBlobsResponseSchema, { missingBlobDigests: digests.map(encodeDigest) });
-    const message = toBinary(NegotiateBlobsResponseSchema, answer);
+  it('are rejected if truncated', () => {
+    const response = create(NegotiateBlobsResponseSchema, { missingBlobDigests: digests.map(encodeDigest) });
+    const message = toBinary(NegotiateBlobsResponseSchema, response);
     for (const end of [1, 2, 20, message.length - 1]) {
       expect(() => decodeDigests(message.subarray(0, end))).toThrow(expect.objectContaining({ name: 'CairnError' }));
     }

@@ -7,7 +7,7 @@ import { seededRandom } from '../../support/random.js';
 
 const { streamRetriesCountMax, steadyCallMilliseconds, kvRetryMilliseconds } = limits;
 
-/** Makes calls that each last so long, and counts those that fail before one is the last; at most a hundred. */
+/** Makes failing calls of the given duration until the policy gives up, and counts them. Stops at 100. */
 async function callsThatFail(milliseconds: number, { progressAt = -1, code = 'unavailable' as const } = {}) {
   const clock = new ManualClock();
   const reconnection = new Reconnection({ clock, random: seededRandom(1) }, undefined);
@@ -22,11 +22,11 @@ async function callsThatFail(milliseconds: number, { progressAt = -1, code = 'un
   return Number.POSITIVE_INFINITY;
 }
 
-it('gives up when calls fail at once and bring nothing', async () => {
+it('gives up if calls fail immediately without progress', async () => {
   expect(await callsThatFail(0)).toBe(streamRetriesCountMax + 1);
   expect(await callsThatFail(0, { progressAt: 10 })).toBe(streamRetriesCountMax + 10);
 });
 
-it('goes on for as long as calls last a while, as on a line that breaks whenever it is idle', async () => {
+it('keeps reconnecting if calls last long enough, as when idle connections are dropped', async () => {
   expect(await callsThatFail(steadyCallMilliseconds)).toBe(Number.POSITIVE_INFINITY);
 });
