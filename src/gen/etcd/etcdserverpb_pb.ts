@@ -2,8 +2,7 @@
 // @generated from file etcd/etcdserverpb.proto (package etcdserverpb, syntax proto3)
 /* eslint-disable */
 
-// What Cairn says to an etcd cluster (API version 3): the methods and fields that it uses, under the names and numbers that
-// are public.
+// The subset of the etcd v3 API that Cairn uses, under its published names and field numbers.
 
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
@@ -27,7 +26,7 @@ export type ResponseHeader = Message<"etcdserverpb.ResponseHeader"> & {
   memberId: bigint;
 
   /**
-   * Of the store when the request was applied.
+   * The store's revision when the request was applied.
    *
    * @generated from field: int64 revision = 3;
    */
@@ -56,7 +55,7 @@ export type RangeRequest = Message<"etcdserverpb.RangeRequest"> & {
   key: Uint8Array;
 
   /**
-   * Excluded. Absent: the key alone. A single zero byte: all keys from the first on.
+   * Exclusive. Absent: only `key`. A single zero byte: all keys from `key` onwards.
    *
    * @generated from field: bytes range_end = 2;
    */
@@ -68,14 +67,14 @@ export type RangeRequest = Message<"etcdserverpb.RangeRequest"> & {
   limit: bigint;
 
   /**
-   * 0: the present.
+   * 0 means the latest.
    *
    * @generated from field: int64 revision = 4;
    */
   revision: bigint;
 
   /**
-   * Answer from the member asked, without asking the others.
+   * Serves the read locally, without contacting other members.
    *
    * @generated from field: bool serializable = 7;
    */
@@ -533,14 +532,14 @@ export type WatchCreateRequest = Message<"etcdserverpb.WatchCreateRequest"> & {
   startRevision: bigint;
 
   /**
-   * Tell the revision now and then, also when nothing happens.
+   * Sends periodic progress reports while the watch is idle.
    *
    * @generated from field: bool progress_notify = 4;
    */
   progressNotify: boolean;
 
   /**
-   * Cut large responses into several.
+   * Splits large responses.
    *
    * @generated from field: bool fragment = 8;
    */
@@ -579,7 +578,7 @@ export type WatchResponse = Message<"etcdserverpb.WatchResponse"> & {
   canceled: boolean;
 
   /**
-   * Not 0: the watch began at a compacted revision, and this is the one up to which it is.
+   * Nonzero if the start revision was compacted. The value is the compaction revision.
    *
    * @generated from field: int64 compact_revision = 5;
    */
@@ -591,7 +590,7 @@ export type WatchResponse = Message<"etcdserverpb.WatchResponse"> & {
   cancelReason: string;
 
   /**
-   * The response goes on in the next one, perhaps in the middle of a revision.
+   * The response continues in the next message, possibly in the middle of a revision.
    *
    * @generated from field: bool fragment = 7;
    */

@@ -2,7 +2,7 @@
 // @generated from file etcd/mvccpb.proto (package mvccpb, syntax proto3)
 /* eslint-disable */
 
-// Keys and events as etcd (API version 3) has them: the fields that Cairn uses, under the numbers that are public.
+// The etcd v3 key and event messages, with the fields that Cairn uses under their published numbers.
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -61,7 +61,7 @@ export type Event = Message<"mvccpb.Event"> & {
   type: Event_EventType;
 
   /**
-   * For a deletion: its key and revision alone.
+   * For a deletion, only the key and revision are set.
    *
    * @generated from field: mvccpb.KeyValue kv = 2;
    */

@@ -2,8 +2,7 @@
 // @generated from file opentelemetry/traces.proto (package opentelemetry, syntax proto3)
 /* eslint-disable */
 
-// What a collector of OpenTelemetry takes (OTLP 1, ExportTraceServiceRequest): the fields that Cairn fills, under the numbers that
-// are public.
+// The fields of OTLP 1's ExportTraceServiceRequest that Cairn sets, under their published numbers.
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -127,7 +126,7 @@ export type Span = Message<"opentelemetry.Span"> & {
   traceId: Uint8Array;
 
   /**
-   * 8 bytes, like that of the parent, which is empty for the first span of a trace.
+   * 8 bytes, like `parent_span_id`, which is empty for a root span.
    *
    * @generated from field: bytes span_id = 2;
    */
@@ -154,7 +153,7 @@ export type Span = Message<"opentelemetry.Span"> & {
   kind: Span_Kind;
 
   /**
-   * Nanoseconds of Unix time.
+   * In Unix nanoseconds.
    *
    * @generated from field: fixed64 start_time_unix_nano = 7;
    */

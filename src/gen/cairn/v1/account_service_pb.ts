@@ -34,7 +34,7 @@ export type User = Message<"cairn.v1.User"> & {
   email: string;
 
   /**
-   * Milliseconds of Unix time.
+   * In Unix milliseconds.
    *
    * @generated from field: int64 created_at_ms = 4;
    */
@@ -80,21 +80,21 @@ export type LoginResponse = Message<"cairn.v1.LoginResponse"> & {
   user?: User | undefined;
 
   /**
-   * Goes with each call.
+   * Sent with each call.
    *
    * @generated from field: string access_token = 2;
    */
   accessToken: string;
 
   /**
-   * Goes to RefreshToken, before or after the access token has ended.
+   * Passed to RefreshToken, before or after the access token expires.
    *
    * @generated from field: string refresh_token = 3;
    */
   refreshToken: string;
 
   /**
-   * Seconds that the access token lasts.
+   * The access token's lifetime in seconds.
    *
    * @generated from field: int64 expires_in = 4;
    */
@@ -218,7 +218,7 @@ export const RefreshTokenResponseSchema: GenMessage<RefreshTokenResponse> = /*@_
  */
 export type LogoutRequest = Message<"cairn.v1.LogoutRequest"> & {
   /**
-   * Of the login to end. Without it, the login that the call's access token belongs to.
+   * Identifies the login to end. Defaults to the login of the call's access token.
    *
    * @generated from field: string refresh_token = 1;
    */
@@ -263,14 +263,14 @@ export const GetUserRequestSchema: GenMessage<GetUserRequest> = /*@__PURE__*/
  */
 export type GetUserResponse = Message<"cairn.v1.GetUserResponse"> & {
   /**
-   * Without a name on a server that has no accounts.
+   * The name is empty if the server has no accounts.
    *
    * @generated from field: cairn.v1.User user = 1;
    */
   user?: User | undefined;
 
   /**
-   * What the credentials of this call are good for.
+   * The operations that this call's credentials allow.
    *
    * @generated from field: repeated cairn.v1.Operation operations = 2;
    */
@@ -294,7 +294,7 @@ export type CreateUserRequest = Message<"cairn.v1.CreateUserRequest"> & {
   username: string;
 
   /**
-   * Without one, the account is for tokens and client certificates.
+   * Without a password, the account can use only tokens and client certificates.
    *
    * @generated from field: optional string password = 2;
    */
@@ -398,7 +398,7 @@ export type SetRolesRequest = Message<"cairn.v1.SetRolesRequest"> & {
   username: string;
 
   /**
-   * All that it has from now on.
+   * The complete new set of roles.
    *
    * @generated from field: repeated cairn.v1.Role roles = 2;
    */
@@ -464,7 +464,7 @@ export const DeleteUserResponseSchema: GenMessage<DeleteUserResponse> = /*@__PUR
  */
 export type SetPasswordRequest = Message<"cairn.v1.SetPasswordRequest"> & {
   /**
-   * Empty: one's own.
+   * Empty for the caller's account.
    *
    * @generated from field: string username = 1;
    */
@@ -476,7 +476,7 @@ export type SetPasswordRequest = Message<"cairn.v1.SetPasswordRequest"> & {
   password: string;
 
   /**
-   * Needed unless the caller is an admin who names another account, or presents a password or a certificate.
+   * Required unless the caller authenticates with a password or certificate, or is an admin naming another account.
    *
    * @generated from field: string old_password = 3;
    */
@@ -508,7 +508,7 @@ export const SetPasswordResponseSchema: GenMessage<SetPasswordResponse> = /*@__P
  */
 export type Token = Message<"cairn.v1.Token"> & {
   /**
-   * What it is revoked by. No secret.
+   * Identifies the token for revocation. Not a secret.
    *
    * @generated from field: string id = 1;
    */
@@ -530,14 +530,14 @@ export type Token = Message<"cairn.v1.Token"> & {
   createdAtMs: bigint;
 
   /**
-   * Absent: it lasts until it is revoked.
+   * Absent if the token lasts until it is revoked.
    *
    * @generated from field: optional int64 expires_at_ms = 5;
    */
   expiresAtMs?: bigint | undefined;
 
   /**
-   * The id of the login or token that it ends with. Empty: it is independent.
+   * The id of the login or token that this token ends with. Empty if it is independent.
    *
    * @generated from field: string parent_id = 6;
    */
@@ -556,28 +556,28 @@ export const TokenSchema: GenMessage<Token> = /*@__PURE__*/
  */
 export type CreateTokenRequest = Message<"cairn.v1.CreateTokenRequest"> & {
   /**
-   * Empty: one's own.
+   * Empty for the caller's account.
    *
    * @generated from field: string username = 1;
    */
   username: string;
 
   /**
-   * For people.
+   * A human-readable description.
    *
    * @generated from field: string label = 2;
    */
   label: string;
 
   /**
-   * What it is good for, as far as its account is. Empty: all that its account and the caller may do.
+   * The allowed operations, limited by the account's roles. Empty: those that both the account and the caller have.
    *
    * @generated from field: repeated cairn.v1.Operation operations = 3;
    */
   operations: Operation[];
 
   /**
-   * Seconds it lasts; 0: until it is revoked.
+   * The lifetime in seconds. 0: until revoked.
    *
    * @generated from field: int64 expires_in = 4;
    */
@@ -596,7 +596,7 @@ export const CreateTokenRequestSchema: GenMessage<CreateTokenRequest> = /*@__PUR
  */
 export type CreateTokenResponse = Message<"cairn.v1.CreateTokenResponse"> & {
   /**
-   * Told once.
+   * The secret. It is returned only once.
    *
    * @generated from field: string access_token = 1;
    */
@@ -620,7 +620,7 @@ export const CreateTokenResponseSchema: GenMessage<CreateTokenResponse> = /*@__P
  */
 export type ListTokensRequest = Message<"cairn.v1.ListTokensRequest"> & {
   /**
-   * Empty: one's own.
+   * Empty for the caller's account.
    *
    * @generated from field: string username = 1;
    */
@@ -680,7 +680,7 @@ export const ListTokensResponseSchema: GenMessage<ListTokensResponse> = /*@__PUR
  */
 export type RevokeTokenRequest = Message<"cairn.v1.RevokeTokenRequest"> & {
   /**
-   * Empty: one's own.
+   * Empty for the caller's account.
    *
    * @generated from field: string username = 1;
    */
@@ -717,7 +717,7 @@ export const RevokeTokenResponseSchema: GenMessage<RevokeTokenResponse> = /*@__P
  */
 export type RotateSigningKeyRequest = Message<"cairn.v1.RotateSigningKeyRequest"> & {
   /**
-   * Seconds that what was signed before stays good, 90 days at most; 0: all logins and tokens end now.
+   * How long existing logins and tokens stay valid, at most 90 days. 0 ends them immediately.
    *
    * @generated from field: int64 overlap_seconds = 1;
    */
@@ -745,8 +745,6 @@ export const RotateSigningKeyResponseSchema: GenMessage<RotateSigningKeyResponse
   messageDesc(file_cairn_v1_account_service, 29);
 
 /**
- * What an account is for.
- *
  * @generated from enum cairn.v1.Role
  */
 export enum Role {
@@ -770,7 +768,7 @@ export enum Role {
   WRITER = 2,
 
   /**
-   * May do what a writer may, and rule over accounts and the server.
+   * Has a writer's permissions, and administers accounts and the server.
    *
    * @generated from enum value: ROLE_ADMIN = 3;
    */
@@ -791,7 +789,7 @@ export const RoleSchema: GenEnum<Role> = /*@__PURE__*/
   enumDesc(file_cairn_v1_account_service, 0);
 
 /**
- * What a call does.
+ * The permission that a call requires.
  *
  * @generated from enum cairn.v1.Operation
  */
@@ -834,15 +832,15 @@ export const OperationSchema: GenEnum<Operation> = /*@__PURE__*/
   enumDesc(file_cairn_v1_account_service, 1);
 
 /**
- * Accounts, logins and tokens. Calls carry `authorization: Bearer TOKEN`, with an access token or one that was made to
- * last, or `authorization: Basic ...`.
+ * Accounts, logins and tokens. Calls authenticate with `authorization: Bearer TOKEN` (a login's access token or a
+ * long-lived token) or `authorization: Basic ...`.
  *
  * @generated from service cairn.v1.AccountService
  */
 export const AccountService: GenService<{
   /**
-   * Takes a name and a password for tokens. UNAUTHENTICATED when they do not belong together, RESOURCE_EXHAUSTED after
-   * too many failures.
+   * Exchanges a user name and password for tokens. UNAUTHENTICATED if they are wrong; RESOURCE_EXHAUSTED after too many
+   * failures.
    *
    * @generated from rpc cairn.v1.AccountService.Login
    */
@@ -852,7 +850,7 @@ export const AccountService: GenService<{
     output: typeof LoginResponseSchema;
   },
   /**
-   * Makes an account for oneself, and logs in. FAILED_PRECONDITION where the server does not allow it.
+   * Creates an account for the caller and logs in. FAILED_PRECONDITION if self-registration is disabled.
    *
    * @generated from rpc cairn.v1.AccountService.Register
    */
@@ -862,8 +860,8 @@ export const AccountService: GenService<{
     output: typeof RegisterResponseSchema;
   },
   /**
-   * Takes a refresh token for the next one, and a new access token. A refresh token is good once: one that comes again
-   * ends the login.
+   * Exchanges a refresh token for a new refresh token and access token. A refresh token is single-use: reusing one ends
+   * the login.
    *
    * @generated from rpc cairn.v1.AccountService.RefreshToken
    */
@@ -873,7 +871,7 @@ export const AccountService: GenService<{
     output: typeof RefreshTokenResponseSchema;
   },
   /**
-   * Ends a login: its tokens are no longer good.
+   * Ends a login and invalidates its tokens.
    *
    * @generated from rpc cairn.v1.AccountService.Logout
    */
@@ -883,7 +881,7 @@ export const AccountService: GenService<{
     output: typeof LogoutResponseSchema;
   },
   /**
-   * Who the caller is.
+   * Returns the caller's identity and permissions.
    *
    * @generated from rpc cairn.v1.AccountService.GetUser
    */
@@ -893,7 +891,7 @@ export const AccountService: GenService<{
     output: typeof GetUserResponseSchema;
   },
   /**
-   * Makes an account. Admins only, but on a server without accounts anybody may make the first, an admin.
+   * Creates an account. Admins only, except that any caller may create the first account, an admin.
    *
    * @generated from rpc cairn.v1.AccountService.CreateUser
    */
@@ -913,8 +911,8 @@ export const AccountService: GenService<{
     output: typeof ListUsersResponseSchema;
   },
   /**
-   * Changes what an account is for; what it is let in by stays, and may do the one thing at once and the other no more.
-   * Admins only. FAILED_PRECONDITION when the last admin would be none any more.
+   * Replaces an account's roles. Its credentials stay valid, and get the new permissions immediately. Admins only.
+   * FAILED_PRECONDITION if no admin would remain.
    *
    * @generated from rpc cairn.v1.AccountService.SetRoles
    */
@@ -934,7 +932,7 @@ export const AccountService: GenService<{
     output: typeof DeleteUserResponseSchema;
   },
   /**
-   * Sets a password and ends the account's logins. One's own, with the old one; admins everybody's.
+   * Sets a password and ends the account's logins. Users change their own with the old password; admins can set any.
    *
    * @generated from rpc cairn.v1.AccountService.SetPassword
    */
@@ -944,8 +942,9 @@ export const AccountService: GenService<{
     output: typeof SetPasswordResponseSchema;
   },
   /**
-   * Makes a token that lasts. One's own, for no more than one may do oneself; admins everybody's. Unless the caller gave
-   * the password within the last hour, the token ends with the caller's login or token.
+   * Creates a long-lived token for the caller's account, with at most the caller's permissions. Admins can do so for
+   * any account. Unless the caller entered the password within the last hour, the token ends with the caller's login or
+   * token.
    *
    * @generated from rpc cairn.v1.AccountService.CreateToken
    */
@@ -955,7 +954,8 @@ export const AccountService: GenService<{
     output: typeof CreateTokenResponseSchema;
   },
   /**
-   * Lists tokens of one account, without what makes them work. One's own; admins everybody's. A limited token sees itself.
+   * Lists an account's tokens, without their secrets. Only admins can list other accounts. A limited token sees only
+   * itself.
    *
    * @generated from rpc cairn.v1.AccountService.ListTokens
    */
@@ -965,7 +965,8 @@ export const AccountService: GenService<{
     output: typeof ListTokensResponseSchema;
   },
   /**
-   * Ends a token and its descendants, at once. One's own; admins everybody's. A limited token may revoke only itself.
+   * Revokes a token and its descendants immediately. Only admins can do so for other accounts. A limited token may
+   * revoke only itself.
    *
    * @generated from rpc cairn.v1.AccountService.RevokeToken
    */
@@ -975,7 +976,7 @@ export const AccountService: GenService<{
     output: typeof RevokeTokenResponseSchema;
   },
   /**
-   * Signs tokens with a new key from now on. Ends all logins and tokens, or leaves them good for a while. Admins only.
+   * Rotates the token signing key. Existing logins and tokens end now or after an overlap period. Admins only.
    *
    * @generated from rpc cairn.v1.AccountService.RotateSigningKey
    */

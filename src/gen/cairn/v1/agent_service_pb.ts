@@ -32,7 +32,7 @@ export const DescribeRequestSchema: GenMessage<DescribeRequest> = /*@__PURE__*/
  */
 export type DescribeResponse = Message<"cairn.v1.DescribeResponse"> & {
   /**
-   * As --node-id says.
+   * The node's --node-id.
    *
    * @generated from field: string node_id = 1;
    */
@@ -75,21 +75,21 @@ export const DescribeResponseSchema: GenMessage<DescribeResponse> = /*@__PURE__*
  */
 export type ListBlobsRequest = Message<"cairn.v1.ListBlobsRequest"> & {
   /**
-   * The list begins behind this hash of 32 bytes; empty: at the first blob.
+   * Starts after this 32-byte hash. Empty: at the first blob.
    *
    * @generated from field: bytes after = 1;
    */
   after: Uint8Array;
 
   /**
-   * The last hash that may be listed; empty: all that follow.
+   * The inclusive upper bound. Empty: no bound.
    *
    * @generated from field: bytes through = 2;
    */
   through: Uint8Array;
 
   /**
-   * At most 10,000, which is also what 0 means.
+   * At most 10,000; 0 means 10,000.
    *
    * @generated from field: uint32 limit = 3;
    */
@@ -108,14 +108,14 @@ export const ListBlobsRequestSchema: GenMessage<ListBlobsRequest> = /*@__PURE__*
  */
 export type ListBlobsResponse = Message<"cairn.v1.ListBlobsResponse"> & {
   /**
-   * Fewer than the limit means that there are no more.
+   * Fewer than `limit` means that the listing is complete.
    *
    * @generated from field: repeated zako.v1.digest.Digest digests = 1;
    */
   digests: Digest[];
 
   /**
-   * For each digest, whether the blob is only kept as a part of something else.
+   * For each digest, whether the blob is collectable.
    *
    * @generated from field: repeated bool are_parts = 2;
    */
@@ -134,7 +134,7 @@ export const ListBlobsResponseSchema: GenMessage<ListBlobsResponse> = /*@__PURE_
  */
 export type VerifyRequest = Message<"cairn.v1.VerifyRequest"> & {
   /**
-   * Of 32 bytes each, at most 4,096.
+   * 32 bytes each, at most 4,096.
    *
    * @generated from field: repeated bytes hashes = 1;
    */
@@ -153,7 +153,7 @@ export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
  */
 export type VerifyResponse = Message<"cairn.v1.VerifyResponse"> & {
   /**
-   * In request order: blobs whose bytes are not what they should be, or cannot be read.
+   * Blobs that are corrupt or unreadable, in request order.
    *
    * @generated from field: repeated bytes damaged = 1;
    */
@@ -177,7 +177,7 @@ export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
  */
 export type FillRequest = Message<"cairn.v1.FillRequest"> & {
   /**
-   * The index of the group in the placement.
+   * The partition's index in the placement.
    *
    * @generated from field: uint32 group = 1;
    */
@@ -196,7 +196,7 @@ export const FillRequestSchema: GenMessage<FillRequest> = /*@__PURE__*/
  */
 export type FillResponse = Message<"cairn.v1.FillResponse"> & {
   /**
-   * Blobs that were looked at, and those that were fetched, with the sum of their sizes.
+   * The number of blobs examined, and the number and total size of those fetched.
    *
    * @generated from field: uint64 examined_count = 1;
    */
@@ -232,14 +232,14 @@ export const FillResponseSchema: GenMessage<FillResponse> = /*@__PURE__*/
  */
 export type AwaitWritesRequest = Message<"cairn.v1.AwaitWritesRequest"> & {
   /**
-   * Of 32 bytes each, at most 4,096.
+   * 32 bytes each, at most 4,096.
    *
    * @generated from field: repeated bytes hashes = 1;
    */
   hashes: Uint8Array[];
 
   /**
-   * The revision of the metadata that it was written in.
+   * The metadata revision at which the placement was written.
    *
    * @generated from field: uint64 placement_revision = 2;
    */
@@ -277,28 +277,28 @@ export const AwaitWritesResponseSchema: GenMessage<AwaitWritesResponse> = /*@__P
  */
 export type CondemnPartsRequest = Message<"cairn.v1.CondemnPartsRequest"> & {
   /**
-   * Made up by the caller, for EndSweep.
+   * An id for this two-phase delete, chosen by the caller and passed to EndSweep.
    *
    * @generated from field: string sweep = 1;
    */
   sweep: string;
 
   /**
-   * Of 32 bytes each, at most 4,096.
+   * 32 bytes each, at most 4,096.
    *
    * @generated from field: repeated bytes hashes = 2;
    */
   hashes: Uint8Array[];
 
   /**
-   * Somebody has asked for their deletion. Otherwise blobs that are kept for their own sake stay.
+   * An explicit delete. Otherwise standalone blobs are retained.
    *
    * @generated from field: bool ordered = 3;
    */
   ordered: boolean;
 
   /**
-   * A cache needs room: parts stay, and so does what was promised to, or was used in so many seconds since.
+   * Set for cache eviction, which retains collectable blobs, leased blobs, and blobs used within this many seconds.
    *
    * @generated from field: optional uint32 unused_seconds = 4;
    */
@@ -317,7 +317,7 @@ export const CondemnPartsRequestSchema: GenMessage<CondemnPartsRequest> = /*@__P
  */
 export type CondemnPartsResponse = Message<"cairn.v1.CondemnPartsResponse"> & {
   /**
-   * Blobs that have to stay: also those that somebody is storing, or that another sweep has.
+   * The blobs that must be retained, including those being written or prepared by another delete.
    *
    * @generated from field: repeated bytes staying = 1;
    */
@@ -362,7 +362,7 @@ export const ShareHoldResponseSchema: GenMessage<ShareHoldResponse> = /*@__PURE_
  */
 export type FindHeldPartsRequest = Message<"cairn.v1.FindHeldPartsRequest"> & {
   /**
-   * Of 32 bytes each, at most 4,096.
+   * 32 bytes each, at most 4,096.
    *
    * @generated from field: repeated bytes hashes = 1;
    */
@@ -403,7 +403,7 @@ export type EndSweepRequest = Message<"cairn.v1.EndSweepRequest"> & {
   sweep: string;
 
   /**
-   * Parts that are to be deleted, of 32 bytes each, at most 4,096.
+   * The blobs to delete. 32 bytes each, at most 4,096.
    *
    * @generated from field: repeated bytes unneeded = 2;
    */
@@ -427,7 +427,8 @@ export type EndSweepResponse = Message<"cairn.v1.EndSweepResponse"> & {
   deleted: Uint8Array[];
 
   /**
-   * Parts that were stored again meanwhile, or whose sweep the node has forgotten. All others were absent.
+   * Blobs that were retained, because they were stored again or the node has forgotten this delete. Blobs in neither
+   * list were absent.
    *
    * @generated from field: repeated bytes spared = 2;
    */
@@ -442,6 +443,8 @@ export const EndSweepResponseSchema: GenMessage<EndSweepResponse> = /*@__PURE__*
   messageDesc(file_cairn_v1_agent_service, 17);
 
 /**
+ * A key record: a small mutable value, such as a cache key or an alias.
+ *
  * @generated from message cairn.v1.Note
  */
 export type Note = Message<"cairn.v1.Note"> & {
@@ -453,7 +456,7 @@ export type Note = Message<"cairn.v1.Note"> & {
   key: Uint8Array;
 
   /**
-   * Empty if the note is damaged.
+   * Empty if the record is damaged.
    *
    * @generated from field: bytes content = 2;
    */
@@ -491,7 +494,7 @@ export const ReadNotesRequestSchema: GenMessage<ReadNotesRequest> = /*@__PURE__*
  */
 export type ReadNotesResponse = Message<"cairn.v1.ReadNotesResponse"> & {
   /**
-   * In request order; empty where there is none.
+   * In request order; empty for a missing record.
    *
    * @generated from field: repeated bytes contents = 1;
    */
@@ -540,7 +543,7 @@ export const MergeNotesResponseSchema: GenMessage<MergeNotesResponse> = /*@__PUR
  */
 export type ListOwnNotesRequest = Message<"cairn.v1.ListOwnNotesRequest"> & {
   /**
-   * The list begins behind this key; empty: at the first note.
+   * Starts after this key. Empty: at the first record.
    *
    * @generated from field: bytes after = 1;
    */
@@ -559,7 +562,7 @@ export const ListOwnNotesRequestSchema: GenMessage<ListOwnNotesRequest> = /*@__P
  */
 export type ListOwnNotesResponse = Message<"cairn.v1.ListOwnNotesResponse"> & {
   /**
-   * None mean that there are no more.
+   * Empty if the listing is complete.
    *
    * @generated from field: repeated cairn.v1.Note notes = 1;
    */
@@ -578,7 +581,7 @@ export const ListOwnNotesResponseSchema: GenMessage<ListOwnNotesResponse> = /*@_
  */
 export type FindReferencesRequest = Message<"cairn.v1.FindReferencesRequest"> & {
   /**
-   * Of 32 bytes each, at most 4,096.
+   * 32 bytes each, at most 4,096.
    *
    * @generated from field: repeated bytes hashes = 1;
    */
@@ -597,7 +600,7 @@ export const FindReferencesRequestSchema: GenMessage<FindReferencesRequest> = /*
  */
 export type FindReferencesResponse = Message<"cairn.v1.FindReferencesResponse"> & {
   /**
-   * One for each of the blobs that are needed.
+   * One for each referenced blob.
    *
    * @generated from field: repeated cairn.v1.Reference references = 1;
    */
@@ -650,21 +653,21 @@ export type TakeBlobRequest = Message<"cairn.v1.TakeBlobRequest"> & {
   data: Uint8Array;
 
   /**
-   * Of the first message: the blob is stored as a part.
+   * First message only: stores the blob as collectable.
    *
    * @generated from field: bool as_part = 2;
    */
   asPart: boolean;
 
   /**
-   * Of the last message. A stream that ends without it stores nothing.
+   * Marks the last message. A stream that ends without it stores nothing.
    *
    * @generated from field: bool last = 3;
    */
   last: boolean;
 
   /**
-   * Of the first message: the hash that the blob must have, if that is known. Other bytes store nothing.
+   * First message only: the expected hash, if known. On a mismatch nothing is stored.
    *
    * @generated from field: bytes expected_hash = 4;
    */
@@ -701,14 +704,17 @@ export const TakeBlobResponseSchema: GenMessage<TakeBlobResponse> = /*@__PURE__*
   messageDesc(file_cairn_v1_agent_service, 29);
 
 /**
- * What the nodes of a cluster do for one another, each with its own blobs. UNAUTHENTICATED for every other caller, whatever its
- * rights.
+ * The node-to-node API of a cluster. Each call acts on the receiving node's local replica. Other callers get
+ * UNAUTHENTICATED, whatever their permissions.
+ *
+ * In the names below, a "part" is a collectable blob, a "sweep" is a two-phase delete, a `Note` is a key record, and a
+ * "group" is a partition.
  *
  * @generated from service cairn.v1.AgentService
  */
 export const AgentService: GenService<{
   /**
-   * What this node is, and how much it has.
+   * Returns the node's identity and usage.
    *
    * @generated from rpc cairn.v1.AgentService.Describe
    */
@@ -718,7 +724,7 @@ export const AgentService: GenService<{
     output: typeof DescribeResponseSchema;
   },
   /**
-   * The node's blobs in a range of hashes, in order of hash.
+   * Lists the node's blobs in a hash range, in hash order.
    *
    * @generated from rpc cairn.v1.AgentService.ListBlobs
    */
@@ -728,7 +734,7 @@ export const AgentService: GenService<{
     output: typeof ListBlobsResponseSchema;
   },
   /**
-   * Reads blobs to their end, and tells those that are not there as they should be.
+   * Reads blobs in full, and reports those that are damaged or missing.
    *
    * @generated from rpc cairn.v1.AgentService.Verify
    */
@@ -738,8 +744,8 @@ export const AgentService: GenService<{
     output: typeof VerifyResponseSchema;
   },
   /**
-   * Compares the node's blobs of a group with those of the others now, and fetches what it lacks, as it does by itself now and then.
-   * Tells how far it has come. FAILED_PRECONDITION when it keeps no copies of that group.
+   * Runs anti-entropy for a partition now: compares it with the other replicas and fetches missing blobs. Streams
+   * progress. FAILED_PRECONDITION if the node is not a replica of the partition.
    *
    * @generated from rpc cairn.v1.AgentService.Fill
    */
@@ -749,8 +755,8 @@ export const AgentService: GenService<{
     output: typeof FillResponseSchema;
   },
   /**
-   * Ends when this node goes by a placement, and no write of some blobs is under way any more that was then. Says once a second that
-   * it has not come to that. UNAVAILABLE when it does not hear of the placement.
+   * Waits until the node uses the given placement, and the writes of these blobs that were in flight at that point have
+   * finished. Sends a keepalive every second. UNAVAILABLE if the node does not learn of the placement.
    *
    * @generated from rpc cairn.v1.AgentService.AwaitWrites
    */
@@ -760,7 +766,8 @@ export const AgentService: GenService<{
     output: typeof AwaitWritesResponseSchema;
   },
   /**
-   * Has blobs count as missing for whoever would rely on them, until EndSweep.
+   * The prepare phase of a two-phase delete. Until EndSweep, the blobs count as missing for callers that would rely on
+   * them.
    *
    * @generated from rpc cairn.v1.AgentService.CondemnParts
    */
@@ -770,8 +777,8 @@ export const AgentService: GenService<{
     output: typeof CondemnPartsResponseSchema;
   },
   /**
-   * While the call goes on, clients that ask this node for parts hold them, as by RetentionService.HoldParts: one that has begun a hold
-   * elsewhere may go on here. Says once a second that it does.
+   * Extends a hold (see RetentionService.HoldParts) to this node while the call lasts, so that a client can start a
+   * hold on one node and continue on another. Sends a keepalive every second.
    *
    * @generated from rpc cairn.v1.AgentService.ShareHold
    */
@@ -781,7 +788,7 @@ export const AgentService: GenService<{
     output: typeof ShareHoldResponseSchema;
   },
   /**
-   * Which of these parts do clients of this node hold, or uploads under way need?
+   * Returns those of the blobs that this node's clients hold, or that uploads in flight reference.
    *
    * @generated from rpc cairn.v1.AgentService.FindHeldParts
    */
@@ -791,7 +798,7 @@ export const AgentService: GenService<{
     output: typeof FindHeldPartsResponseSchema;
   },
   /**
-   * Deletes condemned blobs that nothing needs, and spares the others of the sweep.
+   * The final phase of a two-phase delete: commits it for the `unneeded` blobs, and aborts it for the rest.
    *
    * @generated from rpc cairn.v1.AgentService.EndSweep
    */
@@ -801,7 +808,7 @@ export const AgentService: GenService<{
     output: typeof EndSweepResponseSchema;
   },
   /**
-   * What this node has under the keys of notes.
+   * Reads key records.
    *
    * @generated from rpc cairn.v1.AgentService.ReadNotes
    */
@@ -811,7 +818,7 @@ export const AgentService: GenService<{
     output: typeof ReadNotesResponseSchema;
   },
   /**
-   * Writes notes, each unless the node has a later one under its key. ABORTED when it keeps no copies of one of them.
+   * Writes key records; for each key, the newer one wins. ABORTED if the node is not a replica for one of them.
    *
    * @generated from rpc cairn.v1.AgentService.MergeNotes
    */
@@ -821,7 +828,7 @@ export const AgentService: GenService<{
     output: typeof MergeNotesResponseSchema;
   },
   /**
-   * The node's notes, in order of their keys.
+   * Lists the node's key records in key order.
    *
    * @generated from rpc cairn.v1.AgentService.ListOwnNotes
    */
@@ -831,7 +838,7 @@ export const AgentService: GenService<{
     output: typeof ListOwnNotesResponseSchema;
   },
   /**
-   * Which of these blobs do references need that this node has?
+   * Returns those of the blobs that a cache key or alias on this node references.
    *
    * @generated from rpc cairn.v1.AgentService.FindReferences
    */
@@ -841,8 +848,8 @@ export const AgentService: GenService<{
     output: typeof FindReferencesResponseSchema;
   },
   /**
-   * Stores a blob whose digest is not known yet on this node alone, for a node whose disk is full. The caller copies it to its
-   * replicas. Responds once a second without a digest until the blob is durable.
+   * Stores a blob with an unknown digest on this node only, on behalf of a node whose disk is full. The caller then
+   * copies it to its replicas. Sends a response without a digest every second until the blob is durable.
    *
    * @generated from rpc cairn.v1.AgentService.TakeBlob
    */

@@ -15,7 +15,7 @@ export const file_cairn_v1_blob_service: GenFile = /*@__PURE__*/
   fileDesc("ChtjYWlybi92MS9ibG9iX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIisKCkl0ZW1TdGF0dXMSDAoEY29kZRgBIAEoDRIPCgdtZXNzYWdlGAIgASgJImMKEkZpbmRNaXNzaW5nUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhAKCGFzX3BhcnRzGAIgASgIEhIKCmNvcGllc19taW4YAyABKA0iVQoTRmluZE1pc3NpbmdSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMiOwoQQmF0Y2hSZWFkUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0IqgBChFCYXRjaFJlYWRSZXNwb25zZRIvCgVpdGVtcxgBIAMoCzIgLmNhaXJuLnYxLkJhdGNoUmVhZFJlc3BvbnNlLkl0ZW0aYgoESXRlbRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSDAoEZGF0YRgCIAEoDBIkCgZzdGF0dXMYAyABKAsyFC5jYWlybi52MS5JdGVtU3RhdHVzIqgBChFCYXRjaFdyaXRlUmVxdWVzdBIvCgVpdGVtcxgBIAMoCzIgLmNhaXJuLnYxLkJhdGNoV3JpdGVSZXF1ZXN0Lkl0ZW0SEAoIYXNfcGFydHMYAiABKAgSEgoKY29waWVzX21pbhgDIAEoDRo8CgRJdGVtEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIMCgRkYXRhGAIgASgMItQBChJCYXRjaFdyaXRlUmVzcG9uc2USMAoFaXRlbXMYASADKAsyIS5jYWlybi52MS5CYXRjaFdyaXRlUmVzcG9uc2UuSXRlbRIVCg1rZXB0X3VudGlsX21zGAIgASgDEg4KBmNvcGllcxgDIAEoDRplCgRJdGVtEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIkCgZzdGF0dXMYAiABKAsyFC5jYWlybi52MS5JdGVtU3RhdHVzEg8KB2V4aXN0ZWQYAyABKAgicgoLU3RhdFJlcXVlc3QSDgoGaGFzaGVzGAEgAygMEhcKD3dpdGhfbG9jYWxfcGF0aBgCIAEoCBIVCg13aXRob3V0X3BhcnRzGAMgASgIEhAKCGFzX3BhcnRzGAQgASgIEhEKCXJlbGllZF9vbhgFIAEoCCLVAQoMU3RhdFJlc3BvbnNlEioKBWl0ZW1zGAEgAygLMhsuY2Fpcm4udjEuU3RhdFJlc3BvbnNlLkl0ZW0amAEKBEl0ZW0SDAoEaGFzaBgBIAEoDBIXCgpzaXplX2J5dGVzGAIgASgESACIAQESFwoKbG9jYWxfcGF0aBgDIAEoCUgBiAEBEh0KEGNoZWNrZWRfc2luY2VfbXMYBCABKANIAogBAUINCgtfc2l6ZV9ieXRlc0INCgtfbG9jYWxfcGF0aEITChFfY2hlY2tlZF9zaW5jZV9tcyJXCgtMaXN0UmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVhZnRlchgDIAEoDBISCgpwYXJ0c19vbmx5GAQgASgIIo8BCgxMaXN0UmVzcG9uc2USJwoHZGlnZXN0cxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMSGAoLdG90YWxfYnl0ZXMYBCABKANIAIgBAUIOCgxfdG90YWxfYnl0ZXMiQgoNRGVsZXRlUmVxdWVzdBIOCgZoYXNoZXMYASADKAwSDQoFZm9yY2UYAiABKAgSEgoKcGFydHNfb25seRgDIAEoCCIhCg5EZWxldGVSZXNwb25zZRIPCgdkZWxldGVkGAEgAygIIiQKEkNoZWNrRGVsZXRlUmVxdWVzdBIOCgZoYXNoZXMYASADKAwiJgoTQ2hlY2tEZWxldGVSZXNwb25zZRIPCgdwcmVzZW50GAEgAygIIk8KEFJlYWRTbGljZVJlcXVlc3QSDAoEaGFzaBgBIAEoDBINCgVzdGFydBgCIAEoBBITCgZsZW5ndGgYAyABKARIAIgBAUIJCgdfbGVuZ3RoIiEKEVJlYWRTbGljZVJlc3BvbnNlEgwKBGRhdGEYASABKAwypwQKC0Jsb2JTZXJ2aWNlEkoKC0ZpbmRNaXNzaW5nEhwuY2Fpcm4udjEuRmluZE1pc3NpbmdSZXF1ZXN0Gh0uY2Fpcm4udjEuRmluZE1pc3NpbmdSZXNwb25zZRJECglCYXRjaFJlYWQSGi5jYWlybi52MS5CYXRjaFJlYWRSZXF1ZXN0GhsuY2Fpcm4udjEuQmF0Y2hSZWFkUmVzcG9uc2USRwoKQmF0Y2hXcml0ZRIbLmNhaXJuLnYxLkJhdGNoV3JpdGVSZXF1ZXN0GhwuY2Fpcm4udjEuQmF0Y2hXcml0ZVJlc3BvbnNlEjUKBFN0YXQSFS5jYWlybi52MS5TdGF0UmVxdWVzdBoWLmNhaXJuLnYxLlN0YXRSZXNwb25zZRI1CgRMaXN0EhUuY2Fpcm4udjEuTGlzdFJlcXVlc3QaFi5jYWlybi52MS5MaXN0UmVzcG9uc2USOwoGRGVsZXRlEhcuY2Fpcm4udjEuRGVsZXRlUmVxdWVzdBoYLmNhaXJuLnYxLkRlbGV0ZVJlc3BvbnNlEkoKC0NoZWNrRGVsZXRlEhwuY2Fpcm4udjEuQ2hlY2tEZWxldGVSZXF1ZXN0Gh0uY2Fpcm4udjEuQ2hlY2tEZWxldGVSZXNwb25zZRJGCglSZWFkU2xpY2USGi5jYWlybi52MS5SZWFkU2xpY2VSZXF1ZXN0GhsuY2Fpcm4udjEuUmVhZFNsaWNlUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
 
 /**
- * How one item of a batch fared.
+ * The outcome of one item of a batch.
  *
  * @generated from message cairn.v1.ItemStatus
  */
@@ -28,7 +28,7 @@ export type ItemStatus = Message<"cairn.v1.ItemStatus"> & {
   code: number;
 
   /**
-   * For people; empty on success.
+   * Human-readable; empty on success.
    *
    * @generated from field: string message = 2;
    */
@@ -54,14 +54,14 @@ export type FindMissingRequest = Message<"cairn.v1.FindMissingRequest"> & {
   digests: Digest[];
 
   /**
-   * Parts are not missing. They stay as long as a call of RetentionService.HoldParts goes on that began before.
+   * Collectable blobs count as present. A RetentionService.HoldParts call that started earlier protects them from GC.
    *
    * @generated from field: bool as_parts = 2;
    */
   asParts: boolean;
 
   /**
-   * Blobs that fewer nodes of a cluster have are missing, too. FAILED_PRECONDITION when fewer keep each blob.
+   * Blobs with fewer replicas count as missing. FAILED_PRECONDITION if this exceeds the replication factor.
    *
    * @generated from field: uint32 copies_min = 3;
    */
@@ -80,14 +80,14 @@ export const FindMissingRequestSchema: GenMessage<FindMissingRequest> = /*@__PUR
  */
 export type FindMissingResponse = Message<"cairn.v1.FindMissingResponse"> & {
   /**
-   * In request order, each once.
+   * In request order, without duplicates.
    *
    * @generated from field: repeated zako.v1.digest.Digest missing = 1;
    */
   missing: Digest[];
 
   /**
-   * The other blobs stay at least until then, in Unix time. 0: until they are deleted. To ask again prolongs it.
+   * The lease expiry of the other blobs, in Unix milliseconds. 0: kept until deleted. Each call extends the lease.
    *
    * @generated from field: int64 kept_until_ms = 2;
    */
@@ -125,7 +125,7 @@ export const BatchReadRequestSchema: GenMessage<BatchReadRequest> = /*@__PURE__*
  */
 export type BatchReadResponse = Message<"cairn.v1.BatchReadResponse"> & {
   /**
-   * In request order, one for each digest asked.
+   * One for each digest, in request order.
    *
    * @generated from field: repeated cairn.v1.BatchReadResponse.Item items = 1;
    */
@@ -156,7 +156,7 @@ export type BatchReadResponse_Item = Message<"cairn.v1.BatchReadResponse.Item"> 
   data: Uint8Array;
 
   /**
-   * RESOURCE_EXHAUSTED: did not fit into this response; ask again, or use Download.
+   * RESOURCE_EXHAUSTED: the blob did not fit in this response. Request it again, or use Download.
    *
    * @generated from field: cairn.v1.ItemStatus status = 3;
    */
@@ -175,23 +175,23 @@ export const BatchReadResponse_ItemSchema: GenMessage<BatchReadResponse_Item> = 
  */
 export type BatchWriteRequest = Message<"cairn.v1.BatchWriteRequest"> & {
   /**
-   * At most 4,096, and 16 MiB together.
+   * At most 4,096 items and 16 MiB in total.
    *
    * @generated from field: repeated cairn.v1.BatchWriteRequest.Item items = 1;
    */
   items: BatchWriteRequest_Item[];
 
   /**
-   * Stores the blobs as parts, which go when nothing needs them: neither a name, nor a pin, nor a call of
-   * RetentionService.HoldParts that began before.
+   * Stores the blobs as collectable. They are garbage-collected unless a name, a pin or a RetentionService.HoldParts
+   * call that started earlier protects them.
    *
    * @generated from field: bool as_parts = 2;
    */
   asParts: boolean;
 
   /**
-   * On how many nodes of a cluster at least a blob must be durable to count as stored; never less than on a majority of those that
-   * keep it. FAILED_PRECONDITION when fewer keep it.
+   * The minimum number of replicas on which each blob must be durable. A write always waits for a majority.
+   * FAILED_PRECONDITION if this exceeds the replication factor.
    *
    * @generated from field: uint32 copies_min = 3;
    */
@@ -232,21 +232,21 @@ export const BatchWriteRequest_ItemSchema: GenMessage<BatchWriteRequest_Item> = 
  */
 export type BatchWriteResponse = Message<"cairn.v1.BatchWriteResponse"> & {
   /**
-   * In request order, one for each item sent.
+   * One for each item, in request order.
    *
    * @generated from field: repeated cairn.v1.BatchWriteResponse.Item items = 1;
    */
   items: BatchWriteResponse_Item[];
 
   /**
-   * What was stored stays at least until then, in Unix time. 0: until it is deleted.
+   * The lease expiry of the stored blobs, in Unix milliseconds. 0: kept until deleted.
    *
    * @generated from field: int64 kept_until_ms = 2;
    */
   keptUntilMs: bigint;
 
   /**
-   * On how many nodes at least each stored blob is durable. 0 where each keeps its own.
+   * Each stored blob is durable on at least this many replicas. 0 if the store is not replicated.
    *
    * @generated from field: uint32 copies = 3;
    */
@@ -275,7 +275,7 @@ export type BatchWriteResponse_Item = Message<"cairn.v1.BatchWriteResponse.Item"
   status?: ItemStatus | undefined;
 
   /**
-   * The blob was there before this call.
+   * The blob already existed.
    *
    * @generated from field: bool existed = 3;
    */
@@ -301,28 +301,29 @@ export type StatRequest = Message<"cairn.v1.StatRequest"> & {
   hashes: Uint8Array[];
 
   /**
-   * Also tell where the bytes lie on the server's disk. For callers on the same machine.
+   * Also returns each blob's path on the server's disk, for callers on the same machine.
    *
    * @generated from field: bool with_local_path = 2;
    */
   withLocalPath: boolean;
 
   /**
-   * Parts count as absent.
+   * Collectable blobs count as absent.
    *
    * @generated from field: bool without_parts = 3;
    */
   withoutParts: boolean;
 
   /**
-   * Parts count unless they are being collected. They stay as long as a call of RetentionService.HoldParts goes on that began before.
+   * Collectable blobs count as present unless they are being collected. A RetentionService.HoldParts call that started
+   * earlier protects them from GC.
    *
    * @generated from field: bool as_parts = 4;
    */
   asParts: boolean;
 
   /**
-   * Between the nodes of a cluster: a client of the asking one relies on the answer. What is being deleted counts as absent.
+   * For calls between nodes: a client depends on the result, so blobs that are being deleted count as absent.
    *
    * @generated from field: bool relied_on = 5;
    */
@@ -341,7 +342,7 @@ export const StatRequestSchema: GenMessage<StatRequest> = /*@__PURE__*/
  */
 export type StatResponse = Message<"cairn.v1.StatResponse"> & {
   /**
-   * In request order, one for each hash asked.
+   * One for each hash, in request order.
    *
    * @generated from field: repeated cairn.v1.StatResponse.Item items = 1;
    */
@@ -365,21 +366,21 @@ export type StatResponse_Item = Message<"cairn.v1.StatResponse.Item"> & {
   hash: Uint8Array;
 
   /**
-   * Absent when there is no such blob.
+   * Absent if the blob does not exist.
    *
    * @generated from field: optional uint64 size_bytes = 2;
    */
   sizeBytes?: bigint | undefined;
 
   /**
-   * The blob's own file, for reading only; absent when it shares one, or when the caller is on another machine.
+   * The blob's file, for reading only. Absent if the blob shares a file or the caller is on another machine.
    *
    * @generated from field: optional string local_path = 3;
    */
   localPath?: string | undefined;
 
   /**
-   * The blob's bytes were right at this time or later, in milliseconds of Unix time; absent when nobody has looked yet.
+   * The blob was verified at or after this time, in Unix milliseconds. Absent if it has not been scrubbed yet.
    *
    * @generated from field: optional int64 checked_since_ms = 4;
    */
@@ -412,14 +413,14 @@ export type ListRequest = Message<"cairn.v1.ListRequest"> & {
   pageToken: string;
 
   /**
-   * Of 32 bytes: the list begins behind this hash. Counts for the first page.
+   * Starts after this 32-byte hash. Applies to the first page only.
    *
    * @generated from field: bytes after = 3;
    */
   after: Uint8Array;
 
   /**
-   * Lists only parts.
+   * Lists only collectable blobs.
    *
    * @generated from field: bool parts_only = 4;
    */
@@ -450,14 +451,14 @@ export type ListResponse = Message<"cairn.v1.ListResponse"> & {
   nextPageToken: string;
 
   /**
-   * How many blobs there are, about.
+   * The approximate number of blobs.
    *
    * @generated from field: int64 total_count = 3;
    */
   totalCount: bigint;
 
   /**
-   * The sum of their sizes, about; absent in answers of release 0.1.0.
+   * Their approximate total size. Absent in release 0.1.0.
    *
    * @generated from field: optional int64 total_bytes = 4;
    */
@@ -483,14 +484,14 @@ export type DeleteRequest = Message<"cairn.v1.DeleteRequest"> & {
   hashes: Uint8Array[];
 
   /**
-   * Also delete what is needed. What needs it cannot be read any more.
+   * Also deletes referenced blobs. The files and trees that reference them become unreadable.
    *
    * @generated from field: bool force = 2;
    */
   force: boolean;
 
   /**
-   * Leaves blobs alone that are kept for their own sake.
+   * Deletes only collectable blobs, and skips standalone ones.
    *
    * @generated from field: bool parts_only = 3;
    */
@@ -509,7 +510,7 @@ export const DeleteRequestSchema: GenMessage<DeleteRequest> = /*@__PURE__*/
  */
 export type DeleteResponse = Message<"cairn.v1.DeleteResponse"> & {
   /**
-   * In request order: was the blob there?
+   * Whether each blob existed, in request order.
    *
    * @generated from field: repeated bool deleted = 1;
    */
@@ -547,7 +548,7 @@ export const CheckDeleteRequestSchema: GenMessage<CheckDeleteRequest> = /*@__PUR
  */
 export type CheckDeleteResponse = Message<"cairn.v1.CheckDeleteResponse"> & {
   /**
-   * In request order: is the blob there?
+   * Whether each blob exists, in request order.
    *
    * @generated from field: repeated bool present = 1;
    */
@@ -573,7 +574,7 @@ export type ReadSliceRequest = Message<"cairn.v1.ReadSliceRequest"> & {
   hash: Uint8Array;
 
   /**
-   * What lies behind the blob's end is left out. If nothing is left, the slice proves the last bytes, and so the blob's size.
+   * The range is clipped to the blob. If it is then empty, the slice proves the last bytes, and thereby the size.
    *
    * @generated from field: uint64 start = 2;
    */
@@ -599,7 +600,7 @@ export const ReadSliceRequestSchema: GenMessage<ReadSliceRequest> = /*@__PURE__*
  */
 export type ReadSliceResponse = Message<"cairn.v1.ReadSliceResponse"> & {
   /**
-   * The next bytes of the slice. Messages do not end where its parts end.
+   * The next bytes of the slice. Message boundaries are unrelated to its structure.
    *
    * @generated from field: bytes data = 1;
    */
@@ -614,14 +615,17 @@ export const ReadSliceResponseSchema: GenMessage<ReadSliceResponse> = /*@__PURE_
   messageDesc(file_cairn_v1_blob_service, 16);
 
 /**
- * Blobs by calls whose requests are one message, so that browsers, which cannot stream requests, can do all that the zako
- * services do, and many small blobs cost one call. No response exceeds 3 MiB.
+ * Blob operations without request streaming, so that browsers can do everything that the zako services offer. Batch
+ * calls handle many small blobs in one round trip. No response exceeds 3 MiB.
+ *
+ * In field names, a "part" is a collectable blob, which is garbage-collected once nothing references it. Other blobs
+ * are standalone. "Copies" are replicas.
  *
  * @generated from service cairn.v1.BlobService
  */
 export const BlobService: GenService<{
   /**
-   * Which of these blobs are missing?
+   * Returns those of the blobs that the server is missing.
    *
    * @generated from rpc cairn.v1.BlobService.FindMissing
    */
@@ -641,7 +645,7 @@ export const BlobService: GenService<{
     output: typeof BatchReadResponseSchema;
   },
   /**
-   * Stores many small blobs. Each item has its own status; storing a present blob succeeds.
+   * Stores many small blobs. Each item has its own status. Storing an existing blob succeeds.
    *
    * @generated from rpc cairn.v1.BlobService.BatchWrite
    */
@@ -651,7 +655,7 @@ export const BlobService: GenService<{
     output: typeof BatchWriteResponseSchema;
   },
   /**
-   * Tells the size of blobs known by hash alone.
+   * Returns the sizes of blobs, given their hashes.
    *
    * @generated from rpc cairn.v1.BlobService.Stat
    */
@@ -671,8 +675,8 @@ export const BlobService: GenService<{
     output: typeof ListResponseSchema;
   },
   /**
-   * Deletes blobs. Absent ones are not an error. FAILED_PRECONDITION, and none is deleted, when a version of a file, an upload,
-   * a named tree or a pin needs one of them.
+   * Deletes blobs. Absent ones are not an error. If a file version, upload, named tree or pin references one of them,
+   * fails with FAILED_PRECONDITION and deletes nothing.
    *
    * @generated from rpc cairn.v1.BlobService.Delete
    */
@@ -682,7 +686,7 @@ export const BlobService: GenService<{
     output: typeof DeleteResponseSchema;
   },
   /**
-   * Answers what Delete would without force, and deletes nothing.
+   * A dry run of Delete without `force`.
    *
    * @generated from rpc cairn.v1.BlobService.CheckDelete
    */
@@ -692,7 +696,7 @@ export const BlobService: GenService<{
     output: typeof CheckDeleteResponseSchema;
   },
   /**
-   * Reads a range of a blob together with the proof that its bytes are the blob's: a slice, as docs/FORMATS.md describes it.
+   * Reads a range as a slice: the bytes plus a proof that they belong to the blob. See docs/reference/formats.md.
    *
    * @generated from rpc cairn.v1.BlobService.ReadSlice
    */

@@ -17,7 +17,7 @@ export const file_cairn_v1_block_service: GenFile = /*@__PURE__*/
  */
 export type BlockVersion = Message<"cairn.v1.BlockVersion"> & {
   /**
-   * Counted from 1.
+   * Starts at 1.
    *
    * @generated from field: uint64 version = 1;
    */
@@ -31,14 +31,14 @@ export type BlockVersion = Message<"cairn.v1.BlockVersion"> & {
   storedAtMs: bigint;
 
   /**
-   * One more than the index of the last block: where the next one is appended.
+   * The index that the next appended block gets.
    *
    * @generated from field: uint64 end = 3;
    */
   end: bigint;
 
   /**
-   * Without holes.
+   * Excludes holes.
    *
    * @generated from field: uint64 block_count = 4;
    */
@@ -161,21 +161,21 @@ export type PruneVersionsRequest = Message<"cairn.v1.PruneVersionsRequest"> & {
   ino: bigint;
 
   /**
-   * So many of the newest versions.
+   * Keeps this many of the latest versions.
    *
    * @generated from field: uint64 keep_last = 2;
    */
   keepLast: bigint;
 
   /**
-   * The newest version of each of so many days.
+   * Keeps the last version of each of this many days.
    *
    * @generated from field: uint64 keep_daily = 3;
    */
   keepDaily: bigint;
 
   /**
-   * The same for weeks, which begin on Monday.
+   * Likewise for weeks, which start on Monday.
    *
    * @generated from field: uint64 keep_weekly = 4;
    */
@@ -187,7 +187,7 @@ export type PruneVersionsRequest = Message<"cairn.v1.PruneVersionsRequest"> & {
   keepMonthly: bigint;
 
   /**
-   * Removes nothing, and tells what would be removed.
+   * Reports what would be removed, without removing it.
    *
    * @generated from field: bool dry_run = 6;
    */
@@ -213,14 +213,14 @@ export const PruneVersionsRequestSchema: GenMessage<PruneVersionsRequest> = /*@_
  */
 export type PruneVersionsResponse = Message<"cairn.v1.PruneVersionsResponse"> & {
   /**
-   * The newest first, at most 100.
+   * The removed versions, newest first, at most 100.
    *
    * @generated from field: repeated cairn.v1.BlockVersion versions = 1;
    */
   versions: BlockVersion[];
 
   /**
-   * Empty when that was all. Otherwise there may be more to remove, which takes another call.
+   * Empty when pruning is complete. Otherwise call again to continue.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -244,7 +244,7 @@ export type TruncateRequest = Message<"cairn.v1.TruncateRequest"> & {
   ino: bigint;
 
   /**
-   * Blocks with this index or a greater one go.
+   * Blocks at this index and above are removed.
    *
    * @generated from field: uint64 end = 2;
    */
@@ -373,13 +373,13 @@ export const DeleteNumberedFileResponseSchema: GenMessage<DeleteNumberedFileResp
   messageDesc(file_cairn_v1_block_service, 12);
 
 /**
- * What hugo.v1.storage.StorageService does not tell of numbered files: their versions.
+ * Version management for the numbered files of hugo.v1.storage.StorageService.
  *
  * @generated from service cairn.v1.BlockService
  */
 export const BlockService: GenService<{
   /**
-   * The newest version.
+   * Returns the latest version.
    *
    * @generated from rpc cairn.v1.BlockService.Stat
    */
@@ -389,7 +389,7 @@ export const BlockService: GenService<{
     output: typeof BlockServiceStatResponseSchema;
   },
   /**
-   * The newest first.
+   * Lists the versions, newest first.
    *
    * @generated from rpc cairn.v1.BlockService.ListVersions
    */
@@ -399,7 +399,7 @@ export const BlockService: GenService<{
     output: typeof ListVersionsResponseSchema;
   },
   /**
-   * Removes the versions that the rule does not keep; the newest always stays. `invalid_argument` for a rule that keeps nothing.
+   * Removes the versions that no rule keeps. The latest is always kept. `invalid_argument` if the rules keep nothing.
    *
    * @generated from rpc cairn.v1.BlockService.PruneVersions
    */
@@ -409,7 +409,7 @@ export const BlockService: GenService<{
     output: typeof PruneVersionsResponseSchema;
   },
   /**
-   * Makes a version that ends earlier, or later, with a hole at its end.
+   * Creates a shorter version, or a longer one that ends in a hole.
    *
    * @generated from rpc cairn.v1.BlockService.Truncate
    */
@@ -419,7 +419,7 @@ export const BlockService: GenService<{
     output: typeof TruncateResponseSchema;
   },
   /**
-   * All numbered files with their newest versions, in order of their numbers.
+   * Lists all numbered files in order, each with its latest version.
    *
    * @generated from rpc cairn.v1.BlockService.ListNumberedFiles
    */
@@ -429,7 +429,7 @@ export const BlockService: GenService<{
     output: typeof ListNumberedFilesResponseSchema;
   },
   /**
-   * Deletes a file with all its versions. `not_found` if there is none.
+   * Deletes a file and all its versions. `not_found` if it does not exist.
    *
    * @generated from rpc cairn.v1.BlockService.DeleteNumberedFile
    */

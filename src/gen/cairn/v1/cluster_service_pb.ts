@@ -13,7 +13,7 @@ export const file_cairn_v1_cluster_service: GenFile = /*@__PURE__*/
   fileDesc("Ch5jYWlybi92MS9jbHVzdGVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIqcBCglOb2RlU3RhdHMSFgoOYWN0aXZlX3N0cmVhbXMYASABKA0SGQoRY29ubmVjdGVkX2NsaWVudHMYAiABKA0SEQoJY3B1X3VzYWdlGAMgASgBEhQKDG1lbW9yeV91c2FnZRgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBISCgp1c2VkX2J5dGVzGAYgASgEEhIKCmJsb2JfY291bnQYByABKAQijgIKBE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkSJAoGc3RhdHVzGAcgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cxIOCgZvbmxpbmUYCCABKAgSEAoIc2luY2VfbXMYCSABKAMSIgoFc3RhdHMYCiABKAsyEy5jYWlybi52MS5Ob2RlU3RhdHMSGQoRbGFzdF9oZWFydGJlYXRfbXMYCyABKAMilgEKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkiNQoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USHQoFbm9kZXMYASADKAsyDi5jYWlybi52MS5Ob2RlIigKFURlcmVnaXN0ZXJOb2RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIhgKFkRlcmVnaXN0ZXJOb2RlUmVzcG9uc2UiIQoOR2V0Tm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSIvCg9HZXROb2RlUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiuQEKEExpc3ROb2Rlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSIAoEcm9sZRgDIAEoDjISLmNhaXJuLnYxLk5vZGVSb2xlEiQKBnN0YXR1cxgEIAEoDjIULmNhaXJuLnYxLk5vZGVTdGF0dXMSDAoEem9uZRgFIAEoCRISCgpvbmx5X2FsaXZlGAYgASgIEhQKDHN0ZXdhcmRfdHVybhgHIAEoBCJgChFMaXN0Tm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgFIlAKF1VwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSJAoGc3RhdHVzGAIgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cyI4ChhVcGRhdGVOb2RlU3RhdHVzUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiXQoQSGVhcnRiZWF0UmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEiIKBXN0YXRzGAIgASgLMhMuY2Fpcm4udjEuTm9kZVN0YXRzEhQKDHN0ZXdhcmRfdHVybhgDIAEoBCJ+ChFIZWFydGJlYXRSZXNwb25zZRIWCg5zZXJ2ZXJfdGltZV9tcxgBIAEoAxITCgtpbnRlcnZhbF9tcxgCIAEoAxIXCg9wbGFjZW1lbnRfZXBvY2gYAyABKAQSIwoGb3JkZXJzGAQgAygOMhMuY2Fpcm4udjEuTm9kZU9yZGVyIhMKEVdhdGNoTm9kZXNSZXF1ZXN0Ik0KEldhdGNoTm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSGAoQcmVtb3ZlZF9ub2RlX2lkcxgCIAMoCSIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiqgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USFAoMY2x1c3Rlcl9uYW1lGAEgASgJEhMKC3RvdGFsX25vZGVzGAIgASgFEhQKDG9ubGluZV9ub2RlcxgDIAEoBRIUCgxtYXN0ZXJfbm9kZXMYBCABKAUSEgoKZGF0YV9ub2RlcxgFIAEoBRIWCg5jYXBhY2l0eV9ieXRlcxgGIAEoBBISCgp1c2VkX2J5dGVzGAcgASgEEhAKCHJlcGxpY2FzGAggASgFEg8KB2hlYWx0aHkYCSABKAgSFwoPc3Rld2FyZF9ub2RlX2lkGAogASgJEhUKDWdyb3Vwc19iZWhpbmQYCyABKAUSJgoGaGVhbHRoGAwgASgLMhYuY2Fpcm4udjEuSGVhbHRoUmVwb3J0IoABCglDb25kaXRpb24SDAoEcGFydBgBIAEoCRIMCgRjb2RlGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB21lc3NhZ2UYBCABKAkSDgoGYWR2aWNlGAUgASgJEg8KB25vZGVfaWQYBiABKAkSFgoOcmVmdXNlc193cml0ZXMYByABKAgipgEKDEhlYWx0aFJlcG9ydBINCgVzdGF0ZRgBIAEoCRIwCgVwYXJ0cxgCIAMoCzIhLmNhaXJuLnYxLkhlYWx0aFJlcG9ydC5QYXJ0c0VudHJ5EicKCmNvbmRpdGlvbnMYAyADKAsyEy5jYWlybi52MS5Db25kaXRpb24aLAoKUGFydHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIhYKFEdldE5vZGVIZWFsdGhSZXF1ZXN0IlEKFUdldE5vZGVIZWFsdGhSZXNwb25zZRInCgpjb25kaXRpb25zGAEgAygLMhMuY2Fpcm4udjEuQ29uZGl0aW9uEg8KB3RpbWVfbXMYAiABKAMiIwoQQ2hlY2tTdG9wUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIjcKEUNoZWNrU3RvcFJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJb2JzdGFjbGVzGAIgAygJIicKFUxvY2F0ZVJlcGxpY2FzUmVxdWVzdBIOCgZoYXNoZXMYASADKAwiPwoWTG9jYXRlUmVwbGljYXNSZXNwb25zZRIlCgVibG9icxgBIAMoCzIWLmNhaXJuLnYxLkJsb2JSZXBsaWNhcyIzCgxCbG9iUmVwbGljYXMSIwoIcmVwbGljYXMYASADKAsyES5jYWlybi52MS5SZXBsaWNhImEKB1JlcGxpY2ESDwoHbm9kZV9pZBgBIAEoCRIjCgRyb2xlGAIgASgOMhUuY2Fpcm4udjEuUmVwbGljYVJvbGUSFAoHcHJlc2VudBgDIAEoCEgAiAEBQgoKCF9wcmVzZW50Kk8KCE5vZGVSb2xlEhkKFU5PREVfUk9MRV9VTlNQRUNJRklFRBAAEhQKEE5PREVfUk9MRV9NQVNURVIQARISCg5OT0RFX1JPTEVfREFUQRACKqoBCgpOb2RlU3RhdHVzEhsKF05PREVfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFgoSTk9ERV9TVEFUVVNfT05MSU5FEAESFwoTTk9ERV9TVEFUVVNfU1VTUEVDVBACEhcKE05PREVfU1RBVFVTX09GRkxJTkUQAxIbChdOT0RFX1NUQVRVU19NQUlOVEVOQU5DRRAEEhgKFE5PREVfU1RBVFVTX0RSQUlOSU5HEAUqWwoJTm9kZU9yZGVyEhoKFk5PREVfT1JERVJfVU5TUEVDSUZJRUQQABIcChhOT0RFX09SREVSX1JFRlVTRV9XUklURVMQARIUChBOT0RFX09SREVSX0RSQUlOEAIqkQEKC1JlcGxpY2FSb2xlEhwKGFJFUExJQ0FfUk9MRV9VTlNQRUNJRklFRBAAEhgKFFJFUExJQ0FfUk9MRV9DVVJSRU5UEAESFgoSUkVQTElDQV9ST0xFX1NUQUxFEAISGAoUUkVQTElDQV9ST0xFX0pPSU5JTkcQAxIYChRSRVBMSUNBX1JPTEVfTEVBVklORxAEMugGCg5DbHVzdGVyU2VydmljZRJNCgxSZWdpc3Rlck5vZGUSHS5jYWlybi52MS5SZWdpc3Rlck5vZGVSZXF1ZXN0Gh4uY2Fpcm4udjEuUmVnaXN0ZXJOb2RlUmVzcG9uc2USUwoORGVyZWdpc3Rlck5vZGUSHy5jYWlybi52MS5EZXJlZ2lzdGVyTm9kZVJlcXVlc3QaIC5jYWlybi52MS5EZXJlZ2lzdGVyTm9kZVJlc3BvbnNlEj4KB0dldE5vZGUSGC5jYWlybi52MS5HZXROb2RlUmVxdWVzdBoZLmNhaXJuLnYxLkdldE5vZGVSZXNwb25zZRJECglMaXN0Tm9kZXMSGi5jYWlybi52MS5MaXN0Tm9kZXNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdE5vZGVzUmVzcG9uc2USWQoQVXBkYXRlTm9kZVN0YXR1cxIhLmNhaXJuLnYxLlVwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0GiIuY2Fpcm4udjEuVXBkYXRlTm9kZVN0YXR1c1Jlc3BvbnNlEkQKCUhlYXJ0YmVhdBIaLmNhaXJuLnYxLkhlYXJ0YmVhdFJlcXVlc3QaGy5jYWlybi52MS5IZWFydGJlYXRSZXNwb25zZRJJCgpXYXRjaE5vZGVzEhsuY2Fpcm4udjEuV2F0Y2hOb2Rlc1JlcXVlc3QaHC5jYWlybi52MS5XYXRjaE5vZGVzUmVzcG9uc2UwARJTCg5HZXRDbHVzdGVySW5mbxIfLmNhaXJuLnYxLkdldENsdXN0ZXJJbmZvUmVxdWVzdBogLmNhaXJuLnYxLkdldENsdXN0ZXJJbmZvUmVzcG9uc2USUAoNR2V0Tm9kZUhlYWx0aBIeLmNhaXJuLnYxLkdldE5vZGVIZWFsdGhSZXF1ZXN0Gh8uY2Fpcm4udjEuR2V0Tm9kZUhlYWx0aFJlc3BvbnNlEkQKCUNoZWNrU3RvcBIaLmNhaXJuLnYxLkNoZWNrU3RvcFJlcXVlc3QaGy5jYWlybi52MS5DaGVja1N0b3BSZXNwb25zZRJTCg5Mb2NhdGVSZXBsaWNhcxIfLmNhaXJuLnYxLkxvY2F0ZVJlcGxpY2FzUmVxdWVzdBogLmNhaXJuLnYxLkxvY2F0ZVJlcGxpY2FzUmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z");
 
 /**
- * What a node tells with each heartbeat.
+ * The statistics in a node's heartbeat.
  *
  * @generated from message cairn.v1.NodeStats
  */
@@ -29,7 +29,7 @@ export type NodeStats = Message<"cairn.v1.NodeStats"> & {
   connectedClients: number;
 
   /**
-   * Parts of what the machine has, from 0 to 1.
+   * Fractions from 0 to 1.
    *
    * @generated from field: double cpu_usage = 3;
    */
@@ -41,8 +41,6 @@ export type NodeStats = Message<"cairn.v1.NodeStats"> & {
   memoryUsage: number;
 
   /**
-   * What it can hold, and what it holds.
-   *
    * @generated from field: uint64 capacity_bytes = 5;
    */
   capacityBytes: bigint;
@@ -75,7 +73,7 @@ export type Node = Message<"cairn.v1.Node"> & {
   nodeId: string;
 
   /**
-   * URL of its ordinary port.
+   * The URL that clients use.
    *
    * @generated from field: string address = 2;
    */
@@ -87,7 +85,7 @@ export type Node = Message<"cairn.v1.Node"> & {
   roles: NodeRole[];
 
   /**
-   * What fails together, such as a rack. Empty when nothing is known.
+   * The node's failure domain, such as its rack. Empty if unknown.
    *
    * @generated from field: string zone = 4;
    */
@@ -104,14 +102,14 @@ export type Node = Message<"cairn.v1.Node"> & {
   capabilities: string[];
 
   /**
-   * What was ordered comes first: a node in maintenance may be away.
+   * A status set by an operator takes precedence, so a node in maintenance may also be offline.
    *
    * @generated from field: cairn.v1.NodeStatus status = 7;
    */
   status: NodeStatus;
 
   /**
-   * Whether it is there, and since when, in milliseconds of Unix time.
+   * Whether the node is online, and since when, in Unix milliseconds.
    *
    * @generated from field: bool online = 8;
    */
@@ -123,7 +121,7 @@ export type Node = Message<"cairn.v1.Node"> & {
   sinceMs: bigint;
 
   /**
-   * Of the last heartbeat; absent when none is known.
+   * From the latest heartbeat; absent if there is none.
    *
    * @generated from field: cairn.v1.NodeStats stats = 10;
    */
@@ -159,7 +157,7 @@ export type RegisterNodeRequest = Message<"cairn.v1.RegisterNodeRequest"> & {
   address: string;
 
   /**
-   * Both when empty.
+   * Empty means both roles.
    *
    * @generated from field: repeated cairn.v1.NodeRole roles = 3;
    */
@@ -290,7 +288,7 @@ export type ListNodesRequest = Message<"cairn.v1.ListNodesRequest"> & {
   pageToken: string;
 
   /**
-   * Only nodes that are so; unspecified, empty or false for all.
+   * Filters. Unspecified, empty or false matches all nodes.
    *
    * @generated from field: cairn.v1.NodeRole role = 3;
    */
@@ -312,7 +310,7 @@ export type ListNodesRequest = Message<"cairn.v1.ListNodesRequest"> & {
   onlyAlive: boolean;
 
   /**
-   * Set by nodes that ask the one which looks after the cluster: UNAVAILABLE from any other.
+   * The coordinator's term, set by nodes that call the coordinator. Any other node then returns UNAVAILABLE.
    *
    * @generated from field: uint64 steward_turn = 7;
    */
@@ -365,7 +363,7 @@ export type UpdateNodeStatusRequest = Message<"cairn.v1.UpdateNodeStatusRequest"
   nodeId: string;
 
   /**
-   * MAINTENANCE, DRAINING, or ONLINE to take both back.
+   * MAINTENANCE, DRAINING, or ONLINE to end either.
    *
    * @generated from field: cairn.v1.NodeStatus status = 2;
    */
@@ -430,28 +428,28 @@ export const HeartbeatRequestSchema: GenMessage<HeartbeatRequest> = /*@__PURE__*
  */
 export type HeartbeatResponse = Message<"cairn.v1.HeartbeatResponse"> & {
   /**
-   * Milliseconds of Unix time.
+   * In Unix milliseconds.
    *
    * @generated from field: int64 server_time_ms = 1;
    */
   serverTimeMs: bigint;
 
   /**
-   * When the next heartbeat is due.
+   * The time until the next heartbeat is due.
    *
    * @generated from field: int64 interval_ms = 2;
    */
   intervalMs: bigint;
 
   /**
-   * Grows whenever blobs belong to other nodes than before; 0 where each node keeps its own.
+   * Increases with every placement change. 0 if the store is not replicated.
    *
    * @generated from field: uint64 placement_epoch = 3;
    */
   placementEpoch: bigint;
 
   /**
-   * As long as they are sent.
+   * An order applies for as long as responses include it.
    *
    * @generated from field: repeated cairn.v1.NodeOrder orders = 4;
    */
@@ -483,15 +481,13 @@ export const WatchNodesRequestSchema: GenMessage<WatchNodesRequest> = /*@__PURE_
  */
 export type WatchNodesResponse = Message<"cairn.v1.WatchNodesResponse"> & {
   /**
-   * In the first message all nodes. Then those that are new, or have another status or description.
+   * The first message has all nodes. Later ones have those that are new or whose status or description changed.
    *
    * @generated from field: repeated cairn.v1.Node nodes = 1;
    */
   nodes: Node[];
 
   /**
-   * Nodes that are gone.
-   *
    * @generated from field: repeated string removed_node_ids = 2;
    */
   removedNodeIds: string[];
@@ -559,7 +555,7 @@ export type GetClusterInfoResponse = Message<"cairn.v1.GetClusterInfoResponse"> 
   usedBytes: bigint;
 
   /**
-   * How many nodes keep each blob; 0 where each keeps its own.
+   * The replication factor. 0 if the store is not replicated.
    *
    * @generated from field: int32 replicas = 8;
    */
@@ -573,14 +569,14 @@ export type GetClusterInfoResponse = Message<"cairn.v1.GetClusterInfoResponse"> 
   healthy: boolean;
 
   /**
-   * The node that looks after the cluster; empty while there is none.
+   * The coordinator's id, or empty if there is none.
    *
    * @generated from field: string steward_node_id = 10;
    */
   stewardNodeId: string;
 
   /**
-   * Groups of blobs of which some node still has to get copies, counted for each such node. 0 when all copies are there.
+   * The number of stale partition replicas. 0 when all data is fully replicated.
    *
    * @generated from field: int32 groups_behind = 11;
    */
@@ -600,7 +596,8 @@ export const GetClusterInfoResponseSchema: GenMessage<GetClusterInfoResponse> = 
   messageDesc(file_cairn_v1_cluster_service, 17);
 
 /**
- * Something that is not ok. docs/HEALTH.md lists the parts, states and codes; later releases may add parts and codes.
+ * A health problem. docs/reference/conditions.md lists the components (`part`), states and codes. Later releases may
+ * add components and codes.
  *
  * @generated from message cairn.v1.Condition
  */
@@ -623,7 +620,7 @@ export type Condition = Message<"cairn.v1.Condition"> & {
   state: string;
 
   /**
-   * The cause, and what helps, for people.
+   * The cause and the remedy, human-readable.
    *
    * @generated from field: string message = 4;
    */
@@ -668,14 +665,14 @@ export type HealthReport = Message<"cairn.v1.HealthReport"> & {
   state: string;
 
   /**
-   * The state of each part that the deployment has.
+   * The state of each component of the deployment.
    *
    * @generated from field: map<string, string> parts = 2;
    */
   parts: { [key: string]: string };
 
   /**
-   * The worst first.
+   * Worst first.
    *
    * @generated from field: repeated cairn.v1.Condition conditions = 3;
    */
@@ -712,7 +709,7 @@ export type GetNodeHealthResponse = Message<"cairn.v1.GetNodeHealthResponse"> & 
   conditions: Condition[];
 
   /**
-   * The node's clock, in milliseconds of Unix time.
+   * The node's clock, in Unix milliseconds.
    *
    * @generated from field: int64 time_ms = 2;
    */
@@ -755,7 +752,7 @@ export type CheckStopResponse = Message<"cairn.v1.CheckStopResponse"> & {
   nodeId: string;
 
   /**
-   * What would fail without the node, for people. Empty if it can be stopped.
+   * Human-readable descriptions of what would fail without the node. Empty if it can be stopped.
    *
    * @generated from field: repeated string obstacles = 2;
    */
@@ -863,14 +860,14 @@ export enum NodeRole {
   UNSPECIFIED = 0,
 
   /**
-   * Keeps the metadata with others.
+   * Stores the metadata, together with the other masters.
    *
    * @generated from enum value: NODE_ROLE_MASTER = 1;
    */
   MASTER = 1,
 
   /**
-   * Keeps blobs.
+   * Stores blobs.
    *
    * @generated from enum value: NODE_ROLE_DATA = 2;
    */
@@ -898,28 +895,28 @@ export enum NodeStatus {
   ONLINE = 1,
 
   /**
-   * It has missed some heartbeats.
+   * Has missed a few heartbeats.
    *
    * @generated from enum value: NODE_STATUS_SUSPECT = 2;
    */
   SUSPECT = 2,
 
   /**
-   * It has missed many, or was stopped.
+   * Has missed many heartbeats, or was stopped.
    *
    * @generated from enum value: NODE_STATUS_OFFLINE = 3;
    */
   OFFLINE = 3,
 
   /**
-   * By order: it takes no new blobs.
+   * Set by an operator: the node accepts no new blobs.
    *
    * @generated from enum value: NODE_STATUS_MAINTENANCE = 4;
    */
   MAINTENANCE = 4,
 
   /**
-   * By order: its blobs go to other nodes.
+   * Set by an operator: the node's blobs are moved to other nodes.
    *
    * @generated from enum value: NODE_STATUS_DRAINING = 5;
    */
@@ -933,7 +930,7 @@ export const NodeStatusSchema: GenEnum<NodeStatus> = /*@__PURE__*/
   enumDesc(file_cairn_v1_cluster_service, 1);
 
 /**
- * What a node is to do.
+ * An instruction to a node.
  *
  * @generated from enum cairn.v1.NodeOrder
  */
@@ -944,14 +941,14 @@ export enum NodeOrder {
   UNSPECIFIED = 0,
 
   /**
-   * Take no new blobs.
+   * Accept no new blobs.
    *
    * @generated from enum value: NODE_ORDER_REFUSE_WRITES = 1;
    */
   REFUSE_WRITES = 1,
 
   /**
-   * Give its blobs to other nodes.
+   * Move the blobs to other nodes.
    *
    * @generated from enum value: NODE_ORDER_DRAIN = 2;
    */
@@ -1009,14 +1006,14 @@ export const ReplicaRoleSchema: GenEnum<ReplicaRole> = /*@__PURE__*/
   enumDesc(file_cairn_v1_cluster_service, 3);
 
 /**
- * The nodes of a cluster: which there are, and how each is. Any node answers for all. A server by itself is a cluster of one.
+ * Cluster membership and health. Any node can respond for the whole cluster. A single server is a cluster of one.
  *
  * @generated from service cairn.v1.ClusterService
  */
 export const ClusterService: GenService<{
   /**
-   * Adds a node, or says anew what one is. A Cairn server does this by itself. ALREADY_EXISTS while a node of that name is alive
-   * at another address.
+   * Registers a node or updates its description. Cairn servers register themselves. ALREADY_EXISTS while a node with
+   * that name is alive at another address.
    *
    * @generated from rpc cairn.v1.ClusterService.RegisterNode
    */
@@ -1026,7 +1023,7 @@ export const ClusterService: GenService<{
     output: typeof RegisterNodeResponseSchema;
   },
   /**
-   * Forgets a node. NOT_FOUND when there is none of that name. A server that runs stays away until it is started again.
+   * Removes a node. A running server does not register again until it restarts. NOT_FOUND for an unknown node.
    *
    * @generated from rpc cairn.v1.ClusterService.DeregisterNode
    */
@@ -1036,7 +1033,7 @@ export const ClusterService: GenService<{
     output: typeof DeregisterNodeResponseSchema;
   },
   /**
-   * One node. NOT_FOUND when there is none of that name.
+   * Returns one node. NOT_FOUND for an unknown node.
    *
    * @generated from rpc cairn.v1.ClusterService.GetNode
    */
@@ -1046,7 +1043,7 @@ export const ClusterService: GenService<{
     output: typeof GetNodeResponseSchema;
   },
   /**
-   * The nodes, in order of names.
+   * Lists the nodes by name.
    *
    * @generated from rpc cairn.v1.ClusterService.ListNodes
    */
@@ -1056,7 +1053,7 @@ export const ClusterService: GenService<{
     output: typeof ListNodesResponseSchema;
   },
   /**
-   * What an operator orders for a node.
+   * Starts or ends maintenance or draining of a node.
    *
    * @generated from rpc cairn.v1.ClusterService.UpdateNodeStatus
    */
@@ -1066,7 +1063,7 @@ export const ClusterService: GenService<{
     output: typeof UpdateNodeStatusResponseSchema;
   },
   /**
-   * Says that a node is alive, and how it is. NOT_FOUND for a node that is not registered.
+   * Reports that a node is alive, with its statistics. NOT_FOUND if it is not registered.
    *
    * @generated from rpc cairn.v1.ClusterService.Heartbeat
    */
@@ -1076,7 +1073,7 @@ export const ClusterService: GenService<{
     output: typeof HeartbeatResponseSchema;
   },
   /**
-   * The nodes as they are, then every change.
+   * Streams the current nodes, then every change.
    *
    * @generated from rpc cairn.v1.ClusterService.WatchNodes
    */
@@ -1086,7 +1083,7 @@ export const ClusterService: GenService<{
     output: typeof WatchNodesResponseSchema;
   },
   /**
-   * The whole cluster in numbers.
+   * Returns cluster-wide totals and health.
    *
    * @generated from rpc cairn.v1.ClusterService.GetClusterInfo
    */
@@ -1096,7 +1093,7 @@ export const ClusterService: GenService<{
     output: typeof GetClusterInfoResponseSchema;
   },
   /**
-   * The conditions of the node that responds. GetClusterInfo has those of the whole cluster.
+   * Returns the health conditions of the responding node. GetClusterInfo returns those of the whole cluster.
    *
    * @generated from rpc cairn.v1.ClusterService.GetNodeHealth
    */
@@ -1106,7 +1103,7 @@ export const ClusterService: GenService<{
     output: typeof GetNodeHealthResponseSchema;
   },
   /**
-   * Whether a node can be stopped now without a loss of quorum or of access to a blob. NOT_FOUND for an unknown node.
+   * Checks whether a node can be stopped without losing quorum or access to a blob. NOT_FOUND for an unknown node.
    *
    * @generated from rpc cairn.v1.ClusterService.CheckStop
    */
@@ -1116,7 +1113,7 @@ export const ClusterService: GenService<{
     output: typeof CheckStopResponseSchema;
   },
   /**
-   * Asks the nodes that should have these blobs whether they do. At most 4,096 blobs.
+   * Queries the replicas of these blobs for their presence. At most 4,096 blobs.
    *
    * @generated from rpc cairn.v1.ClusterService.LocateReplicas
    */

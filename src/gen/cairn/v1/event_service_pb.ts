@@ -24,7 +24,7 @@ export type NodeEvent = Message<"cairn.v1.NodeEvent"> & {
   type: ChangeType;
 
   /**
-   * Without what heartbeats tell. Of a node that is gone, the name alone.
+   * Without heartbeat data. For a removed node, only the name is set.
    *
    * @generated from field: cairn.v1.Node node = 2;
    */
@@ -39,7 +39,7 @@ export const NodeEventSchema: GenMessage<NodeEvent> = /*@__PURE__*/
   messageDesc(file_cairn_v1_event_service, 0);
 
 /**
- * Blobs belong to other nodes than before.
+ * The placement of blobs on nodes has changed.
  *
  * @generated from message cairn.v1.PlacementEvent
  */
@@ -87,7 +87,7 @@ export type FileInfo = Message<"cairn.v1.FileInfo"> & {
   contentType: string;
 
   /**
-   * When the first and the latest version were stored, in milliseconds of Unix time.
+   * When the first and the latest version were stored, in Unix milliseconds.
    *
    * @generated from field: int64 created_ms = 6;
    */
@@ -116,7 +116,7 @@ export type FileEvent = Message<"cairn.v1.FileEvent"> & {
   type: ChangeType;
 
   /**
-   * Of a file that is gone, the id alone.
+   * For a deleted file, only the id is set.
    *
    * @generated from field: cairn.v1.FileInfo file = 2;
    */
@@ -131,7 +131,7 @@ export const FileEventSchema: GenMessage<FileEvent> = /*@__PURE__*/
   messageDesc(file_cairn_v1_event_service, 3);
 
 /**
- * A live stream has begun or ended.
+ * A live stream has started or stopped.
  *
  * @generated from message cairn.v1.StreamEvent
  */
@@ -147,7 +147,7 @@ export type StreamEvent = Message<"cairn.v1.StreamEvent"> & {
   streamKey: string;
 
   /**
-   * Whatever its sender wants to add.
+   * Arbitrary data from the sender.
    *
    * @generated from field: bytes data = 3;
    */
@@ -188,7 +188,7 @@ export const StreamEvent_TypeSchema: GenEnum<StreamEvent_Type> = /*@__PURE__*/
   enumDesc(file_cairn_v1_event_service, 4, 0);
 
 /**
- * Work that goes on by itself.
+ * A background task.
  *
  * @generated from message cairn.v1.Task
  */
@@ -221,7 +221,7 @@ export type Task = Message<"cairn.v1.Task"> & {
   totalCount: bigint;
 
   /**
-   * Done in a second, on average.
+   * The average number of items per second.
    *
    * @generated from field: double rate = 6;
    */
@@ -276,21 +276,21 @@ export const Task_PhaseSchema: GenEnum<Task_Phase> = /*@__PURE__*/
  */
 export type Event = Message<"cairn.v1.Event"> & {
   /**
-   * Made by the server, in the order of events.
+   * Assigned by the server, in event order.
    *
    * @generated from field: string event_id = 1;
    */
   eventId: string;
 
   /**
-   * Who has sent it; empty for what the metadata itself says.
+   * The sender. Empty for events derived from the metadata.
    *
    * @generated from field: string node_id = 2;
    */
   nodeId: string;
 
   /**
-   * Milliseconds of Unix time.
+   * In Unix milliseconds.
    *
    * @generated from field: int64 timestamp_ms = 3;
    */
@@ -344,21 +344,21 @@ export const EventSchema: GenMessage<Event> = /*@__PURE__*/
  */
 export type SyncEventsRequest = Message<"cairn.v1.SyncEventsRequest"> & {
   /**
-   * Who calls. Only the first message needs it, and the next field.
+   * The caller's id. Like `after_event_id`, it is needed only in the first message.
    *
    * @generated from field: string node_id = 1;
    */
   nodeId: string;
 
   /**
-   * Begins behind this event; empty: with the next one.
+   * Starts after this event. Empty: with the next new event.
    *
    * @generated from field: string after_event_id = 2;
    */
   afterEventId: string;
 
   /**
-   * At most 64 KiB. Its id is made by the server, and its time where it has none.
+   * At most 64 KiB. The server assigns the id, and the timestamp if it is not set.
    *
    * @generated from field: cairn.v1.Event event = 3;
    */
@@ -377,7 +377,7 @@ export const SyncEventsRequestSchema: GenMessage<SyncEventsRequest> = /*@__PURE_
  */
 export type SyncEventsResponse = Message<"cairn.v1.SyncEventsResponse"> & {
   /**
-   * Absent where the answer only says how far it is.
+   * Absent in a progress report.
    *
    * @generated from field: cairn.v1.Event event = 1;
    */
@@ -403,14 +403,14 @@ export const SyncEventsResponseSchema: GenMessage<SyncEventsResponse> = /*@__PUR
  */
 export type WatchEventsRequest = Message<"cairn.v1.WatchEventsRequest"> & {
   /**
-   * Begins behind this event; empty: with the next one.
+   * Starts after this event. Empty: with the next new event.
    *
    * @generated from field: string after_event_id = 1;
    */
   afterEventId: string;
 
   /**
-   * All when empty.
+   * Empty means all kinds.
    *
    * @generated from field: repeated cairn.v1.EventKind kinds = 2;
    */
@@ -429,15 +429,15 @@ export const WatchEventsRequestSchema: GenMessage<WatchEventsRequest> = /*@__PUR
  */
 export type WatchEventsResponse = Message<"cairn.v1.WatchEventsResponse"> & {
   /**
-   * Absent where the answer only says how far it is.
+   * Absent in a progress report.
    *
    * @generated from field: cairn.v1.Event event = 1;
    */
   event?: Event | undefined;
 
   /**
-   * Whoever is cut off goes on behind this. It comes first of all, and then about once a minute, since after a long silence the last
-   * event may be too long ago.
+   * The position to resume from. Sent first and then about once a minute, because on an idle stream the last event's id
+   * can become too old.
    *
    * @generated from field: string after_event_id = 2;
    */
@@ -469,14 +469,14 @@ export const PingSchema: GenMessage<Ping> = /*@__PURE__*/
  */
 export type Subscribe = Message<"cairn.v1.Subscribe"> & {
   /**
-   * All when empty; beside those subscribed to before.
+   * Added to the current subscription. Empty means all kinds.
    *
    * @generated from field: repeated cairn.v1.EventKind kinds = 1;
    */
   kinds: EventKind[];
 
   /**
-   * Begins behind this event; empty: with the next one. Only of the first subscription.
+   * Starts after this event. Empty: with the next new event. Applies to the first subscription only.
    *
    * @generated from field: string after_event_id = 2;
    */
@@ -495,7 +495,7 @@ export const SubscribeSchema: GenMessage<Subscribe> = /*@__PURE__*/
  */
 export type Unsubscribe = Message<"cairn.v1.Unsubscribe"> & {
   /**
-   * All when empty.
+   * Empty means all kinds.
    *
    * @generated from field: repeated cairn.v1.EventKind kinds = 1;
    */
@@ -568,7 +568,7 @@ export const PongSchema: GenMessage<Pong> = /*@__PURE__*/
   messageDesc(file_cairn_v1_event_service, 15);
 
 /**
- * What is subscribed to now. Comes as an answer, and while events come also by itself, to say how far they are.
+ * The current subscription. Sent in response to a request, and unprompted as a progress report.
  *
  * @generated from message cairn.v1.Subscription
  */
@@ -579,7 +579,7 @@ export type Subscription = Message<"cairn.v1.Subscription"> & {
   kinds: EventKind[];
 
   /**
-   * As in WatchEventsResponse; empty in answers.
+   * As in WatchEventsResponse. Set only in progress reports.
    *
    * @generated from field: string after_event_id = 2;
    */
@@ -632,7 +632,7 @@ export type MessageStreamResponse = Message<"cairn.v1.MessageStreamResponse"> & 
   timestampMs: bigint;
 
   /**
-   * The message that this one answers; empty for events.
+   * The id of the request that this message responds to. Empty for events.
    *
    * @generated from field: string reply_to = 3;
    */
@@ -736,7 +736,7 @@ export type NodePresence = Message<"cairn.v1.NodePresence"> & {
   online: boolean;
 
   /**
-   * Since when that is so, in milliseconds of Unix time.
+   * When `online` last changed, in Unix milliseconds.
    *
    * @generated from field: int64 since_ms = 2;
    */
@@ -765,7 +765,7 @@ export const NodePresenceSchema: GenMessage<NodePresence> = /*@__PURE__*/
  */
 export type BatchGetNodesResponse = Message<"cairn.v1.BatchGetNodesResponse"> & {
   /**
-   * By name, without those that are unknown.
+   * Keyed by name. Unknown nodes are omitted.
    *
    * @generated from field: map<string, cairn.v1.NodePresence> nodes = 1;
    */
@@ -801,7 +801,7 @@ export const BatchGetFilesRequestSchema: GenMessage<BatchGetFilesRequest> = /*@_
  */
 export type BatchGetFilesResponse = Message<"cairn.v1.BatchGetFilesResponse"> & {
   /**
-   * By id, without those that do not exist.
+   * Keyed by id. Missing files are omitted.
    *
    * @generated from field: map<string, cairn.v1.FileInfo> files = 1;
    */
@@ -816,8 +816,6 @@ export const BatchGetFilesResponseSchema: GenMessage<BatchGetFilesResponse> = /*
   messageDesc(file_cairn_v1_event_service, 25);
 
 /**
- * What happened to a thing.
- *
  * @generated from enum cairn.v1.ChangeType
  */
 export enum ChangeType {
@@ -890,17 +888,17 @@ export const EventKindSchema: GenEnum<EventKind> = /*@__PURE__*/
   enumDesc(file_cairn_v1_event_service, 1);
 
 /**
- * What happens in a cluster. Any node tells of all, since events are the changes of the metadata, which all nodes share. Who was
- * cut off goes on behind the last event that it has seen, or the last `after_event_id`: OUT_OF_RANGE when that was too long ago.
- * `0.0` is before all events.
+ * Cluster events. They are derived from changes to the shared metadata, so any node reports all of them. After a
+ * disconnect, resume with the last event id or `after_event_id` received; OUT_OF_RANGE if that is too old. The id `0.0`
+ * precedes all events.
  *
  * @generated from service cairn.v1.EventService
  */
 export const EventService: GenService<{
   /**
-   * Events to and fro, for programs that tell each other what they do. The first message says who calls, and may have an event,
-   * as all later ones do. What the caller has sent does not come back to it. After its last message come the events up to that
-   * moment, and the end.
+   * A bidirectional event stream, for programs that notify each other. The first message identifies the caller. Any
+   * message may carry an event, which is not echoed to its sender. After the caller closes its side, the server sends
+   * the events up to that point and ends the call.
    *
    * @generated from rpc cairn.v1.EventService.SyncEvents
    */
@@ -910,7 +908,7 @@ export const EventService: GenService<{
     output: typeof SyncEventsResponseSchema;
   },
   /**
-   * Events alone, for as long as the caller wants them.
+   * Streams events until the caller cancels.
    *
    * @generated from rpc cairn.v1.EventService.WatchEvents
    */
@@ -920,7 +918,8 @@ export const EventService: GenService<{
     output: typeof WatchEventsResponseSchema;
   },
   /**
-   * One stream for questions and events. What is wrong with a message is answered, and the stream stays open.
+   * Multiplexes requests and events on one stream. An invalid message gets an error response, and the stream stays
+   * open.
    *
    * @generated from rpc cairn.v1.EventService.MessageStream
    */
@@ -930,7 +929,7 @@ export const EventService: GenService<{
     output: typeof MessageStreamResponseSchema;
   },
   /**
-   * How far a task is, now and after every change, until it is over. NOT_FOUND when there is none of that name.
+   * Streams a task's progress until it completes. NOT_FOUND for an unknown task.
    *
    * @generated from rpc cairn.v1.EventService.WatchTask
    */
@@ -940,7 +939,7 @@ export const EventService: GenService<{
     output: typeof WatchTaskResponseSchema;
   },
   /**
-   * Whether nodes are there, at most 1,000 of them.
+   * Returns the presence of up to 1,000 nodes.
    *
    * @generated from rpc cairn.v1.EventService.BatchGetNodes
    */
@@ -950,7 +949,7 @@ export const EventService: GenService<{
     output: typeof BatchGetNodesResponseSchema;
   },
   /**
-   * The latest versions of files, at most 1,000 of them.
+   * Returns the latest versions of up to 1,000 files.
    *
    * @generated from rpc cairn.v1.EventService.BatchGetFiles
    */

@@ -22,14 +22,14 @@ export type MetaItem = Message<"cairn.v1.MetaItem"> & {
   key: Uint8Array;
 
   /**
-   * Empty when only keys were asked for, and under `auth/`, where secrets are, but for `with_accounts`.
+   * Empty with `keys_only`. Also empty under `auth/`, which holds secrets, except as allowed by `with_accounts`.
    *
    * @generated from field: bytes value = 2;
    */
   value: Uint8Array;
 
   /**
-   * Revision of the put that made the key.
+   * The revision of the put that created the key.
    *
    * @generated from field: uint64 create_revision = 3;
    */
@@ -43,7 +43,7 @@ export type MetaItem = Message<"cairn.v1.MetaItem"> & {
   revision: bigint;
 
   /**
-   * Puts since the key was made, that one included.
+   * The number of puts since the key was created, including the first.
    *
    * @generated from field: uint64 version = 5;
    */
@@ -58,7 +58,7 @@ export const MetaItemSchema: GenMessage<MetaItem> = /*@__PURE__*/
   messageDesc(file_cairn_v1_meta_service, 0);
 
 /**
- * From start, included, to end, excluded.
+ * The half-open range [start, end).
  *
  * @generated from message cairn.v1.MetaRange
  */
@@ -69,7 +69,7 @@ export type MetaRange = Message<"cairn.v1.MetaRange"> & {
   start: Uint8Array;
 
   /**
-   * Absent: the key `start` alone. Empty: all keys from `start` on.
+   * Absent: only the key `start`. Empty: all keys from `start` onwards.
    *
    * @generated from field: optional bytes end = 2;
    */
@@ -98,7 +98,7 @@ export type GetKeyRequest = Message<"cairn.v1.GetKeyRequest"> & {
   stale: boolean;
 
   /**
-   * As it was right after this revision; 0 is the present. OUT_OF_RANGE when it was compacted or is still to come.
+   * Reads the state at this revision; 0 is the latest. OUT_OF_RANGE if it is compacted or in the future.
    *
    * @generated from field: uint64 revision = 3;
    */
@@ -146,7 +146,7 @@ export type RangeKeysRequest = Message<"cairn.v1.RangeKeysRequest"> & {
   limit: number;
 
   /**
-   * Only keys behind this one; empty: from the start.
+   * Starts after this key. Empty: at the start of the range.
    *
    * @generated from field: bytes after = 3;
    */
@@ -168,7 +168,8 @@ export type RangeKeysRequest = Message<"cairn.v1.RangeKeysRequest"> & {
   revision: bigint;
 
   /**
-   * Also the values under `auth/account/`, which have hashes of passwords, for backups. Whatever signs or logs in stays empty.
+   * For backups: also returns the values under `auth/account/`, which include password hashes. Signing keys and login
+   * secrets stay empty.
    *
    * @generated from field: bool with_accounts = 7;
    */
@@ -192,14 +193,14 @@ export type RangeKeysResponse = Message<"cairn.v1.RangeKeysResponse"> & {
   items: MetaItem[];
 
   /**
-   * There are more keys behind the last one.
+   * More keys follow the last one.
    *
    * @generated from field: bool more = 2;
    */
   more: boolean;
 
   /**
-   * The revision whose state this is. Ask for it with the next page, and the pages fit each other.
+   * The revision that was read. Pass it when requesting later pages to get a consistent snapshot.
    *
    * @generated from field: uint64 revision = 3;
    */
@@ -258,8 +259,8 @@ export const CountKeysResponseSchema: GenMessage<CountKeysResponse> = /*@__PURE_
   messageDesc(file_cairn_v1_meta_service, 7);
 
 /**
- * Holds when the key's property is equal to, less than ... the one given. An absent key has version 0 and revisions 0, and no
- * comparison of its value holds.
+ * Compares a property of a key with the given operand. An absent key has version 0 and revisions 0, and every
+ * comparison of its value is false.
  *
  * @generated from message cairn.v1.MetaCompare
  */
@@ -387,7 +388,7 @@ export const MetaReadSchema: GenMessage<MetaRead> = /*@__PURE__*/
   messageDesc(file_cairn_v1_meta_service, 11);
 
 /**
- * Reads see the state before the writes, wherever they stand. No key may be written twice.
+ * Reads see the state before the transaction's writes, regardless of their order. No key may be written twice.
  *
  * @generated from message cairn.v1.MetaOperation
  */
@@ -428,14 +429,14 @@ export const MetaOperationSchema: GenMessage<MetaOperation> = /*@__PURE__*/
  */
 export type MetaResult = Message<"cairn.v1.MetaResult"> & {
   /**
-   * Of a delete: how many keys there were.
+   * For a delete: the number of keys deleted.
    *
    * @generated from field: uint64 deleted = 1;
    */
   deleted: bigint;
 
   /**
-   * Of a read. All reads of a transaction together give 1 MiB, and one value more; what is beyond is left out.
+   * For a read. All reads of a transaction together return at most 1 MiB plus one value; the rest is omitted.
    *
    * @generated from field: repeated cairn.v1.MetaItem items = 2;
    */
@@ -464,14 +465,14 @@ export type CommitTxnRequest = Message<"cairn.v1.CommitTxnRequest"> & {
   compares: MetaCompare[];
 
   /**
-   * Done when all compares hold. Each of the three lists has at most 128 members, all together at most 1.5 MiB.
+   * Run if all comparisons hold. Each of the three lists has at most 128 items, and they total at most 1.5 MiB.
    *
    * @generated from field: repeated cairn.v1.MetaOperation success = 2;
    */
   success: MetaOperation[];
 
   /**
-   * Done otherwise.
+   * Run otherwise.
    *
    * @generated from field: repeated cairn.v1.MetaOperation failure = 3;
    */
@@ -490,21 +491,21 @@ export const CommitTxnRequestSchema: GenMessage<CommitTxnRequest> = /*@__PURE__*
  */
 export type CommitTxnResponse = Message<"cairn.v1.CommitTxnResponse"> & {
   /**
-   * All compares held.
+   * All comparisons held.
    *
    * @generated from field: bool succeeded = 1;
    */
   succeeded: boolean;
 
   /**
-   * The revision that the transaction took; if it changed nothing, the one it saw.
+   * The transaction's revision, or the revision that it read if it changed nothing.
    *
    * @generated from field: uint64 revision = 2;
    */
   revision: bigint;
 
   /**
-   * One for each operation that was done, in order.
+   * One for each executed operation, in order.
    *
    * @generated from field: repeated cairn.v1.MetaResult results = 3;
    */
@@ -528,16 +529,16 @@ export type WatchKeysRequest = Message<"cairn.v1.WatchKeysRequest"> & {
   range?: MetaRange | undefined;
 
   /**
-   * The first revision of interest; 0: the next one.
+   * The first revision to report; 0 means the next one.
    *
    * @generated from field: uint64 from = 2;
    */
   from: bigint;
 
   /**
-   * Whether to answer, at once and then about once a minute, up to which revision everything has been told: messages without
-   * events. Whoever is cut off goes on behind that, at any server. Behind the last change of a quiet range, the history may be
-   * gone.
+   * Requests progress reports: messages without events, sent immediately and then about once a minute. After a
+   * disconnect, resume after the reported revision, on any server. Without them, the last change to an idle range may
+   * already be compacted.
    *
    * @generated from field: bool with_progress = 3;
    */
@@ -556,7 +557,7 @@ export const WatchKeysRequestSchema: GenMessage<WatchKeysRequest> = /*@__PURE__*
  */
 export type MetaEvent = Message<"cairn.v1.MetaEvent"> & {
   /**
-   * For a deletion: its key and revision alone.
+   * For a deletion, only the key and revision are set.
    *
    * @generated from field: cairn.v1.MetaItem item = 1;
    */
@@ -585,14 +586,14 @@ export type WatchKeysResponse = Message<"cairn.v1.WatchKeysResponse"> & {
   revision: bigint;
 
   /**
-   * What one transaction changed in the range, in order of keys.
+   * One transaction's changes in the range, in key order.
    *
    * @generated from field: repeated cairn.v1.MetaEvent events = 2;
    */
   events: MetaEvent[];
 
   /**
-   * The transaction changed more: the next message goes on with it.
+   * The transaction's changes continue in the next message.
    *
    * @generated from field: bool more = 3;
    */
@@ -651,7 +652,7 @@ export type MetaPeer = Message<"cairn.v1.MetaPeer"> & {
   address: string;
 
   /**
-   * Index of the next log entry to send it, and of the last that it is known to have.
+   * The index of the next entry to send to the peer, and of the last entry that it is known to have.
    *
    * @generated from field: uint64 next_index = 3;
    */
@@ -695,7 +696,7 @@ export type GetMetaStatusResponse = Message<"cairn.v1.GetMetaStatusResponse"> & 
   engine: string;
 
   /**
-   * The node that answers; with etcd, the member that was asked.
+   * The responding node; with etcd, the member that was queried.
    *
    * @generated from field: string node_id = 2;
    */
@@ -823,15 +824,15 @@ export const MetaRoleSchema: GenEnum<MetaRole> = /*@__PURE__*/
   enumDesc(file_cairn_v1_meta_service, 1);
 
 /**
- * A look inside the metadata, for operators: ordered keys and values with revisions, whatever engine keeps them. Admins only.
- * What writes here writes past everything that gives the keys their meaning. A key has 1 to 8,192 bytes, and keys are ordered
- * byte by byte. Reads see everything that was answered before they were asked, unless they ask for `stale`.
+ * Raw access to the metadata store, for operators: ordered keys and values with revisions, on any engine. Admins only.
+ * Writes bypass all validation of the layers above. Keys have 1 to 8,192 bytes and are ordered bytewise. Reads are
+ * linearizable unless they set `stale`.
  *
  * @generated from service cairn.v1.MetaService
  */
 export const MetaService: GenService<{
   /**
-   * One key. NOT_FOUND when it does not exist.
+   * Reads one key. NOT_FOUND if it does not exist.
    *
    * @generated from rpc cairn.v1.MetaService.GetKey
    */
@@ -841,7 +842,7 @@ export const MetaService: GenService<{
     output: typeof GetKeyResponseSchema;
   },
   /**
-   * The keys of a range, in order, page by page.
+   * Reads a page of a key range, in order.
    *
    * @generated from rpc cairn.v1.MetaService.RangeKeys
    */
@@ -851,7 +852,7 @@ export const MetaService: GenService<{
     output: typeof RangeKeysResponseSchema;
   },
   /**
-   * How many keys a range has.
+   * Counts the keys in a range.
    *
    * @generated from rpc cairn.v1.MetaService.CountKeys
    */
@@ -861,7 +862,7 @@ export const MetaService: GenService<{
     output: typeof CountKeysResponseSchema;
   },
   /**
-   * Does one thing or another, as a whole or not at all.
+   * Atomically runs the `success` or the `failure` operations, depending on the comparisons.
    *
    * @generated from rpc cairn.v1.MetaService.CommitTxn
    */
@@ -871,8 +872,8 @@ export const MetaService: GenService<{
     output: typeof CommitTxnResponseSchema;
   },
   /**
-   * Every change of a range from a revision on, in order, with none left out. OUT_OF_RANGE when they cannot all be had any
-   * more, because history was compacted: then read the range anew, and watch from the revision after that.
+   * Streams every change to a range from a revision onwards, in order. OUT_OF_RANGE if some were compacted: read the
+   * range again, and watch from the following revision.
    *
    * @generated from rpc cairn.v1.MetaService.WatchKeys
    */
@@ -882,7 +883,7 @@ export const MetaService: GenService<{
     output: typeof WatchKeysResponseSchema;
   },
   /**
-   * Forgets what was overwritten or deleted up to a revision.
+   * Discards overwritten and deleted values up to a revision.
    *
    * @generated from rpc cairn.v1.MetaService.CompactHistory
    */
@@ -892,7 +893,7 @@ export const MetaService: GenService<{
     output: typeof CompactHistoryResponseSchema;
   },
   /**
-   * Who leads, and how far the nodes are.
+   * Returns the leader and the replication progress.
    *
    * @generated from rpc cairn.v1.MetaService.GetMetaStatus
    */

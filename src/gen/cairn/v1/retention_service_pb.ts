@@ -19,7 +19,7 @@ export const file_cairn_v1_retention_service: GenFile = /*@__PURE__*/
  */
 export type HoldPartsRequest = Message<"cairn.v1.HoldPartsRequest"> & {
   /**
-   * No part is collected at all while this call goes on, also of those that nobody asks for. Backups need it.
+   * Holds every collectable blob, not only those that are looked up or stored. Backups use this.
    *
    * @generated from field: bool all = 1;
    */
@@ -70,14 +70,14 @@ export const ExtendLeaseRequestSchema: GenMessage<ExtendLeaseRequest> = /*@__PUR
  */
 export type ExtendLeaseResponse = Message<"cairn.v1.ExtendLeaseResponse"> & {
   /**
-   * In request order, each once. Parts count as missing, since they stay only as long as something needs them.
+   * In request order, without duplicates. Collectable blobs count as missing, because they cannot be leased.
    *
    * @generated from field: repeated zako.v1.digest.Digest missing = 1;
    */
   missing: Digest[];
 
   /**
-   * The other blobs stay at least until then, in milliseconds of Unix time. 0: until they are deleted.
+   * The lease expiry of the other blobs, in Unix milliseconds. 0: kept until deleted.
    *
    * @generated from field: int64 kept_until_ms = 2;
    */
@@ -96,14 +96,14 @@ export const ExtendLeaseResponseSchema: GenMessage<ExtendLeaseResponse> = /*@__P
  */
 export type CollectPartsRequest = Message<"cairn.v1.CollectPartsRequest"> & {
   /**
-   * Goes by the present metadata even if the store has seen another before, or the same with later changes.
+   * Trusts the current metadata even if it was replaced or rolled back since the store last saw it.
    *
    * @generated from field: bool trust_metadata = 1;
    */
   trustMetadata: boolean;
 
   /**
-   * From now on a cache may evict the blobs that 0.2.0 stored under their SHA-256, unless a root needs them.
+   * From now on, lets a cache evict unreferenced blobs that 0.2.0 stored under their SHA-256.
    *
    * @generated from field: bool evict_unclassified = 2;
    */
@@ -122,7 +122,7 @@ export const CollectPartsRequestSchema: GenMessage<CollectPartsRequest> = /*@__P
  */
 export type CollectPartsResponse = Message<"cairn.v1.CollectPartsResponse"> & {
   /**
-   * Blobs deleted so far, and the sum of their sizes.
+   * The number and total size of the blobs deleted so far.
    *
    * @generated from field: uint64 blob_count = 1;
    */
@@ -172,28 +172,26 @@ export const ExplainBlobRequestSchema: GenMessage<ExplainBlobRequest> = /*@__PUR
  */
 export type ExplainBlobResponse = Message<"cairn.v1.ExplainBlobResponse"> & {
   /**
-   * False for a blob that is not here.
-   *
    * @generated from field: bool present = 1;
    */
   present: boolean;
 
   /**
-   * It was stored under its own digest, and stays until it is deleted, or in a cache until it has not been used for long.
+   * The blob is standalone: it is kept until it is deleted or, in a cache, evicted.
    *
    * @generated from field: bool kept = 2;
    */
   kept: boolean;
 
   /**
-   * One of the things that need it, in words: `version 1 of the file "a.txt"`. Empty when nothing does.
+   * Describes one thing that references the blob, such as `version 1 of the file "a.txt"`. Empty if nothing does.
    *
    * @generated from field: string needed_by = 3;
    */
   neededBy: string;
 
   /**
-   * In a cache it stays at least until then, in milliseconds of Unix time. To ask prolongs it.
+   * In a cache, the lease expiry in Unix milliseconds. This call extends the lease.
    *
    * @generated from field: int64 kept_until_ms = 4;
    */
@@ -212,7 +210,7 @@ export const ExplainBlobResponseSchema: GenMessage<ExplainBlobResponse> = /*@__P
  */
 export type Pin = Message<"cairn.v1.Pin"> & {
   /**
-   * Without `/` and `@`, and no digest. Any number of pins may share a name.
+   * Must not contain `/` or `@`, or be a digest. Several pins may share a name.
    *
    * @generated from field: string name = 1;
    */
@@ -226,14 +224,14 @@ export type Pin = Message<"cairn.v1.Pin"> & {
   hash: Uint8Array;
 
   /**
-   * Found out by the server when the pin was added.
+   * Detected by the server when the pin was added.
    *
    * @generated from field: cairn.v1.PinnedKind kind = 3;
    */
   kind: PinnedKind;
 
   /**
-   * Milliseconds of Unix time.
+   * In Unix milliseconds.
    *
    * @generated from field: int64 added_at_ms = 4;
    */
@@ -276,7 +274,7 @@ export const AddPinRequestSchema: GenMessage<AddPinRequest> = /*@__PURE__*/
  */
 export type AddPinResponse = Message<"cairn.v1.AddPinResponse"> & {
   /**
-   * As it was, if it existed.
+   * The existing pin, if there already was one.
    *
    * @generated from field: cairn.v1.Pin pin = 1;
    */
@@ -295,7 +293,7 @@ export const AddPinResponseSchema: GenMessage<AddPinResponse> = /*@__PURE__*/
  */
 export type ListPinsRequest = Message<"cairn.v1.ListPinsRequest"> & {
   /**
-   * Only pins of this name, NOT_FOUND if there is none; empty for all.
+   * Lists only pins with this name; NOT_FOUND if there are none. Empty lists all.
    *
    * @generated from field: string name = 1;
    */
@@ -362,7 +360,7 @@ export type RemovePinsRequest = Message<"cairn.v1.RemovePinsRequest"> & {
   name: string;
 
   /**
-   * Of this pin alone; empty for all of the name.
+   * Removes only the pin of this hash. Empty removes all pins with the name.
    *
    * @generated from field: bytes hash = 2;
    */
@@ -394,7 +392,7 @@ export const RemovePinsResponseSchema: GenMessage<RemovePinsResponse> = /*@__PUR
  */
 export type ListNotesRequest = Message<"cairn.v1.ListNotesRequest"> & {
   /**
-   * The list begins behind this key; empty: with the first one.
+   * Starts after this key. Empty: at the first record.
    *
    * @generated from field: bytes after = 1;
    */
@@ -413,7 +411,7 @@ export const ListNotesRequestSchema: GenMessage<ListNotesRequest> = /*@__PURE__*
  */
 export type ListNotesResponse = Message<"cairn.v1.ListNotesResponse"> & {
   /**
-   * In order of their keys. Empty when there are no more.
+   * In key order. Empty if the listing is complete.
    *
    * @generated from field: repeated cairn.v1.ListNotesResponse.Note notes = 1;
    */
@@ -428,7 +426,7 @@ export const ListNotesResponseSchema: GenMessage<ListNotesResponse> = /*@__PURE_
   messageDesc(file_cairn_v1_retention_service, 16);
 
 /**
- * docs/FORMATS.md has the bytes of both.
+ * A key record. docs/reference/formats.md describes its encoding.
  *
  * @generated from message cairn.v1.ListNotesResponse.Note
  */
@@ -523,7 +521,7 @@ export const MeasureNamesRequestSchema: GenMessage<MeasureNamesRequest> = /*@__P
   messageDesc(file_cairn_v1_retention_service, 21);
 
 /**
- * Those that reach the most bytes come first.
+ * Names are sorted by `blob_bytes`, largest first.
  *
  * @generated from message cairn.v1.MeasureNamesResponse
  */
@@ -534,7 +532,7 @@ export type MeasureNamesResponse = Message<"cairn.v1.MeasureNamesResponse"> & {
   names: MeasureNamesResponse_Name[];
 
   /**
-   * Of all blobs that any name reaches, each counted once. Only in the last message.
+   * The total size of the distinct blobs reachable from any name. Only in the last message.
    *
    * @generated from field: uint64 total_bytes = 2;
    */
@@ -565,14 +563,14 @@ export type MeasureNamesResponse_Name = Message<"cairn.v1.MeasureNamesResponse.N
   name: string;
 
   /**
-   * Of all blobs that the name reaches, each counted once.
+   * The total size of the distinct blobs reachable from this name.
    *
    * @generated from field: uint64 blob_bytes = 3;
    */
   blobBytes: bigint;
 
   /**
-   * Of those that no other name reaches.
+   * The total size of the blobs reachable from this name only.
    *
    * @generated from field: uint64 alone_bytes = 4;
    */
@@ -618,7 +616,7 @@ export enum MeasureNamesResponse_Name_Kind {
   BLOCKS = 4,
 
   /**
-   * A stream that is over; its name is the key.
+   * A stopped stream; its name is the key.
    *
    * @generated from enum value: KIND_STREAM = 5;
    */
@@ -639,8 +637,6 @@ export const MeasureNamesResponse_Name_KindSchema: GenEnum<MeasureNamesResponse_
   enumDesc(file_cairn_v1_retention_service, 22, 0, 0);
 
 /**
- * What was pinned.
- *
  * @generated from enum cairn.v1.PinnedKind
  */
 export enum PinnedKind {
@@ -676,16 +672,19 @@ export const PinnedKindSchema: GenEnum<PinnedKind> = /*@__PURE__*/
   enumDesc(file_cairn_v1_retention_service, 0);
 
 /**
- * What is kept, and why. Chunks and manifests of files are parts: they go when nothing needs them any more. So are blobs that
- * clients store as parts, because a tree or a pin will need them.
+ * Garbage collection, holds, leases and pins.
+ *
+ * In the names below, a "part" is a collectable blob, which is garbage-collected once nothing references it. File
+ * chunks and manifests are collectable, and so are blobs that clients store for a tree or pin. Other blobs are
+ * standalone. A `Note` is a key record.
  *
  * @generated from service cairn.v1.RetentionService
  */
 export const RetentionService: GenService<{
   /**
-   * Parts that are found or stored with `as_parts` while this call goes on are not collected before it ends. Whoever is going to
-   * give a tree a name calls it first, waits for the first message, and ends the call when the tree has its name. An empty
-   * message comes every second.
+   * A hold: a temporary GC pin. Collectable blobs that are looked up or stored with `as_parts` during this call are not
+   * collected before it ends. To name a tree, start this call, wait for the first message, and end the call once the
+   * tree is named. Sends an empty keepalive every second.
    *
    * @generated from rpc cairn.v1.RetentionService.HoldParts
    */
@@ -695,7 +694,7 @@ export const RetentionService: GenService<{
     output: typeof HoldPartsResponseSchema;
   },
   /**
-   * In a cache, prolongs the time that blobs stay, and tells which are missing.
+   * Extends the leases of blobs in a cache, and reports which are missing.
    *
    * @generated from rpc cairn.v1.RetentionService.ExtendLease
    */
@@ -705,8 +704,8 @@ export const RetentionService: GenService<{
     output: typeof ExtendLeaseResponseSchema;
   },
   /**
-   * Deletes all parts that nothing needs, and tells once a second how far it has come. The server does the same by itself, slowly.
-   * FAILED_PRECONDITION when it cannot be found out what is needed.
+   * Runs garbage collection now, and reports progress every second. The server also collects in the background, more
+   * slowly. FAILED_PRECONDITION if it cannot determine which blobs are referenced.
    *
    * @generated from rpc cairn.v1.RetentionService.CollectParts
    */
@@ -716,7 +715,7 @@ export const RetentionService: GenService<{
     output: typeof CollectPartsResponseSchema;
   },
   /**
-   * What keeps a blob from being deleted.
+   * Explains why a blob is retained.
    *
    * @generated from rpc cairn.v1.RetentionService.ExplainBlob
    */
@@ -726,7 +725,7 @@ export const RetentionService: GenService<{
     output: typeof ExplainBlobResponseSchema;
   },
   /**
-   * What files, named trees and pins cost. Looks through all of them: until that is done, an empty message comes every second.
+   * Returns the storage used by each name. Sends an empty keepalive every second while it scans all names.
    *
    * @generated from rpc cairn.v1.RetentionService.MeasureNames
    */
@@ -736,8 +735,8 @@ export const RetentionService: GenService<{
     output: typeof MeasureNamesResponseSchema;
   },
   /**
-   * Keeps a blob until the pin is removed, with all that it reaches if it is the root of a tree or of a file's manifest.
-   * FAILED_PRECONDITION or ABORTED when some of that is missing here.
+   * Protects a blob from deletion until the pin is removed. Pinning the root of a tree or file manifest protects
+   * everything reachable from it. FAILED_PRECONDITION or ABORTED if any of that is missing.
    *
    * @generated from rpc cairn.v1.RetentionService.AddPin
    */
@@ -747,7 +746,7 @@ export const RetentionService: GenService<{
     output: typeof AddPinResponseSchema;
   },
   /**
-   * Lists pins in order of names and digests.
+   * Lists pins, sorted by name and digest.
    *
    * @generated from rpc cairn.v1.RetentionService.ListPins
    */
@@ -757,7 +756,7 @@ export const RetentionService: GenService<{
     output: typeof ListPinsResponseSchema;
   },
   /**
-   * Removes one pin, or all pins of a name. Blobs that were stored by themselves stay.
+   * Removes one pin, or all pins with a name. Standalone blobs are not deleted.
    *
    * @generated from rpc cairn.v1.RetentionService.RemovePins
    */
@@ -767,7 +766,7 @@ export const RetentionService: GenService<{
     output: typeof RemovePinsResponseSchema;
   },
   /**
-   * What is noted beside the blobs: their other names, and keys that build tools have given them. For backups.
+   * Lists the key records (aliases and cache keys of blobs), for backups.
    *
    * @generated from rpc cairn.v1.RetentionService.ListNotes
    */
@@ -777,7 +776,7 @@ export const RetentionService: GenService<{
     output: typeof ListNotesResponseSchema;
   },
   /**
-   * Adds notes that ListNotes has returned, here or on another server. An alias that exists stays, and so does a later value of a key.
+   * Restores key records that ListNotes returned, from any server. Existing aliases and newer values are kept.
    *
    * @generated from rpc cairn.v1.RetentionService.WriteNotes
    */
@@ -787,7 +786,7 @@ export const RetentionService: GenService<{
     output: typeof WriteNotesResponseSchema;
   },
   /**
-   * FAILED_PRECONDITION while the metadata is not trusted, because it has gone back in time or was replaced.
+   * FAILED_PRECONDITION while the server distrusts its metadata because it was rolled back or replaced.
    *
    * @generated from rpc cairn.v1.RetentionService.CheckMetadata
    */

@@ -34,29 +34,29 @@ export const GetScrubStateRequestSchema: GenMessage<GetScrubStateRequest> = /*@_
  */
 export type GetScrubStateResponse = Message<"cairn.v1.GetScrubStateResponse"> & {
   /**
-   * The bytes of every blob were right at this time or later, but for those counted below. Milliseconds of Unix time; 0 before
-   * all blobs were read once.
+   * Every blob, except those counted below, was verified at or after this time, in Unix milliseconds. 0 until the first
+   * full pass ends.
    *
    * @generated from field: int64 checked_since_ms = 1;
    */
   checkedSinceMs: bigint;
 
   /**
-   * How much of the store was read at least once.
+   * The percentage of the store that has been verified at least once.
    *
    * @generated from field: uint32 checked_percent = 2;
    */
   checkedPercent: number;
 
   /**
-   * Blobs that are damaged. They count as missing until they are stored again.
+   * Damaged blobs count as missing until they are stored again.
    *
    * @generated from field: uint64 damaged_count = 3;
    */
   damagedCount: bigint;
 
   /**
-   * Blobs that the disk could not read when they were last looked at.
+   * Blobs that the disk failed to read at their last check.
    *
    * @generated from field: uint64 unreadable_count = 4;
    */
@@ -88,7 +88,7 @@ export const CheckBlobsRequestSchema: GenMessage<CheckBlobsRequest> = /*@__PURE_
  */
 export type CheckBlobsResponse = Message<"cairn.v1.CheckBlobsResponse"> & {
   /**
-   * What was read so far, and how much there is to read, about.
+   * The blobs and bytes read so far, and the approximate total.
    *
    * @generated from field: uint64 blob_count = 1;
    */
@@ -142,14 +142,14 @@ export type ListDamagedBlobsResponse = Message<"cairn.v1.ListDamagedBlobsRespons
   digest?: Digest | undefined;
 
   /**
-   * The bytes that cannot be read, at most 100 stretches. None where all can, and are not those of the digest.
+   * The unreadable ranges, at most 100. Empty if the blob is readable but does not match its digest.
    *
    * @generated from field: repeated zako.v1.range.BlobRange damaged = 2;
    */
   damaged: BlobRange[];
 
   /**
-   * One of the things that need the blob, in words: `version 1 of the file "a.txt"`. Empty when nothing does.
+   * Describes one thing that references the blob, such as `version 1 of the file "a.txt"`. Empty if nothing does.
    *
    * @generated from field: string needed_by = 3;
    */
@@ -164,13 +164,13 @@ export const ListDamagedBlobsResponseSchema: GenMessage<ListDamagedBlobsResponse
   messageDesc(file_cairn_v1_scrub_service, 5);
 
 /**
- * The look at old blobs: the server reads each again every few weeks, so that damage is found before somebody needs the blob.
+ * Scrubbing. The server rereads every blob every few weeks, to find damage before a client needs the blob.
  *
  * @generated from service cairn.v1.ScrubService
  */
 export const ScrubService: GenService<{
   /**
-   * How far it has come, and what is wrong.
+   * Returns the scrubbing progress and the damage found.
    *
    * @generated from rpc cairn.v1.ScrubService.GetScrubState
    */
@@ -180,7 +180,7 @@ export const ScrubService: GenService<{
     output: typeof GetScrubStateResponseSchema;
   },
   /**
-   * Reads all blobs now, as fast as it can, and tells once a second how far it has come.
+   * Scrubs all blobs now, at full speed, and reports progress every second.
    *
    * @generated from rpc cairn.v1.ScrubService.CheckBlobs
    */
@@ -190,7 +190,7 @@ export const ScrubService: GenService<{
     output: typeof CheckBlobsResponseSchema;
   },
   /**
-   * The blobs that are known to be damaged, in order of hash. Reads them to find out which of their bytes are.
+   * Lists the blobs known to be damaged, in hash order. Reads each to locate the damaged ranges.
    *
    * @generated from rpc cairn.v1.ScrubService.ListDamagedBlobs
    */

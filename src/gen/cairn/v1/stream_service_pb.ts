@@ -22,7 +22,7 @@ export type StreamRecord = Message<"cairn.v1.StreamRecord"> & {
   type: StreamRecord_Type;
 
   /**
-   * Whatever the publisher says; by default when the server got it, in milliseconds of Unix time.
+   * Set by the publisher. Defaults to the time when the server received the record, in Unix milliseconds.
    *
    * @generated from field: optional int64 timestamp_ms = 2;
    */
@@ -36,7 +36,7 @@ export type StreamRecord = Message<"cairn.v1.StreamRecord"> & {
   data: Uint8Array;
 
   /**
-   * Where its bytes begin in the stream. Set by the server.
+   * The record's byte offset in the stream. Set by the server.
    *
    * @generated from field: uint64 offset = 4;
    */
@@ -67,7 +67,7 @@ export enum StreamRecord_Type {
   DATA = 1,
 
   /**
-   * What readers need before anything else, such as the header of a video. Who joins at the end first gets the latest.
+   * Data that readers need first, such as a video header. A reader that joins at the end first gets the latest one.
    *
    * @generated from enum value: TYPE_METADATA = 2;
    */
@@ -81,7 +81,7 @@ export const StreamRecord_TypeSchema: GenEnum<StreamRecord_Type> = /*@__PURE__*/
   enumDesc(file_cairn_v1_stream_service, 0, 0);
 
 /**
- * Only the first message of a call needs more than records.
+ * After the first message of a call, only `records` is needed.
  *
  * @generated from message cairn.v1.PublishRequest
  */
@@ -92,14 +92,14 @@ export type PublishRequest = Message<"cairn.v1.PublishRequest"> & {
   streamKey: string;
 
   /**
-   * Goes on with this stream, and begins none: `failed_precondition` if it is over, `not_found` if there is no such stream.
+   * Resumes this stream instead of starting one. `failed_precondition` if it is stopped, `not_found` if it is unknown.
    *
    * @generated from field: string stream_id = 2;
    */
   streamId: string;
 
   /**
-   * Of the whole stream, for those who read it over HTTP. Only where a stream begins.
+   * The Content-Type for HTTP readers. Applies only when the call starts the stream.
    *
    * @generated from field: string content_type = 3;
    */
@@ -111,8 +111,8 @@ export type PublishRequest = Message<"cairn.v1.PublishRequest"> & {
   records: StreamRecord[];
 
   /**
-   * What the publisher calls itself, in at most 64 bytes, in each of its calls. With a stream_id it goes on only if nobody else has
-   * written to the stream since it did, and `conflict` otherwise: so who was cut off never takes the stream back.
+   * The publisher's id, at most 64 bytes, the same in all its calls. With `stream_id`, the call fails with `conflict`
+   * if another publisher has written since. This fences a disconnected publisher that has been replaced.
    *
    * @generated from field: string publisher_id = 5;
    */
@@ -131,14 +131,14 @@ export const PublishRequestSchema: GenMessage<PublishRequest> = /*@__PURE__*/
  */
 export type PublishResponse = Message<"cairn.v1.PublishResponse"> & {
   /**
-   * Another one for each stream, also under the same key.
+   * Unique per stream, even if a key is reused.
    *
    * @generated from field: string stream_id = 1;
    */
   streamId: string;
 
   /**
-   * What lies before it is durable. It is always where a record ends.
+   * Everything before this offset is durable. Always a record boundary.
    *
    * @generated from field: uint64 end_offset = 2;
    */
@@ -179,7 +179,7 @@ export type AppendRecordsRequest = Message<"cairn.v1.AppendRecordsRequest"> & {
   records: StreamRecord[];
 
   /**
-   * Appends only if the stream ends here, `conflict` otherwise: a call that is repeated stores nothing twice.
+   * Appends only if the stream ends at this offset, and fails with `conflict` otherwise. This makes retries safe.
    *
    * @generated from field: optional uint64 at_offset = 5;
    */
@@ -225,14 +225,14 @@ export type SubscribeRequest = Message<"cairn.v1.SubscribeRequest"> & {
   streamKey: string;
 
   /**
-   * `not_found` if the key has another stream by now.
+   * `not_found` if the key now belongs to a different stream.
    *
    * @generated from field: string stream_id = 2;
    */
   streamId: string;
 
   /**
-   * Where to begin; inside a record, with the rest of it. Absent: with the latest metadata, and then what comes from now on.
+   * The offset to start at, which may be inside a record. Absent: the latest metadata record, then only new records.
    *
    * @generated from field: optional uint64 from_offset = 3;
    */
@@ -256,14 +256,14 @@ export type SubscribeResponse = Message<"cairn.v1.SubscribeResponse"> & {
   records: StreamRecord[];
 
   /**
-   * Where the next records begin: who is cut off goes on there.
+   * The offset of the next record, to resume from after a disconnect.
    *
    * @generated from field: uint64 next_offset = 2;
    */
   nextOffset: bigint;
 
   /**
-   * Only in the first response, which comes at once. Its records are the latest metadata, for those who begin now.
+   * Only in the first response, which is immediate. Without `from_offset`, its records are the latest metadata.
    *
    * @generated from field: string stream_id = 3;
    */
@@ -304,7 +304,7 @@ export type GetStreamStatusResponse = Message<"cairn.v1.GetStreamStatusResponse"
   isLive: boolean;
 
   /**
-   * The node that got the latest records.
+   * The node that received the latest records.
    *
    * @generated from field: string primary_node_id = 2;
    */
@@ -316,7 +316,7 @@ export type GetStreamStatusResponse = Message<"cairn.v1.GetStreamStatusResponse"
   stats?: StreamStats | undefined;
 
   /**
-   * When it began, in milliseconds of Unix time.
+   * The start time, in Unix milliseconds.
    *
    * @generated from field: int64 start_ms = 4;
    */
@@ -340,7 +340,7 @@ export type GetStreamStatusResponse = Message<"cairn.v1.GetStreamStatusResponse"
   contentType: string;
 
   /**
-   * BLAKE3 of the whole stream. Empty until its blob has been made, which begins when the stream is over.
+   * The BLAKE3 hash of the whole stream. Empty until its blob has been created, after the stream is stopped.
    *
    * @generated from field: bytes blake3 = 8;
    */
@@ -364,14 +364,14 @@ export const GetStreamStatusResponseSchema: GenMessage<GetStreamStatusResponse> 
  */
 export type StreamStats = Message<"cairn.v1.StreamStats"> & {
   /**
-   * Bits a second in the last seconds.
+   * The recent rate, in bits per second.
    *
    * @generated from field: int64 bitrate = 1;
    */
   bitrate: bigint;
 
   /**
-   * Who follows it now, on all nodes; in a list, at the node that answers.
+   * The current readers on all nodes. In ListStreams, only those on the responding node.
    *
    * @generated from field: int32 viewer_count = 2;
    */
@@ -455,7 +455,7 @@ export type StopStreamRequest = Message<"cairn.v1.StopStreamRequest"> & {
   streamKey: string;
 
   /**
-   * Answers when the blob has been made of it, too.
+   * Also waits until the stream has been stored as a blob.
    *
    * @generated from field: bool wait_for_blob = 2;
    */
@@ -517,16 +517,16 @@ export const DeleteStreamResponseSchema: GenMessage<DeleteStreamResponse> = /*@_
   messageDesc(file_cairn_v1_stream_service, 15);
 
 /**
- * Live streams: records that are appended under a key while others read them. A stream is the bytes of its records, one after the
- * other, and when it is over it is a blob. Any node publishes and sends any stream.
+ * Live streams: records that are appended under a key while others read them. A stream's content is the concatenation
+ * of its records, and becomes a blob when the stream is stopped. Any node can serve any stream.
  *
  * @generated from service cairn.v1.StreamService
  */
 export const StreamService: GenService<{
   /**
-   * Begins a stream, or goes on with a live one, from then on in place of whoever published it before. The first message says which;
-   * it may have records, as all later ones do. The first answer comes at once, the others as records become durable. The end of the
-   * call does not end the stream: StopStream does, and whoever was cut off goes on where the first answer of the next call says.
+   * Starts a stream, or takes over a live one from its previous publisher. The first message identifies the stream; any
+   * message may carry records. The first response is immediate, and later ones follow as records become durable. Only
+   * StopStream ends the stream. After a disconnect, call again and resume at the offset in the first response.
    *
    * @generated from rpc cairn.v1.StreamService.Publish
    */
@@ -536,7 +536,7 @@ export const StreamService: GenService<{
     output: typeof PublishResponseSchema;
   },
   /**
-   * Publish for callers that cannot send streams.
+   * Like Publish, for callers that cannot stream requests.
    *
    * @generated from rpc cairn.v1.StreamService.AppendRecords
    */
@@ -546,7 +546,8 @@ export const StreamService: GenService<{
     output: typeof AppendRecordsResponseSchema;
   },
   /**
-   * Records that are there, then those that come, until the stream is over. `unavailable` when the node stops; others go on.
+   * Streams existing records and then new ones, until the stream is stopped. `unavailable` if the node shuts down;
+   * resume on another.
    *
    * @generated from rpc cairn.v1.StreamService.Subscribe
    */
@@ -564,7 +565,7 @@ export const StreamService: GenService<{
     output: typeof GetStreamStatusResponseSchema;
   },
   /**
-   * By key.
+   * Lists the streams by key.
    *
    * @generated from rpc cairn.v1.StreamService.ListStreams
    */
@@ -574,7 +575,7 @@ export const StreamService: GenService<{
     output: typeof ListStreamsResponseSchema;
   },
   /**
-   * Ends a stream. A stream that is over stays as it is.
+   * Stops a stream. Idempotent.
    *
    * @generated from rpc cairn.v1.StreamService.StopStream
    */
@@ -584,7 +585,7 @@ export const StreamService: GenService<{
     output: typeof StopStreamResponseSchema;
   },
   /**
-   * Removes a stream, which ends if it is live, and its blob, unless something else needs that.
+   * Deletes a stream, stopping it first if it is live, and its blob unless that is referenced.
    *
    * @generated from rpc cairn.v1.StreamService.DeleteStream
    */

@@ -17,21 +17,21 @@ export const file_cairn_v1_tree: GenFile = /*@__PURE__*/
   fileDesc("ChNjYWlybi92MS90cmVlLnByb3RvEghjYWlybi52MSJTCgRUcmVlEigKBWl0ZW1zGAEgAygLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtEiEKBXBhcnRzGAIgAygLMhIuY2Fpcm4udjEuVHJlZVBhcnQibAoIVHJlZVBhcnQSJAoEbm9kZRgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBISCgpmaXJzdF9wYXRoGAIgASgJEhIKCml0ZW1fY291bnQYAyABKAQSEgoKZmlsZV9ieXRlcxgEIAEoBEIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest, file_zako_v1_fs_fs]);
 
 /**
- * One node of a directory tree, stored as a blob in exactly one encoding (docs/FORMATS.md). A small tree is one leaf; a
- * larger one is branches over leaves. The digest of the root names the whole tree.
+ * One node of a directory tree, stored as a blob in a canonical encoding (docs/reference/formats.md). A small tree is
+ * one leaf; a larger one has branches above its leaves. The root's digest identifies the tree.
  *
  * @generated from message cairn.v1.Tree
  */
 export type Tree = Message<"cairn.v1.Tree"> & {
   /**
-   * A leaf's entries, ordered by the bytes of their paths, each path once. Directories that hold something are implied.
+   * A leaf's entries, sorted bytewise by path, without duplicates. Non-empty directories are implied.
    *
    * @generated from field: repeated zako.v1.fs.VirtualFsItem items = 1;
    */
   items: VirtualFsItem[];
 
   /**
-   * A branch's children, in order. A node has items or parts, never both.
+   * A branch's children, in order. A node has `items` or `parts`, never both.
    *
    * @generated from field: repeated cairn.v1.TreePart parts = 2;
    */
@@ -59,21 +59,21 @@ export type TreePart = Message<"cairn.v1.TreePart"> & {
   node?: Digest | undefined;
 
   /**
-   * Path of the first entry below it.
+   * The path of the subtree's first entry.
    *
    * @generated from field: string first_path = 2;
    */
   firstPath: string;
 
   /**
-   * Entries below it.
+   * The number of entries in the subtree.
    *
    * @generated from field: uint64 item_count = 3;
    */
   itemCount: bigint;
 
   /**
-   * Sum of the sizes of the files below it, equal files counted as often as they appear.
+   * The total size of the subtree's files, including duplicates.
    *
    * @generated from field: uint64 file_bytes = 4;
    */

@@ -40,14 +40,14 @@ export const StatTreeRequestSchema: GenMessage<StatTreeRequest> = /*@__PURE__*/
  */
 export type StatTreeResponse = Message<"cairn.v1.StatTreeResponse"> & {
   /**
-   * Files, links and empty directories.
+   * The number of files, symlinks and empty directories.
    *
    * @generated from field: uint64 item_count = 1;
    */
   itemCount: bigint;
 
   /**
-   * Sum of the sizes of all files, equal files counted as often as they appear.
+   * The total size of all files, including duplicates.
    *
    * @generated from field: uint64 file_bytes = 2;
    */
@@ -106,7 +106,7 @@ export const ListTreeRequestSchema: GenMessage<ListTreeRequest> = /*@__PURE__*/
  */
 export type ListTreeResponse = Message<"cairn.v1.ListTreeResponse"> & {
   /**
-   * Fewer than page_size where more would exceed 3 MiB.
+   * Fewer than `page_size` if more would exceed 3 MiB.
    *
    * @generated from field: repeated zako.v1.fs.VirtualFsItem items = 1;
    */
@@ -120,7 +120,7 @@ export type ListTreeResponse = Message<"cairn.v1.ListTreeResponse"> & {
   nextPageToken: string;
 
   /**
-   * Entries of the whole tree.
+   * The number of entries in the whole tree.
    *
    * @generated from field: int64 total_count = 3;
    */
@@ -205,14 +205,14 @@ export const DiffTreesResponseSchema: GenMessage<DiffTreesResponse> = /*@__PURE_
  */
 export type DiffTreesResponse_Change = Message<"cairn.v1.DiffTreesResponse.Change"> & {
   /**
-   * Absent when the path is new.
+   * Absent if the path was added.
    *
    * @generated from field: zako.v1.fs.VirtualFsItem old_item = 1;
    */
   oldItem?: VirtualFsItem | undefined;
 
   /**
-   * Absent when the path is gone.
+   * Absent if the path was deleted.
    *
    * @generated from field: zako.v1.fs.VirtualFsItem new_item = 2;
    */
@@ -238,7 +238,7 @@ export type CheckTreeRequest = Message<"cairn.v1.CheckTreeRequest"> & {
   tree: Uint8Array;
 
   /**
-   * Parts are not missing. They may go when the last name of the tree does.
+   * Collectable blobs count as present. They can be collected once the tree's last name is deleted.
    *
    * @generated from field: bool as_parts = 2;
    */
@@ -257,14 +257,14 @@ export const CheckTreeRequestSchema: GenMessage<CheckTreeRequest> = /*@__PURE__*
  */
 export type CheckTreeResponse = Message<"cairn.v1.CheckTreeResponse"> & {
   /**
-   * Whether every node and every file of the tree is here.
+   * True if the server has every node and file of the tree.
    *
    * @generated from field: bool complete = 1;
    */
   complete: boolean;
 
   /**
-   * Some of what is missing, at most 1,000. What lies below a missing node is not known.
+   * Up to 1,000 of the missing blobs. The descendants of a missing node cannot be checked.
    *
    * @generated from field: repeated zako.v1.digest.Digest missing = 2;
    */
@@ -279,20 +279,20 @@ export const CheckTreeResponseSchema: GenMessage<CheckTreeResponse> = /*@__PURE_
   messageDesc(file_cairn_v1_tree_service, 7);
 
 /**
- * A tree that was given a name.
+ * One version of a named tree.
  *
  * @generated from message cairn.v1.NamedTree
  */
 export type NamedTree = Message<"cairn.v1.NamedTree"> & {
   /**
-   * Without `/` and `@`, and no digest.
+   * Must not contain `/` or `@`, or be a digest.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * From 1 on.
+   * Starts at 1.
    *
    * @generated from field: uint64 version = 2;
    */
@@ -306,28 +306,28 @@ export type NamedTree = Message<"cairn.v1.NamedTree"> & {
   tree: Uint8Array;
 
   /**
-   * Milliseconds of Unix time.
+   * In Unix milliseconds.
    *
    * @generated from field: int64 stored_at_ms = 4;
    */
   storedAtMs: bigint;
 
   /**
-   * The machine that it came from; empty when that was not said.
+   * The host that the tree came from, or empty if none was given.
    *
    * @generated from field: string host = 5;
    */
   host: string;
 
   /**
-   * Files, links and empty directories.
+   * The number of files, symlinks and empty directories.
    *
    * @generated from field: uint64 item_count = 6;
    */
   itemCount: bigint;
 
   /**
-   * Sum of the sizes of all files.
+   * The total size of all files.
    *
    * @generated from field: uint64 file_bytes = 7;
    */
@@ -358,14 +358,14 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
   tree: Uint8Array;
 
   /**
-   * The machine that it comes from, for people; may be empty.
+   * The host that the tree comes from. Optional and informational.
    *
    * @generated from field: string host = 3;
    */
   host: string;
 
   /**
-   * The version that must be the newest, or 0: the name must be new. FAILED_PRECONDITION otherwise.
+   * Compare-and-swap: FAILED_PRECONDITION unless this is the latest version. 0 requires a new name.
    *
    * @generated from field: optional uint64 expected_version = 4;
    */
@@ -384,7 +384,7 @@ export const SetNamedTreeRequestSchema: GenMessage<SetNamedTreeRequest> = /*@__P
  */
 export type SetNamedTreeResponse = Message<"cairn.v1.SetNamedTreeResponse"> & {
   /**
-   * The newest version. The tree that the name has already makes no new one.
+   * The latest version. No version is added if the name already had this tree.
    *
    * @generated from field: cairn.v1.NamedTree tree = 1;
    */
@@ -403,7 +403,7 @@ export const SetNamedTreeResponseSchema: GenMessage<SetNamedTreeResponse> = /*@_
  */
 export type GetNamedTreeRequest = Message<"cairn.v1.GetNamedTreeRequest"> & {
   /**
-   * `docs`: its newest version. `docs@3`: the third. `docs@2026-01-05`: the newest at the end of that day, UTC.
+   * `docs` is the latest version, `docs@3` the third, and `docs@2026-01-05` the latest at the end of that UTC day.
    *
    * @generated from field: string name = 1;
    */
@@ -554,7 +554,7 @@ export const ListTreeVersionsResponseSchema: GenMessage<ListTreeVersionsResponse
  */
 export type DeleteNamedTreeRequest = Message<"cairn.v1.DeleteNamedTreeRequest"> & {
   /**
-   * `docs` with all its versions, or `docs@3` alone.
+   * `docs` deletes all versions, `docs@3` only that one.
    *
    * @generated from field: string name = 1;
    */
@@ -582,8 +582,8 @@ export const DeleteNamedTreeResponseSchema: GenMessage<DeleteNamedTreeResponse> 
   messageDesc(file_cairn_v1_tree_service, 18);
 
 /**
- * A version stays if one of the rules keeps it; 0 is no rule. Days, weeks and months are those of UTC, and those without a version
- * do not count.
+ * A version is kept if any rule keeps it; 0 disables a rule. Days, weeks and months are in UTC, and those without a
+ * version are not counted.
  *
  * @generated from message cairn.v1.PruneNamedTreeRequest
  */
@@ -594,21 +594,21 @@ export type PruneNamedTreeRequest = Message<"cairn.v1.PruneNamedTreeRequest"> & 
   name: string;
 
   /**
-   * So many of the newest versions.
+   * Keeps this many of the latest versions.
    *
    * @generated from field: uint64 keep_last = 2;
    */
   keepLast: bigint;
 
   /**
-   * The newest version of each of so many days.
+   * Keeps the last version of each of this many days.
    *
    * @generated from field: uint64 keep_daily = 3;
    */
   keepDaily: bigint;
 
   /**
-   * The same for weeks, which begin on Monday.
+   * Likewise for weeks, which start on Monday.
    *
    * @generated from field: uint64 keep_weekly = 4;
    */
@@ -620,7 +620,7 @@ export type PruneNamedTreeRequest = Message<"cairn.v1.PruneNamedTreeRequest"> & 
   keepMonthly: bigint;
 
   /**
-   * Removes nothing, and tells what would be removed.
+   * Reports what would be removed, without removing it.
    *
    * @generated from field: bool dry_run = 6;
    */
@@ -646,14 +646,14 @@ export const PruneNamedTreeRequestSchema: GenMessage<PruneNamedTreeRequest> = /*
  */
 export type PruneNamedTreeResponse = Message<"cairn.v1.PruneNamedTreeResponse"> & {
   /**
-   * The newest first, at most 100.
+   * The removed versions, newest first, at most 100.
    *
    * @generated from field: repeated cairn.v1.NamedTree trees = 1;
    */
   trees: NamedTree[];
 
   /**
-   * Empty when that was all. Otherwise there may be more to remove, which takes another call.
+   * Empty when pruning is complete. Otherwise call again to continue.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -668,13 +668,13 @@ export const PruneNamedTreeResponseSchema: GenMessage<PruneNamedTreeResponse> = 
   messageDesc(file_cairn_v1_tree_service, 20);
 
 /**
- * Directory trees, looked into where they are stored, and their names.
+ * Server-side inspection of directory trees, and named trees.
  *
  * @generated from service cairn.v1.TreeService
  */
 export const TreeService: GenService<{
   /**
-   * How much a tree holds.
+   * Returns a tree's entry count and total size.
    *
    * @generated from rpc cairn.v1.TreeService.StatTree
    */
@@ -684,7 +684,7 @@ export const TreeService: GenService<{
     output: typeof StatTreeResponseSchema;
   },
   /**
-   * Entries in order of path.
+   * Lists entries in path order.
    *
    * @generated from rpc cairn.v1.TreeService.ListTree
    */
@@ -694,7 +694,7 @@ export const TreeService: GenService<{
     output: typeof ListTreeResponseSchema;
   },
   /**
-   * What two trees do not have in common, in order of path. Nodes that both share are not read.
+   * Lists the differences between two trees in path order. Shared subtrees are not read.
    *
    * @generated from rpc cairn.v1.TreeService.DiffTrees
    */
@@ -704,7 +704,7 @@ export const TreeService: GenService<{
     output: typeof DiffTreesResponseSchema;
   },
   /**
-   * Which blobs of a tree are missing here, its own nodes included?
+   * Reports which of a tree's blobs are missing, including its nodes.
    *
    * @generated from rpc cairn.v1.TreeService.CheckTree
    */
@@ -714,7 +714,7 @@ export const TreeService: GenService<{
     output: typeof CheckTreeResponseSchema;
   },
   /**
-   * Gives a tree a name, or a name its next version. FAILED_PRECONDITION when a blob of the tree is missing here.
+   * Stores a tree as the next version of a name. FAILED_PRECONDITION if a blob of the tree is missing.
    *
    * @generated from rpc cairn.v1.TreeService.SetNamedTree
    */
@@ -724,7 +724,7 @@ export const TreeService: GenService<{
     output: typeof SetNamedTreeResponseSchema;
   },
   /**
-   * Which tree has a name, or had it.
+   * Resolves a name to its latest or an earlier version.
    *
    * @generated from rpc cairn.v1.TreeService.GetNamedTree
    */
@@ -734,7 +734,7 @@ export const TreeService: GenService<{
     output: typeof GetNamedTreeResponseSchema;
   },
   /**
-   * Lists names in order, each with its newest version.
+   * Lists the names in order, each with its latest version.
    *
    * @generated from rpc cairn.v1.TreeService.ListNamedTrees
    */
@@ -744,7 +744,7 @@ export const TreeService: GenService<{
     output: typeof ListNamedTreesResponseSchema;
   },
   /**
-   * Lists the versions of one name, the newest first.
+   * Lists the versions of one name, newest first.
    *
    * @generated from rpc cairn.v1.TreeService.ListTreeVersions
    */
@@ -754,7 +754,7 @@ export const TreeService: GenService<{
     output: typeof ListTreeVersionsResponseSchema;
   },
   /**
-   * Removes a name, or one of its versions. Parts go that nothing else needs; blobs that were stored by themselves stay.
+   * Removes a name or one of its versions. Unreferenced collectable blobs are then deleted; standalone blobs are kept.
    *
    * @generated from rpc cairn.v1.TreeService.DeleteNamedTree
    */
@@ -764,8 +764,8 @@ export const TreeService: GenService<{
     output: typeof DeleteNamedTreeResponseSchema;
   },
   /**
-   * Removes versions of a name that no rule keeps, as DeleteNamedTree does, and tells them. The newest version always stays.
-   * INVALID_ARGUMENT without a rule.
+   * Removes the versions that no rule keeps, as DeleteNamedTree does, and returns them. The latest version is always
+   * kept. INVALID_ARGUMENT without a rule.
    *
    * @generated from rpc cairn.v1.TreeService.PruneNamedTree
    */

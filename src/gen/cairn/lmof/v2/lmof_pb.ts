@@ -13,7 +13,7 @@ export const file_cairn_lmof_v2_lmof: GenFile = /*@__PURE__*/
   fileDesc("ChhjYWlybi9sbW9mL3YyL2xtb2YucHJvdG8SDWNhaXJuLmxtb2YudjIiXgoNVXBsb2FkUmVxdWVzdBIRCglmaWxlX25hbWUYASABKAkSEQoJZmlsZV9zaXplGAIgASgEEhQKDGNvbnRlbnRfdHlwZRgDIAEoCRIRCglpZl9leGlzdHMYBCABKAkidAoPRG93bmxvYWRSZXF1ZXN0Eg8KB2ZpbGVfaWQYASABKAkSDgoGb2Zmc2V0GAIgASgEEhMKBmxlbmd0aBgDIAEoBEgAiAEBEhQKB3ZlcnNpb24YBCABKARIAYgBAUIJCgdfbGVuZ3RoQgoKCF92ZXJzaW9uIiAKDURlbGV0ZVJlcXVlc3QSDwoHZmlsZV9pZBgBIAEoCSJfCgtMaXN0UmVxdWVzdBIRCgRwYWdlGAEgASgNSACIAQESFgoJcGFnZV9zaXplGAIgASgNSAGIAQESDgoGcHJlZml4GAMgASgJQgcKBV9wYWdlQgwKCl9wYWdlX3NpemUiIwoQSGVhcnRiZWF0UmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIkAKC0F1dGhSZXF1ZXN0Eg0KBXRva2VuGAEgASgJEhAKCHVzZXJuYW1lGAIgASgJEhAKCHBhc3N3b3JkGAMgASgJIugCCghSZXNwb25zZRIpCgdmYWlsdXJlGAEgASgLMhYuY2Fpcm4ubG1vZi52Mi5GYWlsdXJlSAASLwoGdXBsb2FkGAIgASgLMh0uY2Fpcm4ubG1vZi52Mi5VcGxvYWRSZXNwb25zZUgAEjMKCGRvd25sb2FkGAMgASgLMh8uY2Fpcm4ubG1vZi52Mi5Eb3dubG9hZFJlc3BvbnNlSAASLwoGZGVsZXRlGAQgASgLMh0uY2Fpcm4ubG1vZi52Mi5EZWxldGVSZXNwb25zZUgAEisKBGxpc3QYBSABKAsyGy5jYWlybi5sbW9mLnYyLkxpc3RSZXNwb25zZUgAEjUKCWhlYXJ0YmVhdBgGIAEoCzIgLmNhaXJuLmxtb2YudjIuSGVhcnRiZWF0UmVzcG9uc2VIABIrCgRhdXRoGAcgASgLMhsuY2Fpcm4ubG1vZi52Mi5BdXRoUmVzcG9uc2VIAEIJCgdvdXRjb21lIp0BCgdGYWlsdXJlEgwKBGNvZGUYASABKA0SDwoHbWVzc2FnZRgCIAEoCRINCgVlcnJvchgDIAEoCRI0CgdkZXRhaWxzGAQgAygLMiMuY2Fpcm4ubG1vZi52Mi5GYWlsdXJlLkRldGFpbHNFbnRyeRouCgxEZXRhaWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI5CgdSZXBsaWNhEg8KB25vZGVfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgRyb2xlGAMgASgJInMKBUNodW5rEhAKCGNodW5rX2lkGAEgASgJEgwKBHNpemUYAiABKAQSEAoIY2hlY2tzdW0YAyABKAkSKAoIcmVwbGljYXMYBCADKAsyFi5jYWlybi5sbW9mLnYyLlJlcGxpY2ESDgoGZGlnZXN0GAUgASgJIrwBCg5VcGxvYWRSZXNwb25zZRIPCgdmaWxlX2lkGAEgASgJEhEKCWZpbGVfbmFtZRgCIAEoCRIRCglmaWxlX3NpemUYAyABKAQSJAoGY2h1bmtzGAQgAygLMhQuY2Fpcm4ubG1vZi52Mi5DaHVuaxITCgtjaHVua19jb3VudBgFIAEoBBISCgpjcmVhdGVkX2F0GAYgASgJEhMKC21vZGlmaWVkX2F0GAcgASgJEg8KB3ZlcnNpb24YCCABKAQiegoQRG93bmxvYWRSZXNwb25zZRIPCgdmaWxlX2lkGAEgASgJEhEKCWZpbGVfbmFtZRgCIAEoCRIRCglmaWxlX3NpemUYAyABKAQSDgoGb2Zmc2V0GAQgASgEEg4KBmxlbmd0aBgFIAEoBBIPCgdpc19sYXN0GAYgASgIIhAKDkRlbGV0ZVJlc3BvbnNlIncKBEZpbGUSDwoHZmlsZV9pZBgBIAEoCRIRCglmaWxlX25hbWUYAiABKAkSEQoJZmlsZV9zaXplGAMgASgEEhIKCmNyZWF0ZWRfYXQYBCABKAkSEwoLbW9kaWZpZWRfYXQYBSABKAkSDwoHdmVyc2lvbhgGIAEoBCJiCgxMaXN0UmVzcG9uc2USDQoFdG90YWwYASABKAQSDAoEcGFnZRgCIAEoDRIRCglwYWdlX3NpemUYAyABKA0SIgoFZmlsZXMYBCADKAsyEy5jYWlybi5sbW9mLnYyLkZpbGUiJgoRSGVhcnRiZWF0UmVzcG9uc2USEQoJdGltZXN0YW1wGAEgASgJIisKDEF1dGhSZXNwb25zZRIMCgR1c2VyGAEgASgJEg0KBXJvbGVzGAIgAygJQiJaIGNhaXJuL3Byb3RvL2NhaXJuL2xtb2YvdjI7bG1vZnYyYgZwcm90bzM");
 
 /**
- * UPLOAD_REQUEST. The file's bytes follow: exactly `file_size`.
+ * UPLOAD_REQUEST, followed by exactly `file_size` bytes of content.
  *
  * @generated from message cairn.lmof.v2.UploadRequest
  */
@@ -36,7 +36,7 @@ export type UploadRequest = Message<"cairn.lmof.v2.UploadRequest"> & {
   contentType: string;
 
   /**
-   * "fail": a name that exists is refused. Otherwise it gets a new version.
+   * "fail" rejects an existing name. Otherwise an existing name gets a new version.
    *
    * @generated from field: string if_exists = 4;
    */
@@ -114,7 +114,7 @@ export const DeleteRequestSchema: GenMessage<DeleteRequest> = /*@__PURE__*/
  */
 export type ListRequest = Message<"cairn.lmof.v2.ListRequest"> & {
   /**
-   * 1 and 20 when absent.
+   * Default to 1 and 20.
    *
    * @generated from field: optional uint32 page = 1;
    */
@@ -160,7 +160,7 @@ export const HeartbeatRequestSchema: GenMessage<HeartbeatRequest> = /*@__PURE__*
   messageDesc(file_cairn_lmof_v2_lmof, 4);
 
 /**
- * AUTH_REQUEST: a token, or a name with its password.
+ * AUTH_REQUEST: a token, or a user name and password.
  *
  * @generated from message cairn.lmof.v2.AuthRequest
  */
@@ -189,7 +189,7 @@ export const AuthRequestSchema: GenMessage<AuthRequest> = /*@__PURE__*/
   messageDesc(file_cairn_lmof_v2_lmof, 5);
 
 /**
- * Every response.
+ * The body of every response.
  *
  * @generated from message cairn.lmof.v2.Response
  */
@@ -254,7 +254,7 @@ export const ResponseSchema: GenMessage<Response> = /*@__PURE__*/
  */
 export type Failure = Message<"cairn.lmof.v2.Failure"> & {
   /**
-   * As over HTTP.
+   * The same error number as in the HTTP API.
    *
    * @generated from field: uint32 code = 1;
    */
@@ -367,7 +367,7 @@ export type UploadResponse = Message<"cairn.lmof.v2.UploadResponse"> & {
   fileSize: bigint;
 
   /**
-   * The first thousand.
+   * The first 1,000 chunks.
    *
    * @generated from field: repeated cairn.lmof.v2.Chunk chunks = 4;
    */
@@ -379,7 +379,7 @@ export type UploadResponse = Message<"cairn.lmof.v2.UploadResponse"> & {
   chunkCount: bigint;
 
   /**
-   * Of the first version, and of this one.
+   * The times of the first version and of this version.
    *
    * @generated from field: string created_at = 6;
    */
@@ -404,7 +404,7 @@ export const UploadResponseSchema: GenMessage<UploadResponse> = /*@__PURE__*/
   messageDesc(file_cairn_lmof_v2_lmof, 10);
 
 /**
- * One part of a download. Parts come in order; other responses may come between them. Bytes of the file follow.
+ * One part of a download, followed by its bytes. Parts arrive in order, possibly interleaved with other responses.
  *
  * @generated from message cairn.lmof.v2.DownloadResponse
  */
@@ -420,14 +420,14 @@ export type DownloadResponse = Message<"cairn.lmof.v2.DownloadResponse"> & {
   fileName: string;
 
   /**
-   * Of the whole file.
+   * The size of the whole file.
    *
    * @generated from field: uint64 file_size = 3;
    */
   fileSize: bigint;
 
   /**
-   * Of this part.
+   * The range of this part.
    *
    * @generated from field: uint64 offset = 4;
    */
@@ -439,7 +439,7 @@ export type DownloadResponse = Message<"cairn.lmof.v2.DownloadResponse"> & {
   length: bigint;
 
   /**
-   * Nothing comes after this part.
+   * True for the final part.
    *
    * @generated from field: bool is_last = 6;
    */

@@ -24,28 +24,28 @@ export type HelloRequest = Message<"cairn.raft.v1.HelloRequest"> & {
   from?: Member | undefined;
 
   /**
-   * Of the group it belongs to; empty for one that belongs to none yet.
+   * The sender's group, or empty if it has none yet.
    *
    * @generated from field: string group_id = 2;
    */
   groupId: string;
 
   /**
-   * Names of all who are to found a group with it, sorted; empty for one that is to join.
+   * The sorted names of the initial members that bootstrap the group. Empty if the sender joins an existing group.
    *
    * @generated from field: repeated string founders = 3;
    */
   founders: string[];
 
   /**
-   * Those it knows: of its group, or of the founders so far.
+   * The members that the sender knows: its group's, or the initial members found so far.
    *
    * @generated from field: repeated cairn.raft.v1.Member members = 4;
    */
   members: Member[];
 
   /**
-   * It has metadata of its own for the group to begin with.
+   * True if the sender has existing metadata to seed the group with.
    *
    * @generated from field: bool has_metadata = 5;
    */
@@ -84,7 +84,7 @@ export type HelloResponse = Message<"cairn.raft.v1.HelloResponse"> & {
   members: Member[];
 
   /**
-   * Of the group: whoever joins must understand entries of this version. 0 where there is no group.
+   * The entry version that a joining node must support. 0 if there is no group.
    *
    * @generated from field: uint32 cluster_version = 5;
    */
@@ -98,7 +98,7 @@ export type HelloResponse = Message<"cairn.raft.v1.HelloResponse"> & {
   hasMetadata: boolean;
 
   /**
-   * As in a hail.
+   * As in Hail.
    *
    * @generated from field: string incarnation = 7;
    */
@@ -117,7 +117,7 @@ export const HelloResponseSchema: GenMessage<HelloResponse> = /*@__PURE__*/
  */
 export type ExchangeRequest = Message<"cairn.raft.v1.ExchangeRequest"> & {
   /**
-   * The first request of a stream has this alone.
+   * Set only in the first request of a stream, which has no messages.
    *
    * @generated from field: cairn.raft.v1.Hail hail = 1;
    */
@@ -156,14 +156,14 @@ export type Hail = Message<"cairn.raft.v1.Hail"> & {
   groupId: string;
 
   /**
-   * Made anew by each process: two processes of one id are told apart by it.
+   * Unique per process, to distinguish two processes with the same id.
    *
    * @generated from field: string incarnation = 4;
    */
   incarnation: string;
 
   /**
-   * Where the sender is reached now; empty from releases before 0.3.0.
+   * The sender's current address. Empty before 0.3.0.
    *
    * @generated from field: string address = 5;
    */
@@ -200,21 +200,21 @@ export type FetchSnapshotRequest = Message<"cairn.raft.v1.FetchSnapshotRequest">
   groupId: string;
 
   /**
-   * Id of the node that asks.
+   * The caller's id.
    *
    * @generated from field: uint64 from = 4;
    */
   from: bigint;
 
   /**
-   * Index of the last entry that is part of it.
+   * The index of the last entry that the snapshot includes.
    *
    * @generated from field: uint64 index = 2;
    */
   index: bigint;
 
   /**
-   * Where to go on.
+   * The byte offset to resume at.
    *
    * @generated from field: uint64 offset = 3;
    */
@@ -233,7 +233,7 @@ export const FetchSnapshotRequestSchema: GenMessage<FetchSnapshotRequest> = /*@_
  */
 export type FetchSnapshotResponse = Message<"cairn.raft.v1.FetchSnapshotResponse"> & {
   /**
-   * BLAKE3 of the whole file, and its length: in the first response.
+   * The BLAKE3 hash and the length of the whole file. Set in the first response.
    *
    * @generated from field: bytes hash = 1;
    */
@@ -272,7 +272,7 @@ export type ProposeRequest = Message<"cairn.raft.v1.ProposeRequest"> & {
   command: Uint8Array;
 
   /**
-   * Id of the node that asks.
+   * The caller's id.
    *
    * @generated from field: uint64 from = 3;
    */
@@ -340,7 +340,7 @@ export type ChangeMembersRequest_Change = Message<"cairn.raft.v1.ChangeMembersRe
   member?: Member | undefined;
 
   /**
-   * The newest version of entries that a member that comes understands; 0 is 1.
+   * The newest entry version that a joining member supports. 0 means 1.
    *
    * @generated from field: uint32 version_max = 3;
    */
@@ -419,7 +419,7 @@ export type RaiseVersionRequest = Message<"cairn.raft.v1.RaiseVersionRequest"> &
   groupId: string;
 
   /**
-   * Id of the node that asks.
+   * The caller's id.
    *
    * @generated from field: uint64 from = 2;
    */
@@ -461,7 +461,7 @@ export type ProgressRequest = Message<"cairn.raft.v1.ProgressRequest"> & {
   groupId: string;
 
   /**
-   * Id of the node that asks.
+   * The caller's id.
    *
    * @generated from field: uint64 from = 2;
    */
@@ -520,13 +520,13 @@ export const ProgressResponse_MemberSchema: GenMessage<ProgressResponse_Member> 
   messageDesc(file_cairn_raft_v1_peer_service, 14, 0);
 
 /**
- * What a node offers to the other nodes of its group, on a port of its own.
+ * The service that members of a Raft group offer each other, on a separate port.
  *
  * @generated from service cairn.raft.v1.PeerService
  */
 export const PeerService: GenService<{
   /**
-   * Who is there? The only call that a stranger may make.
+   * Exchanges identities. The only call that a non-member may make.
    *
    * @generated from rpc cairn.raft.v1.PeerService.Hello
    */
@@ -536,7 +536,7 @@ export const PeerService: GenService<{
     output: typeof HelloResponseSchema;
   },
   /**
-   * Messages of one node to another, in order, for as long as both live.
+   * A long-lived, ordered stream of Raft messages from one node to another.
    *
    * @generated from rpc cairn.raft.v1.PeerService.Exchange
    */
@@ -546,7 +546,7 @@ export const PeerService: GenService<{
     output: typeof ExchangeResponseSchema;
   },
   /**
-   * The bytes of the snapshot that was offered.
+   * Streams the snapshot that the leader offered.
    *
    * @generated from rpc cairn.raft.v1.PeerService.FetchSnapshot
    */
@@ -556,7 +556,7 @@ export const PeerService: GenService<{
     output: typeof FetchSnapshotResponseSchema;
   },
   /**
-   * Has the leader do what a client asked another node for.
+   * Forwards a client's command to the leader.
    *
    * @generated from rpc cairn.raft.v1.PeerService.Propose
    */
@@ -566,7 +566,7 @@ export const PeerService: GenService<{
     output: typeof ProposeResponseSchema;
   },
   /**
-   * How far the members are, as the leader sees them.
+   * Returns the replication progress of the members, as seen by the leader.
    *
    * @generated from rpc cairn.raft.v1.PeerService.Progress
    */
@@ -576,7 +576,7 @@ export const PeerService: GenService<{
     output: typeof ProgressResponseSchema;
   },
   /**
-   * Changes who belongs to the group. Any member passes it on to the leader.
+   * Changes the group's membership. Any member forwards the request to the leader.
    *
    * @generated from rpc cairn.raft.v1.PeerService.ChangeMembers
    */
@@ -586,7 +586,7 @@ export const PeerService: GenService<{
     output: typeof ChangeMembersResponseSchema;
   },
   /**
-   * Has the leader let nobody in any more who does not understand entries of this version.
+   * Raises the cluster version. The leader then rejects new members that do not support entries of this version.
    *
    * @generated from rpc cairn.raft.v1.PeerService.RaiseVersion
    */

@@ -109,7 +109,7 @@ export const ConfigurationSchema: GenMessage<Configuration> = /*@__PURE__*/
   messageDesc(file_cairn_raft_v1_raft, 2);
 
 /**
- * The group as it is when the entry at `index` has been applied.
+ * The state of the group after the entry at `index` is applied.
  *
  * @generated from message cairn.raft.v1.Group
  */
@@ -135,14 +135,14 @@ export type Group = Message$1<"cairn.raft.v1.Group"> & {
   clusterVersion: number;
 
   /**
-   * Whoever belongs to the group, or is about to.
+   * Current members, and those about to join.
    *
    * @generated from field: repeated cairn.raft.v1.Member members = 5;
    */
   members: Member[];
 
   /**
-   * Given when the group was founded; nodes of another group are refused by it.
+   * Assigned at bootstrap. Nodes with a different group id are rejected.
    *
    * @generated from field: string group_id = 6;
    */
@@ -166,14 +166,14 @@ export type Member = Message$1<"cairn.raft.v1.Member"> & {
   id: bigint;
 
   /**
-   * As --node-id says.
+   * The node's --node-id.
    *
    * @generated from field: string name = 2;
    */
   name: string;
 
   /**
-   * HOST:PORT for other nodes.
+   * The HOST:PORT that peers connect to.
    *
    * @generated from field: string address = 3;
    */
@@ -199,21 +199,21 @@ export type LogRecord = Message$1<"cairn.raft.v1.LogRecord"> & {
   hardState?: HardState | undefined;
 
   /**
-   * Replace all entries from the index of the first on.
+   * These replace all entries from the first one's index onwards.
    *
    * @generated from field: repeated cairn.raft.v1.Entry entries = 2;
    */
   entries: Entry[];
 
   /**
-   * The log before is void.
+   * A snapshot was installed, which invalidates the earlier log.
    *
    * @generated from field: cairn.raft.v1.Base snapshot = 3;
    */
   snapshot?: Base | undefined;
 
   /**
-   * Entries up to here are part of the applied state and may be forgotten.
+   * The compaction point: entries up to here are applied and may be discarded.
    *
    * @generated from field: cairn.raft.v1.Base forgotten = 4;
    */
@@ -250,7 +250,7 @@ export const BaseSchema: GenMessage<Base> = /*@__PURE__*/
   messageDesc(file_cairn_raft_v1_raft, 6);
 
 /**
- * What a committed entry does to the metadata.
+ * The metadata change that a committed entry applies.
  *
  * @generated from message cairn.raft.v1.Command
  */
@@ -327,14 +327,14 @@ export type Compare = Message$1<"cairn.raft.v1.Compare"> & {
   is: Compare_Comparison;
 
   /**
-   * Of a value.
+   * The operand for TARGET_VALUE.
    *
    * @generated from field: bytes value = 4;
    */
   value: Uint8Array;
 
   /**
-   * Of anything else.
+   * The operand for the other targets.
    *
    * @generated from field: uint64 number = 5;
    */
@@ -532,7 +532,7 @@ export const Operation_RangeSchema: GenMessage<Operation_Range> = /*@__PURE__*/
   messageDesc(file_cairn_raft_v1_raft, 11, 1);
 
 /**
- * A node's answer to a command that another node passed on to it.
+ * The result of a command that another node forwarded.
  *
  * @generated from message cairn.raft.v1.CommandResult
  */
@@ -554,7 +554,7 @@ export type CommandResult = Message$1<"cairn.raft.v1.CommandResult"> & {
     case: "done";
   } | {
     /**
-     * A compaction has nothing to say.
+     * A compaction has no result.
      *
      * @generated from field: bool empty = 3;
      */
@@ -575,7 +575,7 @@ export const CommandResultSchema: GenMessage<CommandResult> = /*@__PURE__*/
  */
 export type CommandResult_Failure = Message$1<"cairn.raft.v1.CommandResult.Failure"> & {
   /**
-   * A code of ours.
+   * A Cairn error code.
    *
    * @generated from field: string code = 1;
    */
@@ -716,7 +716,7 @@ export const KeyValueSchema: GenMessage<KeyValue> = /*@__PURE__*/
   messageDesc(file_cairn_raft_v1_raft, 14);
 
 /**
- * A message of the algorithm; src/lib/raft/message.ts says what each means.
+ * A Raft protocol message. src/lib/raft/message.ts documents each type.
  *
  * @generated from message cairn.raft.v1.Message
  */
@@ -834,7 +834,7 @@ export type Message_Vote = Message$1<"cairn.raft.v1.Message.Vote"> & {
   lastTerm: bigint;
 
   /**
-   * What the sender knows to be committed.
+   * The sender's commit index and its term.
    *
    * @generated from field: uint64 commit = 5;
    */
@@ -868,7 +868,7 @@ export type Message_VoteResponse = Message$1<"cairn.raft.v1.Message.VoteResponse
   granted: boolean;
 
   /**
-   * What the sender knows to be committed.
+   * The sender's commit index and its term.
    *
    * @generated from field: uint64 commit = 3;
    */

@@ -19,7 +19,7 @@ export const file_grpc_health_v1_health: GenFile = /*@__PURE__*/
  */
 export type HealthCheckRequest = Message<"grpc.health.v1.HealthCheckRequest"> & {
   /**
-   * A service's full name; empty asks about the whole server.
+   * A service's full name, or empty for the whole server.
    *
    * @generated from field: string service = 1;
    */
@@ -70,7 +70,7 @@ export enum HealthCheckResponse_ServingStatus {
   NOT_SERVING = 2,
 
   /**
-   * Answered by Watch only.
+   * Returned only by Watch.
    *
    * @generated from enum value: SERVICE_UNKNOWN = 3;
    */

@@ -38,14 +38,14 @@ export const NegotiateBlobsRequestSchema: GenMessage<NegotiateBlobsRequest> = /*
  */
 export type NegotiateBlobsResponse = Message<"zako.v1.cas.NegotiateBlobsResponse"> & {
   /**
-   * The missing ones in request order, each once.
+   * The missing blobs in request order, without duplicates.
    *
    * @generated from field: repeated zako.v1.digest.Digest missing_blob_digests = 1;
    */
   missingBlobDigests: Digest[];
 
   /**
-   * The other blobs stay at least until then, in Unix time. 0: until they are deleted. To ask again prolongs it.
+   * The lease expiry of the other blobs, in Unix milliseconds. 0: kept until deleted. Each call extends the lease.
    *
    * @generated from field: int64 kept_until_ms = 100;
    */
@@ -93,7 +93,7 @@ export type TransportDetails = Message<"zako.v1.cas.TransportDetails"> & {
   authToken: string;
 
   /**
-   * How many transfers at once serve this server best.
+   * The number of concurrent transfers that the server recommends.
    *
    * @generated from field: uint32 recommended_concurrency = 3;
    */
@@ -112,7 +112,7 @@ export const TransportDetailsSchema: GenMessage<TransportDetails> = /*@__PURE__*
  */
 export const ContentAddressableStorage: GenService<{
   /**
-   * Which of these blobs are missing? One response per request, in order.
+   * Returns the missing blobs. One response per request, in order.
    *
    * @generated from rpc zako.v1.cas.ContentAddressableStorage.NegotiateBlobs
    */
@@ -122,7 +122,7 @@ export const ContentAddressableStorage: GenService<{
     output: typeof NegotiateBlobsResponseSchema;
   },
   /**
-   * Where and with what token to move the blobs.
+   * Returns the address and token for blob transfers.
    *
    * @generated from rpc zako.v1.cas.ContentAddressableStorage.GetTransportDetails
    */

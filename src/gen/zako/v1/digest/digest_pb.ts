@@ -13,7 +13,7 @@ export const file_zako_v1_digest_digest: GenFile = /*@__PURE__*/
   fileDesc("Cht6YWtvL3YxL2RpZ2VzdC9kaWdlc3QucHJvdG8SDnpha28udjEuZGlnZXN0IiwKBkRpZ2VzdBISCgpzaXplX2J5dGVzGAEgASgEEg4KBmJsYWtlMxgCIAEoDEIlWiNjYWlybi9wcm90by96YWtvL3YxL2RpZ2VzdDtkaWdlc3RwYmIGcHJvdG8z");
 
 /**
- * The name of a blob.
+ * Identifies a blob.
  *
  * @generated from message zako.v1.digest.Digest
  */

@@ -32,7 +32,7 @@ export type VirtualFsItem = Message<"zako.v1.fs.VirtualFsItem"> & {
    */
   item: {
     /**
-     * A file, by its content.
+     * A file, identified by its content.
      *
      * @generated from field: zako.v1.digest.Digest digest = 2;
      */
@@ -40,7 +40,7 @@ export type VirtualFsItem = Message<"zako.v1.fs.VirtualFsItem"> & {
     case: "digest";
   } | {
     /**
-     * A symbolic link, by where it points.
+     * A symbolic link's target.
      *
      * @generated from field: string symlink_target = 3;
      */
@@ -48,7 +48,7 @@ export type VirtualFsItem = Message<"zako.v1.fs.VirtualFsItem"> & {
     case: "symlinkTarget";
   } | {
     /**
-     * A directory with nothing in it.
+     * An empty directory.
      *
      * @generated from field: bool empty_directory = 4;
      */
@@ -67,8 +67,8 @@ export type VirtualFsItem = Message<"zako.v1.fs.VirtualFsItem"> & {
   isReadonly: boolean;
 
   /**
-   * When a file was last modified, in milliseconds of Unix time; absent where its tree does not keep that. Numbers below 100 are
-   * left to the contract.
+   * A file's modification time, in Unix milliseconds. Absent if the tree does not record times. A Cairn extension:
+   * field numbers below 100 are reserved for zako.
    *
    * @generated from field: optional sint64 modified_at_ms = 100;
    */

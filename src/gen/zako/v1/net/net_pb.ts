@@ -68,7 +68,7 @@ export const SocketAddressSchema: GenMessage<SocketAddress> = /*@__PURE__*/
   messageDesc(file_zako_v1_net_net, 1);
 
 /**
- * How blobs can be carried.
+ * The protocols for blob transfers.
  *
  * @generated from enum zako.v1.net.Protocol
  */

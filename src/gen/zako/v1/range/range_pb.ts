@@ -13,7 +13,7 @@ export const file_zako_v1_range_range: GenFile = /*@__PURE__*/
   fileDesc("Chl6YWtvL3YxL3JhbmdlL3JhbmdlLnByb3RvEg16YWtvLnYxLnJhbmdlIjoKCUJsb2JSYW5nZRINCgVzdGFydBgBIAEoBBITCgZsZW5ndGgYAiABKARIAIgBAUIJCgdfbGVuZ3RoQiNaIWNhaXJuL3Byb3RvL3pha28vdjEvcmFuZ2U7cmFuZ2VwYmIGcHJvdG8z");
 
 /**
- * A run of bytes inside a blob.
+ * A byte range of a blob.
  *
  * @generated from message zako.v1.range.BlobRange
  */

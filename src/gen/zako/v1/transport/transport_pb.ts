@@ -96,15 +96,15 @@ export type UploadRequest = Message<"zako.v1.transport.UploadRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * In the first message: stores the blob as a part, which goes when nothing needs it.
+   * First message only: stores a collectable blob, which is garbage-collected once nothing references it.
    *
    * @generated from field: bool as_part = 100;
    */
   asPart: boolean;
 
   /**
-   * In the first message: on how many nodes of a cluster at least the blob must be durable before the answer; never less than on a
-   * majority of those that keep it. FAILED_PRECONDITION when fewer keep it.
+   * First message only: the minimum number of replicas on which the blob must be durable. A write always waits for a
+   * majority. FAILED_PRECONDITION if this exceeds the replication factor.
    *
    * @generated from field: uint32 copies_min = 101;
    */
@@ -128,14 +128,14 @@ export type UploadResponse = Message<"zako.v1.transport.UploadResponse"> & {
   committedSize: bigint;
 
   /**
-   * The blob stays at least until then, in Unix time. 0: until it is deleted.
+   * The lease expiry, in Unix milliseconds. 0: kept until deleted.
    *
    * @generated from field: int64 kept_until_ms = 100;
    */
   keptUntilMs: bigint;
 
   /**
-   * On how many nodes the blob is durable. 0 where each keeps its own.
+   * The number of replicas on which the blob is durable. 0 if the store is not replicated.
    *
    * @generated from field: uint32 copies = 101;
    */
