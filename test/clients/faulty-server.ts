@@ -92,7 +92,7 @@ const answers: Readonly<Record<string, () => Answer>> = {
     const { range, ...headers } = asked.headers;
     passOn(asked, answer, target, headers);
   },
-  'answers another range': () => (asked, answer, target) => {
+  'returns another range': () => (asked, answer, target) => {
     const { range, ...headers } = asked.headers;
     passOn(asked, answer, target, range === undefined ? headers : { ...headers, range: 'bytes=1-' });
   },
@@ -115,7 +115,7 @@ const answers: Readonly<Record<string, () => Answer>> = {
     const headers = { 'content-type': 'application/octet-stream' };
     void fetch(url, { method: 'PUT', headers, body: 'xyz' }).then(() => passOn(asked, answer, target));
   },
-  'has no room': () => (asked, answer, target) => {
+  'is full': () => (asked, answer, target) => {
     if (asked.method !== 'PUT') return passOn(asked, answer, target);
     const error = '{"code":4003,"error":"STORAGE_ERROR","message":"the disk of the server is full"}';
     asked.resume().on('end', () => refuse(answer, 507, error));

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// addressOf reads HOST:PORT or a URL, and returns what the paths of the API are put behind.
+// addressOf parses HOST:PORT or a URL, and returns the base URL of the API.
 func addressOf(text string) (string, error) {
 	full := text
 	if !strings.Contains(text, "://") {
@@ -14,15 +14,15 @@ func addressOf(text string) (string, error) {
 	}
 	parsed, err := url.Parse(full)
 	if err != nil || parsed.Hostname() == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {
-		return "", ErrInvalidParameter.saying("%q is no server address: expected HOST:PORT or http://HOST:PORT", text)
+		return "", ErrInvalidParameter.withMessage("%q is not a server address: expected HOST:PORT or http://HOST:PORT", text)
 	}
 	if parsed.User != nil {
-		return "", ErrInvalidParameter.saying("a name and a password do not belong into the address of %s", parsed.Host)
+		return "", ErrInvalidParameter.withMessage("the address of %s must not contain a user name or password", parsed.Host)
 	}
 	return parsed.Scheme + "://" + parsed.Host + strings.TrimRight(parsed.EscapedPath(), "/"), nil
 }
 
-// authorizationOf is the header that says who calls, or empty.
+// authorizationOf returns the value of the Authorization header, or an empty string.
 func authorizationOf(config Config) (string, error) {
 	if config.Token != "" {
 		return "Bearer " + strings.TrimSpace(config.Token), nil
@@ -31,7 +31,7 @@ func authorizationOf(config Config) (string, error) {
 		return "", nil
 	}
 	if strings.Contains(config.Username, ":") {
-		return "", ErrInvalidParameter.saying("an account name has no colon")
+		return "", ErrInvalidParameter.withMessage("an account name must not contain a colon")
 	}
 	pair := config.Username + ":" + config.Password
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(pair)), nil

@@ -18,14 +18,14 @@ import (
 	"unicode"
 )
 
-// NamedContent is a file to be stored, of any length.
+// NamedContent is a file to store, of any length.
 type NamedContent struct {
 	FileName    string
 	Content     io.Reader
 	ContentType string
 }
 
-// BatchUploaded is what became of one file of a batch: it has an id, or an error.
+// BatchUploaded is the result for one file of a batch: its id or an error.
 type BatchUploaded struct {
 	FileName string
 	FileID   string
@@ -35,15 +35,15 @@ type BatchUploaded struct {
 // BatchDownloaded is one file of a batch.
 type BatchDownloaded struct {
 	FileID string
-	// FileName is the name to save it under: what its name has after the last slash.
+	// FileName is the suggested download name: the last path segment of the file's name.
 	FileName string
 	FileSize int64
-	// Content must be read before the next file is asked for. Reading fails with ErrStorage if it differs from its checksums.
+	// Content must be read before advancing to the next file. Reading fails with ErrStorage on a checksum mismatch.
 	Content io.Reader
 }
 
-// itemAnswer is what a batch says of one file.
-type itemAnswer struct {
+// itemResult is the server's result for one file of a batch.
+type itemResult struct {
 	Code    int               `json:"code"`
 	Name    string            `json:"error"`
 	Message string            `json:"message"`
@@ -51,15 +51,15 @@ type itemAnswer struct {
 	Data    FileEntry         `json:"data"`
 }
 
-func (a itemAnswer) err() error {
+func (a itemResult) err() error {
 	if a.Code == 0 {
 		return nil
 	}
 	return &Error{Code: a.Code, Name: a.Name, Message: a.Message, Details: a.Details}
 }
 
-// UploadBatch stores up to a thousand files with one request, and returns what became of each, in order. ifExists is
-// IfExistsVersion by default. If the request fails as a whole, some of the files may have been stored.
+// UploadBatch stores up to 1,000 files in one request, and returns their results in order. ifExists defaults to
+// IfExistsVersion. If the whole request fails, some of the files may still have been stored.
 func (c *Client) UploadBatch(ctx context.Context, files []NamedContent, ifExists string) ([]BatchUploaded, error) {
 	if err := checkBatch(len(files)); err != nil || len(files) == 0 {
 		return nil, err
@@ -91,13 +91,13 @@ func (c *Client) UploadBatch(ctx context.Context, files []NamedContent, ifExists
 		isOnce: true,
 	}
 	var found struct {
-		Results []itemAnswer `json:"results"`
+		Results []itemResult `json:"results"`
 	}
 	if _, err := c.calls.data(ctx, send, &found); err != nil {
 		return nil, err
 	}
 	if len(found.Results) != len(files) {
-		return nil, ErrInternal.saying("a batch of %d files has %d results", len(files), len(found.Results))
+		return nil, ErrInternal.withMessage("a batch of %d files has %d results", len(files), len(found.Results))
 	}
 	uploaded := make([]BatchUploaded, len(files))
 	for i, result := range found.Results {
@@ -118,8 +118,8 @@ func (c *Client) uploadStream(
 	return uploaded[0].FileID, uploaded[0].Err
 }
 
-// DownloadBatch gives up to a thousand files with one request, in the order asked for. A file that cannot be had comes with
-// its error, and the others follow; after ErrNetwork or ErrInternal nothing does.
+// DownloadBatch downloads up to 1,000 files in one request, and yields them in request order. An unavailable file is
+// yielded with its error and the sequence continues, except after ErrNetwork or ErrInternal.
 func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[BatchDownloaded, error] {
 	return func(yield func(BatchDownloaded, error) bool) {
 		if err := checkBatch(len(fileIDs)); err != nil || len(fileIDs) == 0 {
@@ -128,10 +128,10 @@ func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[
 			}
 			return
 		}
-		asked := call{method: http.MethodPost, path: pathOf(nil, "files", "batch", "download")}
-		asked = asked.withJSON(map[string]any{"file_ids": fileIDs})
-		asked.header.Set(wantManifestHeader, "1")
-		response, err := c.calls.do(ctx, asked)
+		request := call{method: http.MethodPost, path: pathOf(nil, "files", "batch", "download")}
+		request = request.withJSON(map[string]any{"file_ids": fileIDs})
+		request.header.Set(wantManifestHeader, "1")
+		response, err := c.calls.do(ctx, request)
 		if err != nil {
 			yield(BatchDownloaded{}, err)
 			return
@@ -154,19 +154,19 @@ func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[
 				return
 			}
 		}
-		// Nothing else shows that the answer was whole.
+		// Only the closing boundary shows that the response is complete.
 		if _, err := parts.NextRawPart(); err != io.EOF {
 			yield(BatchDownloaded{}, brokenBatch(err))
 		}
 	}
 }
 
-// errUncheckable stands for a part that names no manifest, as those of servers before 0.3.0.
-var errUncheckable = errors.New("the part cannot be checked")
+// errUncheckable marks a part without a manifest, as sent by servers before 0.3.0.
+var errUncheckable = errors.New("the part cannot be verified")
 
-// downloadEach gives the files of a batch by requests of their own.
+// downloadEach downloads the files of a batch with separate requests.
 func (c *Client) downloadEach(ctx context.Context, fileIDs []string, yield func(BatchDownloaded, error) bool) {
-	downloadOne := func(fileID string) (goesOn bool) {
+	downloadOne := func(fileID string) (shouldContinue bool) {
 		file := BatchDownloaded{FileID: fileID}
 		var content io.ReadCloser
 		info, err := c.GetFileInfo(ctx, fileID)
@@ -174,8 +174,8 @@ func (c *Client) downloadEach(ctx context.Context, fileIDs []string, yield func(
 			content, err = c.Open(ctx, fileID, DownloadOptions{Version: info.Version})
 		}
 		if err != nil {
-			isOwn := errors.Is(err, ErrFileNotFound) || errors.Is(err, ErrInvalidParameter) || errors.Is(err, ErrStorage)
-			return yield(file, err) && isOwn
+			isItemError := errors.Is(err, ErrFileNotFound) || errors.Is(err, ErrInvalidParameter) || errors.Is(err, ErrStorage)
+			return yield(file, err) && isItemError
 		}
 		defer content.Close()
 		file.FileName, file.FileSize, file.Content = path.Base(info.FileName), info.FileSize, content
@@ -205,11 +205,11 @@ func (c *Client) nextFile(
 		file.FileSize, _ = strconv.ParseInt(part.Header.Get("Content-Length"), 10, 64)
 		return file, false, nil
 	}
-	var answer itemAnswer
-	if err := json.NewDecoder(io.LimitReader(part, answerBytesMax)).Decode(&answer); err != nil {
+	var result itemResult
+	if err := json.NewDecoder(io.LimitReader(part, responseBytesMax)).Decode(&result); err != nil {
 		return file, true, brokenBatch(err)
 	}
-	return file, false, answer.err()
+	return file, false, result.err()
 }
 
 func brokenBatch(err error) error {
@@ -217,7 +217,7 @@ func brokenBatch(err error) error {
 	if errors.As(err, &ours) {
 		return ours
 	}
-	return ErrNetwork.saying("the answer to a batch broke off: %v", err).causedBy(err)
+	return ErrNetwork.withMessage("the batch response was interrupted: %v", err).causedBy(err)
 }
 
 func writeForm(form *multipart.Writer, heads []textproto.MIMEHeader, files []NamedContent) error {
@@ -238,7 +238,7 @@ func headOf(file NamedContent) (textproto.MIMEHeader, error) {
 		return nil, err
 	}
 	if strings.ContainsAny(file.FileName, "\r\n") {
-		return nil, ErrInvalidParameter.saying("forms carry no names with line breaks: upload this file by itself")
+		return nil, ErrInvalidParameter.withMessage("a form cannot carry a name with line breaks: upload this file separately")
 	}
 	name := fmt.Sprintf(`filename="%s"`, strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file.FileName))
 	if strings.ContainsFunc(file.FileName, unicode.IsControl) {
@@ -247,7 +247,7 @@ func headOf(file NamedContent) (textproto.MIMEHeader, error) {
 	return textproto.MIMEHeader{
 		"Content-Disposition": {`form-data; name="file"; ` + name},
 		"Content-Type":        {orDefault(file.ContentType, "application/octet-stream")},
-		// Says that %22 in the name is not an escaped quote, as it is from browsers.
+		// Signals that %22 in the name is literal, not a browser's escape for a quote.
 		"Content-Transfer-Encoding": {"binary"},
 	}, nil
 }
@@ -256,5 +256,5 @@ func checkBatch(count int) error {
 	if count <= batchFilesMax {
 		return nil
 	}
-	return ErrInvalidParameter.saying("a batch has at most %d files, not %d", batchFilesMax, count)
+	return ErrInvalidParameter.withMessage("a batch is limited to %d files, but has %d", batchFilesMax, count)
 }

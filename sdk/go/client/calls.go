@@ -15,24 +15,24 @@ import (
 	"time"
 )
 
-// calls outlive the failures of servers. A call goes to the server that answered last. If it fails on its way and may be
-// made again, the next server is asked at once; when all have been asked, there is a pause first, which doubles. A server
-// that takes nothing new has not begun with the call, and so the others are asked, each once.
+// calls implements retries and failover. A call goes to the last server that worked. After a retryable failure it moves
+// to the next server immediately. Once all have been tried, it waits with exponential backoff and jitter. A server that
+// rejects new work has not started the call, so each other server is tried once.
 type calls struct {
 	config        Config
 	addresses     []string
 	authorization string
 	http          *http.Client
-	// secondHTTP has connections of its own, for calls with servesDownload.
+	// secondHTTP is a separate connection pool for calls with servesDownload.
 	secondHTTP *http.Client
-	// preferred is the index of the server that is asked first.
-	preferred atomic.Int64
-	hasMetOne atomic.Bool
+	// preferred is the index of the server to try first.
+	preferred        atomic.Int64
+	hasReachedServer atomic.Bool
 }
 
 func newCalls(config Config) (*calls, error) {
 	if len(config.MasterAddr) == 0 {
-		return nil, ErrInvalidParameter.saying("a client needs an address in MasterAddr")
+		return nil, ErrInvalidParameter.withMessage("MasterAddr must contain at least one address")
 	}
 	c := &calls{config: config}
 	for _, text := range config.MasterAddr {
@@ -61,7 +61,7 @@ func newHTTPClient(config Config) *http.Client {
 			MaxConnsPerHost:     config.MaxConnections,
 			MaxIdleConnsPerHost: config.MaxConnections,
 			IdleConnTimeout:     90 * time.Second,
-			// Compressed answers are asked for by name.
+			// Compression is requested explicitly, per download.
 			DisableCompression: true,
 			ReadBufferSize:     readBytes,
 			WriteBufferSize:    readBytes,
@@ -75,26 +75,26 @@ type call struct {
 	method string
 	path   string
 	header http.Header
-	// open begins the body anew; nil for none.
+	// open returns the body from its start. It is nil if there is no body.
 	open func() (io.Reader, error)
-	// size is the body's, or -1 for a stream, which can be sent only once.
+	// size is the body's length, or -1 for a stream, which can be sent only once.
 	size int64
-	// isOnce forbids to repeat a call that a server may have seen.
+	// isOnce marks a non-idempotent call, which is not retried if a server may have received it.
 	isOnce bool
-	// servesDownload marks a call that a download waits for. Downloads may hold all connections of the first pool.
+	// servesDownload marks a call that a download depends on. Downloads can exhaust the first pool.
 	servesDownload bool
 }
 
-// do asks each server once, and then RetryCount times again. It returns an answer with a status below 300, or 304, whose
-// body the caller must close.
+// do tries each server once, then retries up to RetryCount times. It returns a response with a status below 300, or
+// 304. The caller must close its body.
 func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
 	count := len(c.addresses)
-	asked, useless := map[int]bool{}, map[int]bool{}
+	tried, excluded := map[int]bool{}, map[int]bool{}
 	for failures, rounds := 1, 0; ; failures++ {
-		at := c.firstBut(asked)
+		at := c.firstExcept(tried)
 		response, err := c.attempt(ctx, c.addresses[at], call)
 		if err == nil {
-			c.hasMetOne.Store(true)
+			c.hasReachedServer.Store(true)
 			return response, nil
 		}
 		if ctx.Err() != nil {
@@ -102,28 +102,28 @@ func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
 		}
 		wasRefused := errors.Is(err, ErrConnectionRefused)
 		if !wasRefused {
-			c.hasMetOne.Store(true)
+			c.hasReachedServer.Store(true)
 		}
-		mayRepeat := hasLostServer(err) && (wasRefused || !call.isOnce) || isConflict(err) && !call.isOnce
-		asked[at] = true
-		if isForOthers(err) {
-			useless[at] = true
-			mayRepeat = call.size >= 0
+		mayRetry := hasLostServer(err) && (wasRefused || !call.isOnce) || isConflict(err) && !call.isOnce
+		tried[at] = true
+		if needsOtherServer(err) {
+			excluded[at] = true
+			mayRetry = call.size >= 0
 		}
-		if hasLostServer(err) || useless[at] {
+		if hasLostServer(err) || excluded[at] {
 			c.preferred.CompareAndSwap(int64(at), int64((at+1)%count))
 		}
-		if failures >= count+max(c.config.RetryCount, 0) || len(useless) == count || !mayRepeat {
+		if failures >= count+max(c.config.RetryCount, 0) || len(excluded) == count || !mayRetry {
 			return nil, err
 		}
-		if len(asked) < count {
+		if len(tried) < count {
 			continue
 		}
-		// If no server was ever reached, the addresses may be wrong.
-		if !c.hasMetOne.Load() {
+		// Fail fast if no server was ever reached: the addresses may be wrong.
+		if !c.hasReachedServer.Load() {
 			return nil, err
 		}
-		asked = maps.Clone(useless)
+		tried = maps.Clone(excluded)
 		if err := c.pause(ctx, rounds); err != nil {
 			return nil, err
 		}
@@ -131,15 +131,15 @@ func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
 	}
 }
 
-func (c *calls) firstBut(asked map[int]bool) int {
+func (c *calls) firstExcept(tried map[int]bool) int {
 	at := int(c.preferred.Load())
-	for asked[at] {
+	for tried[at] {
 		at = (at + 1) % len(c.addresses)
 	}
 	return at
 }
 
-// data decodes what an answer in JSON has as its data, and returns the answer's header.
+// data decodes the data field of a JSON response, and returns the response's header.
 func (c *calls) data(ctx context.Context, call call, data any) (http.Header, error) {
 	response, err := c.do(ctx, call)
 	if err != nil {
@@ -153,17 +153,16 @@ func dataOf(response *http.Response, data any) error {
 	if err != nil {
 		return err
 	}
-	answer := struct {
+	body := struct {
 		Data any `json:"data"`
 	}{data}
-	if err := json.Unmarshal(text, &answer); err != nil {
+	if err := json.Unmarshal(text, &body); err != nil {
 		return foreignError(response.StatusCode).causedBy(err)
 	}
 	return nil
 }
 
-// pause waits after a failure that so many earlier ones came before. Chance keeps clients apart that lost a server
-// together.
+// pause backs off exponentially in the number of earlier pauses. Jitter spreads out clients that failed together.
 func (c *calls) pause(ctx context.Context, earlier int) error {
 	longest := min(pauseMax, c.config.RetryInterval<<min(earlier, 10))
 	select {
@@ -175,13 +174,13 @@ func (c *calls) pause(ctx context.Context, earlier int) error {
 }
 
 func (c *calls) attempt(ctx context.Context, address string, call call) (*http.Response, error) {
-	ctx, watch := watchSilence(ctx, c.config.Timeout)
+	ctx, watch := newIdleTimer(ctx, c.config.Timeout)
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { watch.sent() }})
 	var sent *sentBody
 	request, err := http.NewRequestWithContext(ctx, call.method, address+call.path, nil)
 	if err != nil {
 		watch.end()
-		return nil, ErrInvalidParameter.saying("%v", err)
+		return nil, ErrInvalidParameter.withMessage("%v", err)
 	}
 	if call.header != nil {
 		request.Header = call.header.Clone()
@@ -207,7 +206,7 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 	}
 	response, err := pool.Do(request)
 	if sent != nil {
-		// The transport may still be reading, while the next attempt wants the same content.
+		// The transport may still be reading the content that the next attempt needs.
 		defer sent.Close()
 	}
 	if err != nil {
@@ -217,7 +216,7 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 		}
 		return nil, failure(request.URL.Host, causeOf(ctx, err))
 	}
-	watch.answered()
+	watch.responded()
 	response.Body = &receivedBody{body: response.Body, ctx: ctx, watch: watch, host: request.URL.Host}
 	if response.StatusCode < 300 || response.StatusCode == http.StatusNotModified {
 		return response, nil
@@ -225,34 +224,34 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 	return nil, refusal(response)
 }
 
-// refusal reads the error that a server has answered.
+// refusal decodes an error response.
 func refusal(response *http.Response) error {
 	text, err := textOf(response)
-	var answer struct {
+	var body struct {
 		Code    int               `json:"code"`
 		Name    string            `json:"error"`
 		Message string            `json:"message"`
 		Details map[string]string `json:"details"`
 	}
-	if err != nil || json.Unmarshal(text, &answer) != nil || answer.Code == 0 {
+	if err != nil || json.Unmarshal(text, &body) != nil || body.Code == 0 {
 		return foreignError(response.StatusCode)
 	}
 	return &Error{
-		Code: answer.Code, Name: answer.Name, Message: answer.Message,
-		Status: response.StatusCode, Details: answer.Details,
+		Code: body.Code, Name: body.Name, Message: body.Message,
+		Status: response.StatusCode, Details: body.Details,
 	}
 }
 
 func textOf(response *http.Response) ([]byte, error) {
 	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))
-	if err == nil && len(text) > answerBytesMax {
-		return nil, ErrInternal.saying("an answer has more than %d bytes", answerBytesMax)
+	text, err := io.ReadAll(io.LimitReader(response.Body, responseBytesMax+1))
+	if err == nil && len(text) > responseBytesMax {
+		return nil, ErrInternal.withMessage("the response exceeds %d bytes", responseBytesMax)
 	}
 	return text, err
 }
 
-// pathOf is a path of the API: segments, and a query of those values that are not empty.
+// pathOf builds an API path from segments and a query, omitting empty values.
 func pathOf(query url.Values, segments ...string) string {
 	path := "/api/v1"
 	for _, segment := range segments {
@@ -273,7 +272,7 @@ func pathOf(query url.Values, segments ...string) string {
 func (c call) withJSON(value any) call {
 	text, err := json.Marshal(value)
 	if err != nil {
-		// Only values of this package come here.
+		// Unreachable: only this package's own values are encoded.
 		panic(err)
 	}
 	c.header = http.Header{"Content-Type": {"application/json"}}

@@ -1,5 +1,5 @@
-// Package client stores and reads files by name and version, on any of several Cairn servers, which speak the LumeoFS
-// API.
+// Package client stores and reads versioned, named files on Cairn servers through the LumeoFS API, with failover
+// between servers.
 package client
 
 import (
@@ -7,45 +7,46 @@ import (
 	"time"
 )
 
-// Config says how a client finds its servers, who it is, and how patient it is. Zero values mean the defaults.
+// Config holds a client's addresses, credentials, timeouts and retry policy. Zero values select the defaults.
 type Config struct {
-	// MasterAddr has HOST:PORT or URLs of servers of one cluster, in order of preference.
+	// MasterAddr lists the servers of one cluster as HOST:PORT or URLs, in order of preference.
 	MasterAddr []string
-	// Timeout is how long a server may be silent; 30 seconds by default.
+	// Timeout is the idle timeout of a request; 30 seconds by default.
 	Timeout time.Duration
-	// ConnectTimeout is how long a connection may take; 5 seconds by default.
+	// ConnectTimeout limits the time to establish a connection; 5 seconds by default.
 	ConnectTimeout time.Duration
-	// RetryCount is the number of attempts after each server has been asked once, for calls that may be made twice; 3 by
-	// default, and none if it is negative.
+	// RetryCount is how many times an idempotent call is retried after it has failed on every server; 3 by default. A
+	// negative value disables retries.
 	RetryCount int
-	// RetryInterval is the pause before such an attempt, which doubles up to ten seconds; a second by default.
+	// RetryInterval is the initial retry delay; 1 second by default. Retries use exponential backoff with jitter, up to 10
+	// seconds.
 	RetryInterval time.Duration
-	// MaxConnections is the most connections to each server; 16 by default. Further calls wait. As many again may fetch
-	// manifests for downloads.
+	// MaxConnections limits the connections per server; 16 by default. Further calls wait. Manifests for downloads use a
+	// second pool of this size.
 	MaxConnections int
-	// EnableCache has the client remember what GetFileInfo said, and ask only whether it still holds.
+	// EnableCache caches the results of GetFileInfo, and revalidates them with conditional requests.
 	EnableCache bool
-	// CacheSize is the most files that are remembered; 1000 by default.
+	// CacheSize is the maximum number of files in the cache; 1,000 by default.
 	CacheSize int
-	// Compression sends gzip where that is shorter, and asks for it on whole downloads.
+	// Compression enables gzip for uploads that it makes smaller, and for whole-file downloads.
 	Compression bool
 
-	// Token is an access token. Without one, Username and Password are an account's.
+	// Token is an access token. If it is empty, Username and Password are used instead.
 	Token    string
 	Username string
 	Password string
-	// TLS has authorities and certificates, for servers whose address begins with https.
+	// TLS configures CAs and client certificates for https addresses.
 	TLS *tls.Config
 }
 
-// Client may be used by several goroutines at once.
+// Client is safe for concurrent use by multiple goroutines.
 type Client struct {
 	calls       *calls
 	cache       *infoCache
 	compression bool
 }
 
-// NewClient fails for an address or an account that cannot be. It connects to no server yet.
+// NewClient validates the addresses and credentials and returns a client. It does not connect yet.
 func NewClient(config Config) (*Client, error) {
 	config.Timeout = orDefault(config.Timeout, 30*time.Second)
 	config.ConnectTimeout = orDefault(config.ConnectTimeout, 5*time.Second)
@@ -64,15 +65,15 @@ func NewClient(config Config) (*Client, error) {
 	return client, nil
 }
 
-func orDefault[T comparable](given, usual T) T {
+func orDefault[T comparable](given, fallback T) T {
 	var zero T
 	if given == zero {
-		return usual
+		return fallback
 	}
 	return given
 }
 
-// Close gives up the connections that are kept for further calls.
+// Close closes the idle connections.
 func (c *Client) Close() error {
 	c.calls.http.CloseIdleConnections()
 	c.calls.secondHTTP.CloseIdleConnections()

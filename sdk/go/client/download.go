@@ -14,15 +14,15 @@ import (
 	"strings"
 )
 
-// DownloadOptions choose a version and a part of it. Zero values mean the newest version, and all of it.
+// DownloadOptions select a version and a byte range. Zero values select all of the latest version.
 type DownloadOptions struct {
 	Version int
-	// Start is the first byte, and Length the number of bytes; with 0, all to the end.
+	// Start is the offset of the first byte. A Length of 0 reads to the end.
 	Start  int64
 	Length int64
 }
 
-// Download returns the newest version of a file.
+// Download returns the content of a file's latest version.
 func (c *Client) Download(ctx context.Context, fileID string) ([]byte, error) {
 	content, err := c.Open(ctx, fileID, DownloadOptions{})
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *Client) Download(ctx context.Context, fileID string) ([]byte, error) {
 	return io.ReadAll(content)
 }
 
-// DownloadTo writes a file, or a part of it, and returns the number of bytes.
+// DownloadTo writes a file or a range of it to target, and returns the number of bytes written.
 func (c *Client) DownloadTo(
 	ctx context.Context, fileID string, target io.Writer, options DownloadOptions,
 ) (int64, error) {
@@ -41,17 +41,17 @@ func (c *Client) DownloadTo(
 		return 0, err
 	}
 	defer content.Close()
-	// Files would choose a smaller buffer of their own.
+	// Hide ReadFrom, with which a file would use its own smaller buffer.
 	plain := struct{ io.Writer }{target}
 	return io.CopyBuffer(plain, struct{ io.Reader }{content}, make([]byte, readBytes))
 }
 
-// Open begins to read a file, or a part of it. Where a connection breaks, the next one goes on; if the file has changed by
-// then, and options name no version, reading fails with ErrNetwork. A whole file is checked against its checksums, and
-// reading fails with ErrStorage if it differs. The caller must close the reader.
+// Open returns a reader for a file or a range of it. The caller must close it. The download resumes if the connection
+// breaks; if the file has changed by then and options has no Version, reading fails with ErrNetwork. A whole file is
+// verified against its checksums, and reading fails with ErrStorage on a mismatch.
 func (c *Client) Open(ctx context.Context, fileID string, options DownloadOptions) (io.ReadCloser, error) {
 	if options.Start < 0 || options.Length < 0 {
-		return nil, ErrInvalidParameter.saying("a part begins at 0 or later, and has no negative length")
+		return nil, ErrInvalidParameter.withMessage("the start and length of a range must not be negative")
 	}
 	d := &download{client: c, ctx: ctx, fileID: fileID, version: options.Version, at: options.Start, end: -1}
 	if options.Length > 0 {
@@ -75,20 +75,20 @@ func (c *Client) Open(ctx context.Context, fileID string, options DownloadOption
 	}{c.checked(ctx, d.manifest, d), d}, nil
 }
 
-// download reads the bytes of a file over as many connections as it takes. All answers must have one entity tag.
+// download reads a file, resuming on a new connection after each interruption. All responses must have the same ETag.
 type download struct {
 	client  *Client
 	ctx     context.Context
 	fileID  string
 	version int
-	// at is the next byte, and end the first one that is not wanted, or -1.
+	// at is the offset of the next byte. end is exclusive, or -1 for the end of the file.
 	at, end int64
 	tag     string
-	// manifest is the one that the first response named.
+	// manifest comes from the first response.
 	manifest manifest
 	content  io.Reader
-	answer   io.Closer
-	// begun is where the present connection began.
+	body     io.Closer
+	// begun is the offset at which the current response started.
 	begun int64
 }
 
@@ -98,17 +98,17 @@ func (d *download) Read(buffer []byte) (int, error) {
 	}
 	count, err := d.content.Read(buffer)
 	d.at += int64(count)
-	// Without a tag nobody knows whether the next answer is about the same bytes.
+	// Without an ETag, a resumed response might belong to different content.
 	if err == nil || err == io.EOF || !hasLostServer(err) || d.at == d.begun || d.tag == "" || d.ctx.Err() != nil {
 		return count, err
 	}
-	_ = d.answer.Close()
+	_ = d.body.Close()
 	return count, d.open()
 }
 
-func (d *download) Close() error { return d.answer.Close() }
+func (d *download) Close() error { return d.body.Close() }
 
-// openByInfo begins again where a proxy has dropped the entity tag, so that the response did not say which version it is.
+// openByInfo restarts the download with an explicit version and manifest, for when a proxy has dropped the ETag.
 func (d *download) openByInfo() error {
 	var info struct {
 		Version  int    `json:"version"`
@@ -120,7 +120,7 @@ func (d *download) openByInfo() error {
 	}
 	d.version, d.manifest = info.Version, manifestNamedBy(info.Manifest, "")
 	if d.manifest.root == "" {
-		return ErrStorage.saying("the download cannot be checked: does a proxy remove its ETag header?")
+		return ErrStorage.withMessage("the download cannot be verified: does a proxy remove its ETag header?")
 	}
 	return d.open()
 }
@@ -144,14 +144,14 @@ func (d *download) open() error {
 		}
 		header.Set("Range", fmt.Sprintf("bytes=%d-%s", d.at, last))
 	} else if d.client.compression {
-		// Ranges count plain bytes, so only whole files are compressed.
+		// Only whole files are compressed, because ranges refer to uncompressed offsets.
 		header.Set("Accept-Encoding", "gzip, identity;q=0.5")
 	}
 	if d.tag != "" {
 		header.Set("If-Range", d.tag)
 	}
-	asked := call{method: http.MethodGet, path: pathOf(d.query(), "files", d.fileID), header: header}
-	response, err := d.client.calls.do(d.ctx, asked)
+	request := call{method: http.MethodGet, path: pathOf(d.query(), "files", d.fileID), header: header}
+	response, err := d.client.calls.do(d.ctx, request)
 	if err != nil {
 		return err
 	}
@@ -162,28 +162,28 @@ func (d *download) open() error {
 		return foreignContent(contentType)
 	}
 	d.manifest = orDefault(d.manifest, named)
-	// A weak tag means the same content, compressed on the way.
+	// A weak ETag means the same content, compressed in transit.
 	tag := strings.TrimPrefix(response.Header.Get("ETag"), "W/")
 	if d.tag != "" && tag != d.tag {
 		_ = response.Body.Close()
-		return errChanged("the file has changed while it was read")
+		return errChanged("the file changed during the download")
 	}
 	content, err := d.wanted(response)
 	if err != nil {
 		_ = response.Body.Close()
 		return err
 	}
-	d.tag, d.content, d.answer, d.begun = tag, content, response.Body, d.at
+	d.tag, d.content, d.body, d.begun = tag, content, response.Body, d.at
 	return nil
 }
 
 var contentRange = regexp.MustCompile(`^bytes (\d+)-(\d+)/(\d+|\*)$`)
 
-// wanted cuts the part out of an answer. Caches and proxies may answer a question for a part with the whole file, or with
-// what they have, so only what an answer says about itself counts.
+// wanted extracts the requested range from a response. A cache or proxy may respond with the whole file or a different
+// range, so the status and Content-Range are always checked.
 func (d *download) wanted(response *http.Response) (io.Reader, error) {
 	if response.ContentLength < 0 && len(response.TransferEncoding) == 0 && response.ProtoMajor < 2 {
-		return nil, ErrNetwork.saying("something on the way sends a file without saying where it ends")
+		return nil, ErrNetwork.withMessage("the response has no length or chunked encoding, so truncation cannot be detected")
 	}
 	var content io.Reader = response.Body
 	if response.Header.Get("Content-Encoding") == "gzip" {
@@ -199,23 +199,23 @@ func (d *download) wanted(response *http.Response) (io.Reader, error) {
 		}
 		return content, nil
 	}
-	said := response.Header.Get("Content-Range")
-	if response.StatusCode == http.StatusPartialContent && d.isAsked(contentRange.FindStringSubmatch(said)) {
+	header := response.Header.Get("Content-Range")
+	if response.StatusCode == http.StatusPartialContent && d.isRequestedRange(contentRange.FindStringSubmatch(header)) {
 		return content, nil
 	}
-	words := "the answer is not the part asked for, from byte %d on: status %d, %q"
-	return nil, ErrStorage.saying(words, d.at, response.StatusCode, said)
+	format := "the response is not the requested range from byte %d: status %d, %q"
+	return nil, ErrStorage.withMessage(format, d.at, response.StatusCode, header)
 }
 
-func (d *download) isAsked(said []string) bool {
-	if said == nil {
+func (d *download) isRequestedRange(header []string) bool {
+	if header == nil {
 		return false
 	}
-	first, _ := strconv.ParseInt(said[1], 10, 64)
-	last, _ := strconv.ParseInt(said[2], 10, 64)
+	first, _ := strconv.ParseInt(header[1], 10, 64)
+	last, _ := strconv.ParseInt(header[2], 10, 64)
 	end := last + 1
-	if said[3] != "*" {
-		end, _ = strconv.ParseInt(said[3], 10, 64)
+	if header[3] != "*" {
+		end, _ = strconv.ParseInt(header[3], 10, 64)
 	}
 	if d.end >= 0 {
 		end = min(end, d.end)
@@ -223,7 +223,7 @@ func (d *download) isAsked(said []string) bool {
 	return first == d.at && last+1 == end
 }
 
-// skip returns what comes after so many bytes, which must be something.
+// skip discards count bytes, and fails unless at least one more follows.
 func skip(content io.Reader, count int64) (io.Reader, error) {
 	if count == 0 {
 		return content, nil
@@ -234,13 +234,13 @@ func skip(content io.Reader, count int64) (io.Reader, error) {
 		_, err = io.ReadFull(content, next)
 	}
 	if err == io.EOF {
-		outside := ErrInvalidParameter.saying("the file has %d bytes, and none from %d on", size, count)
+		outside := ErrInvalidParameter.withMessage("offset %d is past the end of the file, which has %d bytes", count, size)
 		return nil, outside.withStatus(http.StatusRequestedRangeNotSatisfiable)
 	}
 	return io.MultiReader(bytes.NewReader(next), content), err
 }
 
-// gzipReader begins to decompress with the first Read, so that all errors come from there.
+// gzipReader defers decompression to the first Read, so that Read reports all errors.
 type gzipReader struct {
 	compressed io.Reader
 	plain      *gzip.Reader
@@ -258,11 +258,11 @@ func (r *gzipReader) Read(buffer []byte) (int, error) {
 	return count, unzipped(err)
 }
 
-// unzipped says of damaged compression that the answer is broken. Errors of the connection stay what they are.
+// unzipped reports invalid gzip data as an interrupted response. Connection errors pass through.
 func unzipped(err error) error {
 	var ours *Error
 	if err == nil || err == io.EOF || errors.As(err, &ours) {
 		return err
 	}
-	return ErrNetwork.saying("the answer broke off: %v", err).causedBy(err)
+	return ErrNetwork.withMessage("the response was interrupted: %v", err).causedBy(err)
 }

@@ -9,17 +9,17 @@ import (
 	"slices"
 )
 
-// Error is any failure that a server answers, or that keeps an answer from coming. Compare it with errors.Is and the
-// values below; errors.As gives access to its fields.
+// Error is an error returned by a server, or a failure to get a response. Use errors.Is to compare it with the values
+// below, and errors.As to access its fields.
 type Error struct {
-	// Code and Name are those of the API.
+	// Code and Name identify the error in the API.
 	Code int
 	Name string
-	// Message says what happened.
+	// Message is a human-readable description.
 	Message string
-	// Status is that of the HTTP answer, and 0 if there was none.
+	// Status is the HTTP status, or 0 if there was no response.
 	Status int
-	// Details name what the error is about, such as file_id or parameter.
+	// Details identify the subject of the error, such as file_id or parameter.
 	Details map[string]string
 
 	cause error
@@ -55,8 +55,8 @@ func (e *Error) Is(target error) bool {
 
 func (e *Error) Unwrap() error { return e.cause }
 
-// saying returns an error of this kind.
-func (e *Error) saying(message string, arguments ...any) *Error {
+// withMessage returns a new error with the same code.
+func (e *Error) withMessage(message string, arguments ...any) *Error {
 	return &Error{Code: e.Code, Name: e.Name, Message: fmt.Sprintf(message, arguments...)}
 }
 
@@ -70,25 +70,25 @@ func (e *Error) causedBy(cause error) *Error {
 	return e
 }
 
-// errChanged is what somebody else has been faster with.
+// errChanged reports a conflict with a concurrent change.
 func errChanged(message string) *Error {
-	return ErrNetwork.saying("%s", message).withStatus(http.StatusConflict)
+	return ErrNetwork.withMessage("%s", message).withStatus(http.StatusConflict)
 }
 
-// isConflict tells whether somebody else was faster.
+// isConflict reports whether err is a conflict with a concurrent change.
 func isConflict(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Status == http.StatusConflict && e.Is(ErrNetwork)
 }
 
-// isForOthers tells whether only another server may do what this one has not begun with: it is full or in maintenance, or
-// its certificate is wrong.
-func isForOthers(err error) bool {
+// needsOtherServer reports whether the server did not start the call and only another server can succeed: this one is
+// full or in maintenance, or its certificate is wrong.
+func needsOtherServer(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && (e.Status == http.StatusInsufficientStorage || e.Is(ErrNoAvailableNode) || isAboutTLS(err))
 }
 
-// hasLostServer tells whether another server, or the same one later, may answer.
+// hasLostServer reports whether a retry, on this or another server, may succeed.
 func hasLostServer(err error) bool {
 	var e *Error
 	if !errors.As(err, &e) {
@@ -101,7 +101,7 @@ func hasLostServer(err error) bool {
 	return (e.Is(ErrConnectionRefused) || e.Is(ErrNetwork) || e.Is(ErrTimeout)) && !isAboutTLS(err)
 }
 
-// isAboutTLS tells whether certificates or protocols do not fit, which the next attempt would not change.
+// isAboutTLS reports whether err is a certificate or protocol mismatch, which a retry would not fix.
 func isAboutTLS(err error) bool {
 	var certificate *tls.CertificateVerificationError
 	var record tls.RecordHeaderError
@@ -110,19 +110,19 @@ func isAboutTLS(err error) bool {
 		errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// failure is the error for a request that got no answer, or only the beginning of one.
+// failure returns the error for a request with a missing or incomplete response.
 func failure(host string, err error) *Error {
 	var dial *net.OpError
 	if errors.As(err, &dial) && dial.Op == "dial" {
-		return ErrConnectionRefused.saying("%s cannot be reached: %v", host, err).causedBy(err)
+		return ErrConnectionRefused.withMessage("cannot reach %s: %v", host, err).causedBy(err)
 	}
-	if errors.Is(err, errSilent) {
-		return ErrTimeout.saying("%s does not answer", host).causedBy(err)
+	if errors.Is(err, errIdle) {
+		return ErrTimeout.withMessage("%s is not responding", host).causedBy(err)
 	}
-	return ErrNetwork.saying("%s broke the connection off: %v", host, err).causedBy(err)
+	return ErrNetwork.withMessage("the connection to %s was interrupted: %v", host, err).causedBy(err)
 }
 
-// foreignError is the error for an answer of something else at the address, or on the way to the server.
+// foreignError returns the error for a response from a proxy or another program instead of Cairn.
 func foreignError(status int) *Error {
 	kinds := map[int]*Error{
 		http.StatusUnauthorized:        ErrAuthenticationFailed,
@@ -142,11 +142,11 @@ func foreignError(status int) *Error {
 	default:
 		kind = ErrInternal
 	}
-	words := "something answers, but not as a server of files does (HTTP %d): is the address right?"
+	format := "the response is not from a Cairn server (HTTP %d): is the address correct?"
 	if status == http.StatusRequestEntityTooLarge {
-		words = "a proxy before the server takes no body so large (HTTP %d): raise its limit"
+		format = "a proxy rejected the request body as too large (HTTP %d): raise its limit"
 	} else if status >= 500 {
-		words = "HTTP %d, as a proxy answers that cannot reach its server"
+		format = "HTTP %d, probably from a proxy that cannot reach the server"
 	}
-	return kind.saying(words, status).withStatus(status)
+	return kind.withMessage(format, status).withStatus(status)
 }

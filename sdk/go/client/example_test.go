@@ -27,7 +27,7 @@ func Example() {
 	fmt.Println(string(content))
 }
 
-// A large file goes on where it broke off, also when the program is started again.
+// An interrupted upload of a large file resumes, even after the program restarts.
 func ExampleClient_UploadFrom() {
 	c, err := client.NewClient(client.Config{MasterAddr: []string{"127.0.0.1:9000", "127.0.0.1:9002"}})
 	if err != nil {

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// FileEntry is what lists say of a file.
+// FileEntry describes a file in a listing.
 type FileEntry struct {
 	FileID   string `json:"file_id"`
 	FileName string `json:"file_name"`
 	FileSize int64  `json:"file_size"`
 	Version  int    `json:"version"`
-	// CreatedAt is the first version's time, ModifiedAt this one's.
+	// CreatedAt is the time of the first version, ModifiedAt of this version.
 	CreatedAt  time.Time `json:"created_at"`
 	ModifiedAt time.Time `json:"modified_at"`
 }
 
-// FileInfo is all that is known of one version of a file.
+// FileInfo holds the details of one version of a file.
 type FileInfo struct {
 	FileEntry
 	ChunkCount   int    `json:"chunk_count"`
@@ -27,21 +27,21 @@ type FileInfo struct {
 	ContentType  string `json:"content_type"`
 }
 
-// ListOptions choose a page of the files. Pages count from 1 and have 20 files by default, and at most a hundred.
+// ListOptions select a page of results. Pages start at 1, and have 20 entries by default and at most 100.
 type ListOptions struct {
 	Prefix   string
 	Page     int
 	PageSize int
 }
 
-// GetFileInfo tells about the newest version.
+// GetFileInfo returns the details of a file's latest version.
 func (c *Client) GetFileInfo(ctx context.Context, fileID string) (*FileInfo, error) {
-	asked := call{method: http.MethodGet, path: pathOf(nil, "files", fileID, "info")}
+	request := call{method: http.MethodGet, path: pathOf(nil, "files", fileID, "info")}
 	known, isKnown := c.cache.get(fileID)
 	if isKnown {
-		asked.header = http.Header{"If-None-Match": {known.tag}}
+		request.header = http.Header{"If-None-Match": {known.tag}}
 	}
-	response, err := c.calls.do(ctx, asked)
+	response, err := c.calls.do(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (c *Client) GetFileInfo(ctx context.Context, fileID string) (*FileInfo, err
 	return &info, nil
 }
 
-// ListFiles returns one page of the files, sorted by the bytes of their names.
+// ListFiles returns one page of files, sorted bytewise by name.
 func (c *Client) ListFiles(ctx context.Context, options ListOptions) ([]FileEntry, error) {
 	query := page(options.Page, options.PageSize)
 	query.Set("prefix", options.Prefix)
@@ -68,7 +68,7 @@ func (c *Client) ListFiles(ctx context.Context, options ListOptions) ([]FileEntr
 	return found.Files, err
 }
 
-// ListVersions returns one page of a file's versions, the newest first. The prefix has no meaning here.
+// ListVersions returns one page of a file's versions, newest first. It ignores options.Prefix.
 func (c *Client) ListVersions(ctx context.Context, fileID string, options ListOptions) ([]FileInfo, error) {
 	var found struct {
 		Versions []FileInfo `json:"versions"`
@@ -78,7 +78,7 @@ func (c *Client) ListVersions(ctx context.Context, fileID string, options ListOp
 	return found.Versions, err
 }
 
-// RestoreVersion makes an earlier version the newest.
+// RestoreVersion restores an earlier version as the latest one.
 func (c *Client) RestoreVersion(ctx context.Context, fileID string, version int) (*FileInfo, error) {
 	path := pathOf(nil, "files", fileID, "versions", strconv.Itoa(version), "restore")
 	var info FileInfo
@@ -88,14 +88,14 @@ func (c *Client) RestoreVersion(ctx context.Context, fileID string, version int)
 	return &info, nil
 }
 
-// Delete removes a file with all its versions.
+// Delete removes a file and all its versions.
 func (c *Client) Delete(ctx context.Context, fileID string) error {
 	path := pathOf(nil, "files", fileID)
 	_, err := c.calls.data(ctx, call{method: http.MethodDelete, path: path, isOnce: true}, nil)
 	return err
 }
 
-// page is a query for a page. What is 0 is left to the server.
+// page builds the query for a page. Zero values are omitted, so the server's defaults apply.
 func page(number, size int) url.Values {
 	query := url.Values{}
 	for name, value := range map[string]int{"page": number, "page_size": size} {

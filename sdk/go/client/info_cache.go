@@ -5,13 +5,13 @@ import (
 	"sync"
 )
 
-// infoCache remembers what is known of files, for as many as fit. Whoever uses an entry must ask the server whether its
-// tag still holds. A nil cache remembers nothing.
+// infoCache is an LRU cache of file details. Callers must revalidate an entry with the server by its ETag. A nil cache
+// stores nothing.
 type infoCache struct {
 	size    int
 	mutex   sync.Mutex
 	entries map[string]*list.Element
-	// latest has the entries, the one used last in front.
+	// latest orders the entries, most recently used first.
 	latest *list.List
 }
 

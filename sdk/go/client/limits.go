@@ -2,15 +2,15 @@ package client
 
 import "time"
 
-// Every limit that is no option.
+// Limits that are not configurable.
 const (
-	// An answer that is no file.
-	answerBytesMax = 16 << 20
-	// What is read from a connection at once.
+	// The size of a response other than file content.
+	responseBytesMax = 16 << 20
+	// The size of the socket buffers.
 	readBytes = 256 << 10
-	// What is kept of a stream that cannot be read again, until a server has it.
+	// How much of a non-seekable stream is buffered until the server acknowledges it.
 	partBytes = 8 << 20
-	// Bytes of a downloaded chunk that wait for its check. Default chunks have at most 2 MiB.
+	// How much of a downloaded chunk is withheld until it is verified. Default chunks are at most 2 MiB.
 	heldBackBytesMax = 4 << 20
 	// Shorter bodies are not worth compressing.
 	compressBytesMin = 1 << 10
@@ -19,10 +19,10 @@ const (
 	batchFilesMax    = 1000
 	sessionsPage     = 100
 
-	// The longest pause before another attempt.
+	// The maximum retry delay.
 	pauseMax = 10 * time.Second
-	// Attempts in a row at a transfer that bring no byte further.
-	standstillsMax = 5
-	// Attempts at an upload that another process is going on with, too.
+	// Consecutive transfer attempts without progress.
+	stallsMax = 5
+	// Attempts to resume an upload that another process is also resuming.
 	resumedUploadsMax = 3
 )

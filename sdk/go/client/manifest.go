@@ -14,9 +14,9 @@ import (
 	"regexp"
 )
 
-// The download of a whole file is checked against the SHA-256 of each chunk, which the file's manifest lists. The entity tag
-// of a download names the manifest, whose nodes are blobs that never change (docs/FORMATS.md). A server sends a short
-// manifest along on request; otherwise each node costs one request, and covers 512 chunks.
+// A whole-file download is verified against the SHA-256 of each chunk, which the file's manifest lists. The ETag
+// identifies the manifest, whose nodes are immutable blobs (docs/reference/formats.md). The server inlines a small
+// manifest on request; otherwise each node (512 chunks) costs one request.
 
 const (
 	wantManifestHeader = "Cairn-Want-Manifest"
@@ -26,7 +26,7 @@ const (
 	childRowBytes = 48
 )
 
-// manifest names the list of a file's chunks. The zero value means that it is unknown.
+// manifest identifies a file's chunk list. The zero value means that it is unknown.
 type manifest struct {
 	// root is the hash of the root node, in hex.
 	root string
@@ -36,7 +36,7 @@ type manifest struct {
 
 var manifestDigest = regexp.MustCompile(`blake3:([0-9a-f]{64})`)
 
-// manifestNamedBy takes an entity tag or a digest. Proxies may weaken a tag, extend it, or drop it.
+// manifestNamedBy parses an ETag or a digest. Proxies may weaken, extend or drop the ETag.
 func manifestNamedBy(tag, inline string) manifest {
 	found := manifestDigest.FindStringSubmatch(tag)
 	if found == nil {
@@ -50,14 +50,14 @@ func manifestOf(header http.Header) manifest {
 }
 
 func foreignContent(contentType string) error {
-	return ErrStorage.saying("the response is %s, not stored content: does a proxy want a login?", contentType)
+	return ErrStorage.withMessage("the response is %s, not stored content: does a proxy require a login?", contentType)
 }
 
 func damagedManifest() error {
-	return ErrStorage.saying("the server sent a damaged manifest, so the download cannot be checked; if a proxy is in the way, it must pass /blobs on")
+	return ErrStorage.withMessage("the server sent a damaged manifest, so the download cannot be verified; any proxy must forward /blobs")
 }
 
-// manifestNode has the rows of a node that are still to be read.
+// manifestNode holds the unread rows of a node.
 type manifestNode struct {
 	level int
 	rows  []byte
@@ -139,8 +139,8 @@ func (l *chunkList) fetch(hexHash string) (manifestNode, error) {
 		response, err := l.calls.do(l.ctx, call{method: http.MethodGet, path: "/blobs/" + hexHash, servesDownload: true})
 		var refused *Error
 		if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
-			words := "the file's manifest blake3:%s is missing: was the file deleted, or does a proxy not pass /blobs on?"
-			return manifestNode{}, ErrStorage.saying(words, hexHash)
+			format := "the file's manifest blake3:%s is missing: was the file deleted, or does a proxy not forward /blobs?"
+			return manifestNode{}, ErrStorage.withMessage(format, hexHash)
 		}
 		if err != nil {
 			return manifestNode{}, err
@@ -149,19 +149,19 @@ func (l *chunkList) fetch(hexHash string) (manifestNode, error) {
 		if err == nil {
 			return decodeNode(node)
 		}
-		if !hasLostServer(err) || attempt == standstillsMax {
+		if !hasLostServer(err) || attempt == stallsMax {
 			return manifestNode{}, err
 		}
 	}
 }
 
-// checkedReader passes a file's bytes on once they are checked, and fails with ErrStorage at the first chunk that differs.
-// Of a chunk above heldBackBytesMax, only the end waits for the check.
+// checkedReader returns only verified bytes, and fails with ErrStorage at the first mismatching chunk. For a chunk
+// above heldBackBytesMax, only the tail is withheld until the check.
 type checkedReader struct {
 	content io.Reader
 	chunks  chunkList
 	sha256  hash.Hash
-	// checksum is that of the chunk from start to end. at is the next byte to read from content.
+	// checksum belongs to the chunk [start, end). at is the offset of the next byte in content.
 	checksum       []byte
 	start, at, end int64
 	// ready is the part of buffer that the caller has not read yet.
@@ -176,15 +176,15 @@ func (c *Client) checked(ctx context.Context, manifest manifest, content io.Read
 
 func (r *checkedReader) Read(buffer []byte) (int, error) {
 	if len(r.ready) == 0 && r.err == nil {
-		r.ready, r.err = r.readOn()
+		r.ready, r.err = r.readNext()
 	}
 	count := copy(buffer, r.ready)
 	r.ready = r.ready[count:]
 	return count, r.err
 }
 
-// readOn returns either bytes or an error.
-func (r *checkedReader) readOn() ([]byte, error) {
+// readNext returns either bytes or an error.
+func (r *checkedReader) readNext() ([]byte, error) {
 	if r.at == r.end {
 		checksum, size, err := r.chunks.next()
 		if err == io.EOF {
@@ -203,14 +203,14 @@ func (r *checkedReader) readOn() ([]byte, error) {
 	count, err := io.ReadFull(r.content, r.buffer[:length])
 	r.at += int64(count)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return nil, ErrStorage.saying("the download ended early, after %d bytes", r.at)
+		return nil, ErrStorage.withMessage("the download ended early, after %d bytes", r.at)
 	}
 	if err != nil {
 		return nil, err
 	}
 	r.sha256.Write(r.buffer[:length])
 	if r.at == r.end && !bytes.Equal(r.sha256.Sum(nil), r.checksum) {
-		return nil, ErrStorage.saying("bytes %d to %d of the file do not match their checksum", r.start, r.end-1)
+		return nil, ErrStorage.withMessage("bytes %d to %d of the file do not match their checksum", r.start, r.end-1)
 	}
 	return r.buffer[:length], nil
 }
@@ -220,5 +220,5 @@ func (r *checkedReader) expectEnd() error {
 	if _, err := io.ReadFull(r.content, make([]byte, 1)); err != nil {
 		return err
 	}
-	return ErrStorage.saying("the file has %d bytes, and the server sent more", r.at)
+	return ErrStorage.withMessage("the file has %d bytes, and the server sent more", r.at)
 }

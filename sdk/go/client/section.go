@@ -6,10 +6,10 @@ import (
 	"io"
 )
 
-// section is a piece of content that can be read from any of its bytes on, as often as it takes.
+// section is a range of seekable content, which can be reread from any offset.
 type section struct {
 	content io.ReadSeeker
-	// begin is where the section begins in the content.
+	// begin is the section's offset in the content.
 	begin, size int64
 }
 
@@ -17,7 +17,7 @@ func sectionOf(content []byte) section {
 	return section{content: bytes.NewReader(content), size: int64(len(content))}
 }
 
-// restOf is what a file has from where it stands.
+// restOf returns the section from the current position to the end.
 func restOf(content io.ReadSeeker) (section, error) {
 	begin, err := content.Seek(0, io.SeekCurrent)
 	if err != nil {
@@ -31,7 +31,7 @@ func restOf(content io.ReadSeeker) (section, error) {
 	return section{content: content, begin: begin, size: end - begin}, err
 }
 
-// open reads from start to end. Only the reader that was opened last may be used.
+// open returns a reader for [start, end). Only the most recently opened reader may be used.
 func (s section) open(start, end int64) (io.Reader, error) {
 	if _, err := s.content.Seek(s.begin+start, io.SeekStart); err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func (s section) open(start, end int64) (io.Reader, error) {
 	return &exactReader{content: s.content, left: end - start}, nil
 }
 
-// exactReader fails where the content has become shorter meanwhile.
+// exactReader fails if the content is shorter than expected.
 type exactReader struct {
 	content io.Reader
 	left    int64
@@ -52,19 +52,19 @@ func (r *exactReader) Read(buffer []byte) (int, error) {
 	count, err := r.content.Read(buffer[:min(int64(len(buffer)), r.left)])
 	r.left -= int64(count)
 	if err == io.EOF && r.left > 0 {
-		err = ErrInvalidParameter.saying("the content ends %d bytes too early", r.left)
+		err = ErrInvalidParameter.withMessage("the content ended %d bytes early", r.left)
 	}
 	return count, err
 }
 
-// compressed returns nil where that would not be shorter.
+// compressed returns the gzip encoding, or nil if that is not smaller.
 func compressed(content []byte) []byte {
 	if len(content) < compressBytesMin {
 		return nil
 	}
 	var shorter bytes.Buffer
 	writer, _ := gzip.NewWriterLevel(&shorter, gzip.BestSpeed)
-	// A buffer takes all that comes.
+	// Writes to a bytes.Buffer cannot fail.
 	_, _ = writer.Write(content)
 	_ = writer.Close()
 	if shorter.Len() >= len(content) {

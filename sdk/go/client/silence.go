@@ -8,51 +8,51 @@ import (
 	"time"
 )
 
-// errSilent is why a request was given up.
-var errSilent = errors.New("nothing has moved for too long")
+// errIdle is the cancellation cause of a request that timed out.
+var errIdle = errors.New("idle timeout")
 
-// silence ends a request when its connection moves no byte for too long. It does not count while the program itself is
-// what everybody waits for.
-type silence struct {
+// idleTimer cancels a request whose connection makes no progress for too long. It is stopped while the request waits
+// for the calling program.
+type idleTimer struct {
 	limit  time.Duration
 	timer  *time.Timer
 	cancel context.CancelCauseFunc
 
-	mutex      sync.Mutex
-	isAnswered bool
+	mutex       sync.Mutex
+	hasResponse bool
 }
 
-func watchSilence(ctx context.Context, limit time.Duration) (context.Context, *silence) {
+func newIdleTimer(ctx context.Context, limit time.Duration) (context.Context, *idleTimer) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	watch := &silence{limit: limit, cancel: cancel}
-	watch.timer = time.AfterFunc(limit, func() { cancel(errSilent) })
-	// Until there is a connection, others may need it.
+	watch := &idleTimer{limit: limit, cancel: cancel}
+	watch.timer = time.AfterFunc(limit, func() { cancel(errIdle) })
+	// Time spent waiting for a pooled connection does not count.
 	watch.timer.Stop()
 	return ctx, watch
 }
 
-// sent tells that the server has its turn, unless it has answered already.
-func (s *silence) sent() {
+// sent restarts the timer, unless the response has already started.
+func (s *idleTimer) sent() {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if !s.isAnswered {
+	if !s.hasResponse {
 		s.timer.Reset(s.limit)
 	}
 }
 
-func (s *silence) answered() {
+func (s *idleTimer) responded() {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	s.isAnswered = true
+	s.hasResponse = true
 	s.timer.Stop()
 }
 
-func (s *silence) end() {
+func (s *idleTimer) end() {
 	s.timer.Stop()
 	s.cancel(context.Canceled)
 }
 
-// causeOf is why a request was given up, or else its error.
+// causeOf returns the cause of the request's cancellation, or else err.
 func causeOf(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
@@ -60,15 +60,15 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// sentBody is read by the transport, which may go on with that after the request has ended. Once it is closed, nobody
-// reads the content any more.
+// sentBody is a request body. The transport may keep reading after the request has ended, so Close blocks further
+// access to the content.
 type sentBody struct {
 	content io.Reader
-	watch   *silence
+	watch   *idleTimer
 
 	mutex    sync.Mutex
 	isClosed bool
-	// left counts the bytes that were not read yet, and is negative for a stream.
+	// left counts the unread bytes. It is negative for a stream.
 	left int64
 	err  error
 }
@@ -76,7 +76,7 @@ type sentBody struct {
 func (b *sentBody) Read(buffer []byte) (int, error) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	// The transport reads once more after the last byte, perhaps after the response has begun. An error would end that.
+	// The transport reads once more after the last byte, possibly during the response. An error would abort the response.
 	if b.isClosed && b.left == 0 {
 		return 0, io.EOF
 	}
@@ -100,18 +100,18 @@ func (b *sentBody) Close() error {
 	return nil
 }
 
-// failure is the error of the content itself, if it had one.
+// failure returns the error from reading the content, if any.
 func (b *sentBody) failure() error {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	return b.err
 }
 
-// receivedBody reports all its errors as ours.
+// receivedBody is a response body that applies the idle timeout and converts errors to *Error.
 type receivedBody struct {
 	body  io.ReadCloser
 	ctx   context.Context
-	watch *silence
+	watch *idleTimer
 	host  string
 }
 

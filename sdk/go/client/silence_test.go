@@ -10,7 +10,7 @@ import (
 
 func TestClosedBodyEndsCleanlyOnlyIfAllWasSent(t *testing.T) {
 	for read, want := range map[int]error{4: io.EOF, 3: io.ErrClosedPipe} {
-		_, watch := watchSilence(context.Background(), time.Hour)
+		_, watch := newIdleTimer(context.Background(), time.Hour)
 		body := &sentBody{content: strings.NewReader("body"), watch: watch, left: 4}
 		if _, err := io.ReadFull(body, make([]byte, read)); err != nil {
 			t.Fatal(err)

@@ -8,24 +8,23 @@ import (
 	"unicode/utf8"
 )
 
-// UploadOptions describe what UploadFrom stores.
+// UploadOptions configure UploadFrom.
 type UploadOptions struct {
-	// Size is the number of bytes of a stream that cannot seek. Without it, the upload cannot outlive its connection.
+	// Size is the length of a non-seekable stream. Without it, the upload fails if its connection breaks.
 	Size        int64
 	ContentType string
 	// IfExists is IfExistsVersion by default.
 	IfExists string
-	// Resume goes on with an upload of the same content that was broken off, by this process or another. For content that
-	// can seek.
+	// Resume continues an interrupted upload of the same content, started by any process. The content must be seekable.
 	Resume bool
 }
 
-// Upload stores bytes under a name, and returns the file's id. A name that exists gets a new version.
+// Upload stores bytes under a name, and returns the file's id. An existing name gets a new version.
 func (c *Client) Upload(ctx context.Context, fileName string, content []byte) (string, error) {
 	return c.uploadSection(ctx, fileName, sectionOf(content), UploadOptions{})
 }
 
-// UploadFrom stores a file from where it stands, or a stream, and returns the file's id.
+// UploadFrom stores a stream, or a file from its current position, and returns the file's id.
 func (c *Client) UploadFrom(
 	ctx context.Context, fileName string, content io.Reader, options UploadOptions,
 ) (string, error) {
@@ -33,7 +32,7 @@ func (c *Client) UploadFrom(
 		return "", err
 	}
 	if file, canSeek := content.(io.ReadSeeker); canSeek {
-		// Pipes have the method, and fail.
+		// Pipes implement Seek, but it fails.
 		if whole, err := restOf(file); err == nil {
 			return c.uploadSection(ctx, fileName, whole, options)
 		}
@@ -51,19 +50,19 @@ func (c *Client) UploadFrom(
 	return session.Complete()
 }
 
-// checkFileName refuses invalid UTF-8, which JSON would replace, so that the file would get another name.
+// checkFileName rejects invalid UTF-8, because JSON encoding would silently change the name.
 func checkFileName(fileName string) error {
 	if utf8.ValidString(fileName) {
 		return nil
 	}
-	return ErrInvalidParameter.saying("fileName is not valid UTF-8: %q", fileName)
+	return ErrInvalidParameter.withMessage("fileName is not valid UTF-8: %q", fileName)
 }
 
 func checkContent(content io.Reader) error {
 	if content != nil {
 		return nil
 	}
-	return ErrInvalidParameter.saying("content is nil")
+	return ErrInvalidParameter.withMessage("content is nil")
 }
 
 func (o UploadOptions) session(fileName string, size int64) UploadSessionOptions {
@@ -74,12 +73,12 @@ func (c *Client) uploadSection(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (string, error) {
 	for attempt := 1; ; attempt++ {
-		// No other process knows the upload of the last attempt.
+		// The last attempt uses a new session, to avoid racing with other processes.
 		isLast := !options.Resume || attempt == resumedUploadsMax
 		var session *UploadSession
 		var err error
 		if !isLast {
-			session, err = c.begun(ctx, fileName, whole, options)
+			session, err = c.findResumable(ctx, fileName, whole, options)
 		}
 		if session == nil && err == nil {
 			session, err = c.CreateUploadSession(ctx, options.session(fileName, whole.size))
@@ -88,15 +87,15 @@ func (c *Client) uploadSection(
 			return "", err
 		}
 		fileID, err := session.uploadMissing(whole)
-		// Another process may have gone on with the same upload, or ended it.
+		// Another process may have resumed or ended the same session.
 		if err == nil || isLast || !isConflict(err) && !errors.Is(err, ErrFileNotFound) {
 			return fileID, err
 		}
 	}
 }
 
-// begun is the upload that was broken off with most of this content, or nil.
-func (c *Client) begun(
+// findResumable returns the interrupted session with the longest prefix of this content, or nil.
+func (c *Client) findResumable(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (*UploadSession, error) {
 	sessions, err := c.ListUploadSessions(ctx)
@@ -117,7 +116,7 @@ func (c *Client) begun(
 	return nil, nil
 }
 
-// uploadMissing sends what the server does not have of the whole file, and completes it.
+// uploadMissing uploads the rest of the file, and completes the session.
 func (s *UploadSession) uploadMissing(whole section) (string, error) {
 	most := whole.size
 	if s.compression {

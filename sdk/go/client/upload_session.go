@@ -11,22 +11,21 @@ import (
 	"strconv"
 )
 
-// UploadSession is an upload that can be broken off and gone on with, by this process or another. The server keeps what
-// came, and says how far it is. The calls of a session end with the context that it was made with. Only one goroutine may
-// use it.
+// UploadSession is an upload that this or another process can resume: the server keeps the received bytes and reports
+// the offset. Its methods use the context that it was created with. It is not safe for concurrent use.
 type UploadSession struct {
 	UploadID string
 	FileName string
 	FileSize int64
-	// UploadedSize counts the bytes that are durable: it is where the next chunk begins.
+	// UploadedSize is the number of durable bytes, which is the offset of the next chunk.
 	UploadedSize int64
 
 	ctx         context.Context
 	calls       *calls
 	compression bool
 	state       sessionState
-	// sender is a name of its own, which the server remembers. So a session can tell whether bytes that came meanwhile are
-	// its own, and never sends after another sender's.
+	// sender is a unique id that the server records, so that a session can recognize its own writes and never appends
+	// after another sender's.
 	sender string
 }
 
@@ -40,7 +39,7 @@ type sessionState struct {
 	Sender       *string `json:"sender"`
 }
 
-// UploadSessionOptions describe the file. ChunkSize bounds one request; 0 means any size.
+// UploadSessionOptions describe the file to upload. ChunkSize limits the size of one request; 0 means no limit.
 type UploadSessionOptions struct {
 	FileName    string
 	FileSize    int64
@@ -50,30 +49,30 @@ type UploadSessionOptions struct {
 	IfExists string
 }
 
-// What becomes of a name that exists: it gets a new version, or the upload fails with ErrFileAlreadyExists.
+// Policies for an existing name: add a version, or fail with ErrFileAlreadyExists.
 const (
 	IfExistsVersion = "version"
 	IfExistsFail    = "fail"
 )
 
-// CreateUploadSession begins an upload in chunks.
+// CreateUploadSession starts a resumable upload.
 func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionOptions) (*UploadSession, error) {
 	if err := checkFileName(options.FileName); err != nil {
 		return nil, err
 	}
 	sender := newSender()
-	asked := map[string]any{"file_name": options.FileName, "file_size": options.FileSize, "sender": sender}
+	request := map[string]any{"file_name": options.FileName, "file_size": options.FileSize, "sender": sender}
 	if options.ChunkSize != 0 {
-		asked["chunk_size"] = options.ChunkSize
+		request["chunk_size"] = options.ChunkSize
 	}
 	if options.ContentType != "" {
-		asked["content_type"] = options.ContentType
+		request["content_type"] = options.ContentType
 	}
 	if options.IfExists != "" {
-		asked["if_exists"] = options.IfExists
+		request["if_exists"] = options.IfExists
 	}
-	// If this is done twice, a session is left over that nobody uses, and that expires.
-	create := call{method: http.MethodPost, path: pathOf(nil, "uploads")}.withJSON(asked)
+	// A retry may leave an unused session behind, which expires.
+	create := call{method: http.MethodPost, path: pathOf(nil, "uploads")}.withJSON(request)
 	var state sessionState
 	if _, err := c.calls.data(ctx, create, &state); err != nil {
 		return nil, err
@@ -81,7 +80,7 @@ func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionO
 	return c.session(ctx, state, sender), nil
 }
 
-// ListUploadSessions returns the uploads that are not complete, also those of other processes.
+// ListUploadSessions returns the incomplete uploads, including those of other processes.
 func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, error) {
 	var sessions []*UploadSession
 	for number := 1; ; number++ {
@@ -90,8 +89,8 @@ func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, erro
 			PageSize int            `json:"page_size"`
 			Uploads  []sessionState `json:"uploads"`
 		}
-		asked := call{method: http.MethodGet, path: pathOf(page(number, sessionsPage), "uploads")}
-		if _, err := c.calls.data(ctx, asked, &found); err != nil {
+		request := call{method: http.MethodGet, path: pathOf(page(number, sessionsPage), "uploads")}
+		if _, err := c.calls.data(ctx, request, &found); err != nil {
 			return nil, err
 		}
 		for _, state := range found.Uploads {
@@ -111,7 +110,7 @@ func (c *Client) session(ctx context.Context, state sessionState, sender string)
 
 func newSender() string {
 	name := make([]byte, 16)
-	// It never fails.
+	// crypto/rand.Read never fails.
 	_, _ = rand.Read(name)
 	return hex.EncodeToString(name)
 }
@@ -122,13 +121,13 @@ func (s *UploadSession) learn(state sessionState) {
 	s.UploadedSize = state.UploadedSize
 }
 
-// UploadChunk sends the next bytes, as many as you like. It fails with ErrNetwork if another sender has sent since.
+// UploadChunk appends bytes of any length. It fails with ErrNetwork if another sender has written in the meantime.
 func (s *UploadSession) UploadChunk(chunk []byte) error {
 	return s.send(sectionOf(chunk), s.UploadedSize)
 }
 
-// UploadRest sends all that is missing. The content must stand at the first byte that the server does not have. What can
-// seek is sent at once; of other streams, a few megabytes at a time are kept in memory.
+// UploadRest uploads the remaining bytes. content must be positioned at UploadedSize. Seekable content is sent without
+// buffering; other streams are buffered a few megabytes at a time.
 func (s *UploadSession) UploadRest(content io.Reader) error {
 	if err := checkContent(content); err != nil {
 		return err
@@ -150,7 +149,7 @@ func (s *UploadSession) UploadRest(content io.Reader) error {
 	}
 }
 
-// Refresh asks how far the upload is.
+// Refresh fetches the session's state from the server.
 func (s *UploadSession) Refresh() error {
 	var state sessionState
 	if _, err := s.calls.data(s.ctx, call{method: http.MethodGet, path: s.path()}, &state); err != nil {
@@ -160,22 +159,21 @@ func (s *UploadSession) Refresh() error {
 	return nil
 }
 
-// Complete makes the file and returns its id. It fails with ErrInvalidParameter while bytes are missing.
+// Complete creates the file and returns its id. It fails with ErrInvalidParameter if bytes are missing.
 func (s *UploadSession) Complete() (string, error) {
 	var stored FileEntry
 	_, err := s.calls.data(s.ctx, call{method: http.MethodPost, path: s.path("complete")}, &stored)
 	return stored.FileID, err
 }
 
-// Abort gives the upload up.
+// Abort cancels the upload.
 func (s *UploadSession) Abort() error {
 	_, err := s.calls.data(s.ctx, call{method: http.MethodDelete, path: s.path()}, nil)
 	return err
 }
 
-// IsBeginningOf tells whether the bytes that the server has are the beginning of this content, from where that stands: a
-// name and a size do not tell. It is also false if another sender is sending at this moment. The content stands where it
-// stood, afterwards.
+// IsBeginningOf reports whether the uploaded bytes are a prefix of content, from its current position, by comparing
+// checksums. It returns false if another sender is active. The position of content is restored afterwards.
 func (s *UploadSession) IsBeginningOf(content io.ReadSeeker) (bool, error) {
 	whole, err := restOf(content)
 	if err != nil {
@@ -203,8 +201,8 @@ func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
 				Checksum string `json:"checksum"`
 			} `json:"chunks"`
 		}
-		asked := call{method: http.MethodGet, path: s.path("chunks") + "?page=" + strconv.Itoa(number)}
-		if _, err := s.calls.data(s.ctx, asked, &found); err != nil {
+		request := call{method: http.MethodGet, path: s.path("chunks") + "?page=" + strconv.Itoa(number)}
+		if _, err := s.calls.data(s.ctx, request, &found); err != nil {
 			return false, err
 		}
 		for _, chunk := range found.Chunks {
@@ -238,10 +236,10 @@ func checksum(whole section, start, end int64) (string, error) {
 	return "sha256:" + hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// send brings a section of the file that begins at first, or what is missing of it.
+// send uploads the unsent bytes of a section that starts at file offset first.
 func (s *UploadSession) send(part section, first int64) error {
 	end := first + part.size
-	for standstills := 0; s.UploadedSize < end; {
+	for stalls := 0; s.UploadedSize < end; {
 		at := s.UploadedSize
 		until := end
 		if s.state.ChunkSize != 0 {
@@ -254,34 +252,34 @@ func (s *UploadSession) send(part section, first int64) error {
 		if !hasLostServer(err) && !isConflict(err) || s.ctx.Err() != nil {
 			return err
 		}
-		// What got no answer may have arrived, as a whole or in part.
+		// A request without a response may still have been applied, fully or partly.
 		before := s.state.Sender
 		if err := s.Refresh(); err != nil {
 			return err
 		}
-		if !s.isAlone(before, at) || s.UploadedSize < first || s.UploadedSize > end {
-			return errChanged("the upload is no longer where this sender has left it").causedBy(err)
+		if !s.isOnlySender(before, at) || s.UploadedSize < first || s.UploadedSize > end {
+			return errChanged("another sender has changed the upload").causedBy(err)
 		}
 		if s.UploadedSize > at {
-			standstills = 0
+			stalls = 0
 			continue
 		}
-		standstills++
-		if standstills > standstillsMax {
+		stalls++
+		if stalls > stallsMax {
 			return err
 		}
-		if err := s.calls.pause(s.ctx, standstills-1); err != nil {
+		if err := s.calls.pause(s.ctx, stalls-1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// isAlone tells whether no bytes of others came, where before had sent last, up to at.
-func (s *UploadSession) isAlone(before *string, at int64) bool {
+// isOnlySender reports whether no other sender has written since the upload was at offset at with last sender before.
+func (s *UploadSession) isOnlySender(before *string, at int64) bool {
 	now := s.state.Sender
 	if now == nil {
-		// An earlier release knows of no senders, and does not tell what becomes of a name that exists, either.
+		// Older servers do not track senders. They are recognized by the missing if_exists.
 		return s.state.IfExists == "" || before == nil && s.UploadedSize <= at
 	}
 	return *now == s.sender || before != nil && *now == *before && s.UploadedSize <= at
@@ -298,7 +296,7 @@ func (s *UploadSession) put(part section, start, end int64) error {
 		header: http.Header{"Content-Type": {"application/octet-stream"}},
 		open:   func() (io.Reader, error) { return part.open(start, end) },
 		size:   end - start,
-		// Only the next offset tells where another attempt has to begin.
+		// A retry must first fetch the server's offset.
 		isOnce: true,
 	}
 	if s.compression {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The client refuses these before it connects, so no server is needed.
+// The client rejects these before it connects, so no server is needed.
 func TestWrongInputIsRefusedByName(t *testing.T) {
 	c, err := NewClient(Config{MasterAddr: []string{"127.0.0.1:1"}})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// wideConn sends bodies in larger pieces than the transport would by itself: each piece costs a call or two of the system.
+// wideConn writes bodies in larger pieces than the transport would, to save system calls.
 type wideConn struct{ net.Conn }
 
 func wideDialer(timeout time.Duration) func(context.Context, string, string) (net.Conn, error) {
@@ -21,7 +21,7 @@ func wideDialer(timeout time.Duration) func(context.Context, string, string) (ne
 	}
 }
 
-// ReadFrom is called by the transport with the rest of a body that is longer than its buffer.
+// ReadFrom is called by the transport for the part of a body that exceeds its buffer.
 func (c wideConn) ReadFrom(body io.Reader) (int64, error) {
 	return io.CopyBuffer(struct{ io.Writer }{c.Conn}, body, make([]byte, readBytes))
 }

@@ -1,4 +1,4 @@
-"""Files by name and version on Cairn servers, which speak the LumeoFS API."""
+"""Client for versioned, named files on Cairn servers, through the LumeoFS API."""
 
 from .async_client import AsyncClient
 from .batch import DownloadedFile

@@ -1,4 +1,4 @@
-"""Checks of arguments, which raise `InvalidParameter` with the name of the argument."""
+"""Argument validation. Failures raise `InvalidParameter` with the argument's name."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def check_text(value: object, name: str) -> str:
 
 
 def check_bytes(value: object, name: str) -> memoryview:
-    """The bytes of any object with a buffer, such as an `array`. They are copied only if they are not contiguous."""
+    """Returns the bytes of any buffer object, such as an `array`. Copies them only if they are not contiguous."""
     if isinstance(value, str):
         raise wrong_argument(name, "is text: encode it, open a file with 'rb', or give a pathlib.Path for a file")
     try:

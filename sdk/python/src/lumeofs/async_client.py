@@ -1,4 +1,4 @@
-"""Files by name and version, on any of several servers, for programs with an event loop."""
+"""The asynchronous file client, with failover between servers."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 
 class AsyncClient:
     """
-    Takes the addresses of the servers, or a `ClientConfig`. All calls raise a `LumeoFSError` when they fail.
+    A file client for a list of server addresses or a `ClientConfig`. Failed calls raise a `LumeoFSError`.
 
-    Tasks may share one client. A forked process may use it, too, with an event loop of its own.
+    Tasks may share one client. A forked process may use it with its own event loop.
     """
 
     def __init__(self, master_addrs: Sequence[str] | ClientConfig) -> None:
@@ -52,10 +52,10 @@ class AsyncClient:
         resume: bool = False,
     ) -> str:
         """
-        Stores bytes, the file at a `Path`, an open file from where it stands, or a stream of bytes, and returns the file's id.
+        Stores bytes, a `Path`, an open file from its current position, or a stream, and returns the file's id.
 
-        A name that exists gets a new version, or with `if_exists="fail"` an error. With `resume` an upload of the same
-        content that was broken off is gone on with. A stream without a `size` cannot outlive its connection.
+        An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
+        of the same content. A stream without a `size` fails if its connection breaks.
         """
         check_text(file_name, "file_name")
         if isinstance(content, os.PathLike):
@@ -82,9 +82,9 @@ class AsyncClient:
     ) -> str:
         attempt = 1
         while True:
-            # No other process knows the upload of the last attempt.
+            # The last attempt uses a new session, to avoid racing with other processes.
             is_last = attempt == RESUMED_UPLOADS_MAX
-            session = None if is_last else await self._begun(name, whole, if_exists)
+            session = None if is_last else await self._find_resumable(name, whole, if_exists)
             if session is None:
                 session = await self.create_upload_session(
                     name, whole.size, content_type=content_type, if_exists=if_exists
@@ -93,13 +93,13 @@ class AsyncClient:
                 await session.upload_missing(whole)
                 return await session.complete()
             except LumeoFSError as error:
-                # Another process may have gone on with the same upload, or ended it.
+                # Another process may have resumed or ended the same session.
                 if is_last or not (is_conflict(error) or isinstance(error, FileNotFound)):
                     raise
                 attempt += 1
 
-    async def _begun(self, name: str, whole: WholePart, if_exists: str) -> AsyncUploadSession | None:
-        """The upload that was broken off with most of this content."""
+    async def _find_resumable(self, name: str, whole: WholePart, if_exists: str) -> AsyncUploadSession | None:
+        """Returns the interrupted session with the longest prefix of this content."""
         alike = [
             session
             for session in await self.list_upload_sessions()
@@ -120,40 +120,40 @@ class AsyncClient:
     def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
     ) -> AsyncGenerator[bytes, None]:
-        """The bytes as they come; resumes where a connection breaks. A whole file is checked against its checksums."""
+        """Streams a file or a range, resuming if the connection breaks. A whole file is verified by its checksums."""
         return download(self._calls, Asked(file_id, version, start, length, self._compression))
 
     async def get_file_info(self, file_id: str, *, version: int | None = None) -> FileInfo:
         cache = self._cache.get() if self._cache is not None and version is None else None
         known = None if cache is None else cache.get(file_id)
         headers = {} if known is None else {"if-none-match": known[0]}
-        answer = await self._calls.call("GET", path_of("files", file_id, "info", version=version), headers=headers)
-        if answer.status == 304 and known is not None:
-            await answer.close()
+        response = await self._calls.call("GET", path_of("files", file_id, "info", version=version), headers=headers)
+        if response.status == 304 and known is not None:
+            await response.close()
             return known[1].copy()
-        info: FileInfo = await data_of(answer)
-        tag = answer.headers.get("etag")
+        info: FileInfo = await data_of(response)
+        tag = response.headers.get("etag")
         if cache is not None and tag is not None:
             cache.put(file_id, tag, info.copy())
         return info
 
     async def list_files(self, prefix: str = "", page: int = 1, page_size: int = 20) -> list[FileEntry]:
-        """One page of the files, sorted by the bytes of their names; at most a hundred."""
+        """Returns one page of at most 100 files, sorted bytewise by name."""
         path = path_of("files", prefix=prefix or None, page=page, page_size=page_size)
         return cast("list[FileEntry]", (await self._calls.data("GET", path))["files"])
 
     async def list_versions(self, file_id: str, page: int = 1, page_size: int = 20) -> list[FileInfo]:
-        """The newest first."""
+        """Returns one page of a file's versions, newest first."""
         path = path_of("files", file_id, "versions", page=page, page_size=page_size)
         return cast("list[FileInfo]", (await self._calls.data("GET", path))["versions"])
 
     async def restore_version(self, file_id: str, version: int) -> FileInfo:
-        """Makes an earlier version the newest."""
+        """Restores an earlier version as the latest one."""
         path = path_of("files", file_id, "versions", str(version), "restore")
         return cast(FileInfo, await self._calls.data("POST", path, is_repeatable=False))
 
     async def delete(self, file_id: str) -> None:
-        """Deletes a file with all its versions."""
+        """Deletes a file and all its versions."""
         await self._calls.data("DELETE", path_of("files", file_id), is_repeatable=False)
 
     async def create_upload_session(
@@ -165,7 +165,7 @@ class AsyncClient:
         content_type: str | None = None,
         if_exists: IfExists = "version",
     ) -> AsyncUploadSession:
-        """An upload in chunks, which outlives this process. `chunk_size` bounds one request."""
+        """Starts an upload that any process can resume. `chunk_size` limits the size of one request."""
         sender = new_sender()
         asked = {
             "file_name": check_text(file_name, "file_name"),
@@ -176,23 +176,23 @@ class AsyncClient:
             "sender": sender,
         }
         given = {name: value for name, value in asked.items() if value is not None}
-        # If this is done twice, a session is left over that nobody uses, and that expires.
+        # A retry may leave an unused session behind, which expires.
         state = await self._calls.data("POST", path_of("uploads"), json_body=given)
         return AsyncUploadSession(self._calls, state, sender, self._compression)
 
     async def list_upload_sessions(self, page: int = 1, page_size: int = SESSIONS_PAGE) -> list[AsyncUploadSession]:
-        """Uploads that are not complete, also those of other processes."""
+        """Returns one page of incomplete uploads, including those of other processes."""
         found = await self._calls.data("GET", path_of("uploads", page=page, page_size=page_size))
         return [AsyncUploadSession(self._calls, state, new_sender(), self._compression) for state in found["uploads"]]
 
     async def upload_batch(
         self, files: Sequence[tuple[str, Content | os.PathLike[str]]], *, if_exists: IfExists = "version"
     ) -> list[str | LumeoFSError]:
-        """Stores up to a thousand files with one request, and returns the id or the error of each."""
+        """Stores up to 1,000 files in one request, and returns each file's id or error, in order."""
         return await upload_batch(self._calls, files, if_exists)
 
     def download_batch(self, file_ids: Sequence[str]) -> AsyncGenerator[DownloadedFile, None]:
-        """Up to a thousand files with one request, in the order asked for, each as a whole in memory."""
+        """Downloads up to 1,000 files in one request, and yields them in order. Each is buffered in memory."""
         return download_batch(self._calls, file_ids)
 
     async def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Many files with one request: uploads as one form, downloads as the parts of one answer. One file is under way at a time."""
+"""Batch uploads (one multipart form) and downloads (one multipart response), streamed one file at a time."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ from .wire import Answer, Body
 
 @dataclass(frozen=True)
 class DownloadedFile:
-    """One file of a batch, or why it cannot be had."""
+    """One file of a batch download, or its error."""
 
     file_id: str
     file_name: str = ""
-    """The name to save it under: what its name has after the last slash."""
+    """The suggested download name: the last path segment of the file's name."""
     content: bytes = b""
     error: LumeoFSError | None = None
 
@@ -37,7 +37,7 @@ class DownloadedFile:
 async def upload_batch(
     calls: Calls, files: Sequence[tuple[str, Content | os.PathLike[str]]], if_exists: str
 ) -> list[str | LumeoFSError]:
-    """What became of each file: its id, or its error."""
+    """Returns each file's id or error, in order."""
     _check_count(len(files))
     if not files:
         return []
@@ -74,7 +74,7 @@ async def upload_batch(
 
 
 async def download_batch(calls: Calls, file_ids: Sequence[str]) -> AsyncGenerator[DownloadedFile, None]:
-    """The files in the order asked for, each checked. Raises `NetworkError` if the answer breaks off."""
+    """Yields the verified files in request order. Raises `NetworkError` if the response is interrupted."""
     if isinstance(file_ids, str):
         raise wrong_argument("file_ids", "must be a list, not str")
     _check_count(len(file_ids))
@@ -82,14 +82,14 @@ async def download_batch(calls: Calls, file_ids: Sequence[str]) -> AsyncGenerato
         return
     body = body_of(json.dumps({"file_ids": [check_text(each, "file_ids") for each in file_ids]}).encode())
     headers = {"content-type": "application/json", **WANTS_MANIFEST}
-    answer = await calls.call("POST", path_of("files", "batch", "download"), headers=headers, body=body)
+    response = await calls.call("POST", path_of("files", "batch", "download"), headers=headers, body=body)
     uncheckable: Sequence[str] = []
     try:
-        content_type = answer.headers.get("content-type", "of no type")
+        content_type = response.headers.get("content-type", "of no type")
         boundary = re.search(r'boundary="?([^";\s]+)', content_type)
         if boundary is None:
             raise foreign_content(content_type)
-        parts = _Parts(answer, f"--{boundary[1]}".encode())
+        parts = _Parts(response, f"--{boundary[1]}".encode())
         for index, file_id in enumerate(file_ids):
             file = await _file_of(calls, file_id, *await parts.next())
             if file is None:
@@ -99,13 +99,13 @@ async def download_batch(calls: Calls, file_ids: Sequence[str]) -> AsyncGenerato
         else:
             await parts.end()
     finally:
-        await answer.close()
+        await response.close()
     for file_id in uncheckable:
         yield await _download_alone(calls, file_id)
 
 
 async def _file_of(calls: Calls, file_id: str, head: Message, content: bytes) -> DownloadedFile | None:
-    """None for a part that cannot be checked: servers before 0.3.0 do not name its manifest."""
+    """Returns None for a part that cannot be verified: servers before 0.3.0 omit its manifest."""
     if head["x-code"] != "0":
         error = json.loads(content)
         return DownloadedFile(file_id, error=error_of(error["code"], error["message"], None, error.get("details")))
@@ -135,10 +135,10 @@ async def _download_alone(calls: Calls, file_id: str) -> DownloadedFile:
 
 
 class _Parts:
-    """Each part says how long it is, so its bytes need not be searched for the next one."""
+    """A multipart reader that relies on each part's Content-Length instead of scanning for the boundary."""
 
-    def __init__(self, answer: Answer, delimiter: bytes) -> None:
-        self._pieces = answer.pieces()
+    def __init__(self, response: Answer, delimiter: bytes) -> None:
+        self._pieces = response.pieces()
         self._delimiter = delimiter
         self._buffer = bytearray()
 
@@ -146,38 +146,38 @@ class _Parts:
         await self._expect(self._delimiter + b"\r\n")
         while (end := self._buffer.find(b"\r\n\r\n")) < 0:
             if len(self._buffer) > BATCH_HEAD_BYTES_MAX:
-                raise InternalError("a part of a batch has no end of its headers")
-            await self._read_on()
+                raise InternalError("the headers of a batch part are too long")
+            await self._read_more()
         head = BytesHeaderParser().parsebytes(await self._take(end + 4))
         content = await self._take(int(head["content-length"]))
         await self._expect(b"\r\n")
         return head, content
 
     async def end(self) -> None:
-        """Nothing else shows that the answer was whole."""
+        """Reads the closing boundary, which shows that the response is complete."""
         await self._expect(self._delimiter + b"--")
 
     async def _expect(self, bytes_: bytes) -> None:
         if await self._take(len(bytes_)) != bytes_:
-            raise InternalError("the answer to a batch has parts of other lengths than it says")
+            raise InternalError("a part of the batch response does not match its Content-Length")
 
     async def _take(self, count: int) -> bytes:
         while len(self._buffer) < count:
-            await self._read_on()
+            await self._read_more()
         taken = bytes(self._buffer[:count])
         del self._buffer[:count]
         return taken
 
-    async def _read_on(self) -> None:
+    async def _read_more(self) -> None:
         async for piece in self._pieces:
             self._buffer += piece
             return
-        raise NetworkError("the answer to a batch broke off")
+        raise NetworkError("the batch response was interrupted")
 
 
 def _head(boundary: str, name: str) -> bytes:
     if "\r" in name or "\n" in name:
-        raise InvalidParameter("forms carry no names with line breaks: upload this file by itself")
+        raise InvalidParameter("a form cannot carry a name with line breaks: upload this file separately")
     if re.search(r"[\x00-\x1f\x7f]", name):
         parameter = f"filename*=UTF-8''{quote(name, safe='')}"
     else:
@@ -187,7 +187,7 @@ def _head(boundary: str, name: str) -> bytes:
         f"--{boundary}",
         f'Content-Disposition: form-data; name="file"; {parameter}',
         "Content-Type: application/octet-stream",
-        # Says that `%22` in the name is not an escaped quote, as it is from browsers.
+        # Signals that `%22` in the name is literal, not a browser's escape for a quote.
         "Content-Transfer-Encoding: binary",
     ]
     return ("\r\n".join(lines) + "\r\n\r\n").encode()
@@ -195,4 +195,4 @@ def _head(boundary: str, name: str) -> bytes:
 
 def _check_count(count: int) -> None:
     if count > BATCH_FILES_MAX:
-        raise InvalidParameter(f"a batch has at most {BATCH_FILES_MAX} files, not {count}")
+        raise InvalidParameter(f"a batch is limited to {BATCH_FILES_MAX} files, but has {count}")

@@ -1,8 +1,8 @@
 """
-Runs coroutines that never wait.
+Runs coroutines that never suspend.
 
-All calls are written once, as coroutines over a `Wire`. With a wire that blocks instead of waiting, such a coroutine runs
-from its start to its end in one step. So the blocking client needs no event loop, and no second copy of the code.
+All calls are implemented once, as coroutines over a `Wire`. With a blocking wire, such a coroutine runs to completion
+in one step, so the blocking client shares the code without needing an event loop.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ def run(steps: Coroutine[Any, Any, T]) -> T:
     except StopIteration as end:
         result: T = end.value
         return result
-    raise AssertionError("a call of the blocking client has waited")
+    raise AssertionError("a coroutine of the blocking client suspended")
 
 
 def iterate(pieces: AsyncGenerator[T, None]) -> Generator[T, None, None]:
-    """Closes `pieces` when it is closed itself."""
+    """Adapts an async generator to a blocking one. Closing the result closes `pieces`."""
     try:
         while True:
             try:

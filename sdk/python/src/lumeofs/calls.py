@@ -1,9 +1,9 @@
 """
-Calls that outlive the failures of servers.
+Retries and failover.
 
-A call goes to the server that answered last. If it fails on its way and may be made again, the next server is asked at
-once; when all have been asked, there is a pause first, which doubles each time. A server that takes nothing new has not
-begun with the call, and so the others are asked, each once.
+A call goes to the last server that worked. After a retryable failure it moves to the next server immediately. Once all
+have been tried, it waits with exponential backoff and jitter. A server that rejects new work has not started the call,
+so each other server is tried once.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Calls:
         self._addresses = addresses_of(config)
         self._config = config
         self._preferred = 0
-        self._has_met_one = False
+        self._has_reached_server = False
 
     async def call(
         self,
@@ -53,39 +53,39 @@ class Calls:
         serves_download: bool = False,
     ) -> Answer:
         """
-        Asks each server once, and then `retry_count` times again. An answer with a status below 300, or 304, which the caller
-        must close.
+        Tries each server once, then retries up to `retry_count` times. Returns a response with a status below 300, or
+        304. The caller must close it.
         """
         count = len(self._addresses)
-        asked: set[int] = set()
-        useless: set[int] = set()
+        tried: set[int] = set()
+        excluded: set[int] = set()
         failures = rounds = 0
         while True:
-            at = self._first_but(asked)
+            at = self._first_except(tried)
             try:
                 request = Request(method, self._addresses[at] + path, headers or {}, body, serves_download)
-                answer = await self._answered(request)
-                self._has_met_one = True
-                return answer
+                response = await self._attempt(request)
+                self._has_reached_server = True
+                return response
             except LumeoFSError as error:
                 failures += 1
-                self._has_met_one = self._has_met_one or not isinstance(error, ConnectionRefused)
-                may_repeat = _may_repeat(error, is_repeatable)
-                asked.add(at)
-                if _is_for_others(error):
-                    useless.add(at)
+                self._has_reached_server = self._has_reached_server or not isinstance(error, ConnectionRefused)
+                may_retry = _may_retry(error, is_repeatable)
+                tried.add(at)
+                if _needs_other_server(error):
+                    excluded.add(at)
                     # A body of unknown size is a stream, which can be sent only once.
-                    may_repeat = body is None or body.size is not None
-                if (has_lost_server(error) or at in useless) and at == self._preferred:
+                    may_retry = body is None or body.size is not None
+                if (has_lost_server(error) or at in excluded) and at == self._preferred:
                     self._preferred = (at + 1) % count
-                if failures >= count + self._config.retry_count or len(useless) == count or not may_repeat:
+                if failures >= count + self._config.retry_count or len(excluded) == count or not may_retry:
                     raise
-                if len(asked) < count:
+                if len(tried) < count:
                     continue
-                # If no server was ever reached, the addresses may be wrong.
-                if not self._has_met_one:
+                # Fail fast if no server was ever reached: the addresses may be wrong.
+                if not self._has_reached_server:
                     raise
-                asked = set(useless)
+                tried = set(excluded)
                 await self.pause(rounds)
                 rounds += 1
 
@@ -99,33 +99,33 @@ class Calls:
         body: Body | None = None,
         is_repeatable: bool = True,
     ) -> Any:
-        """The `data` of an answer in JSON."""
+        """Returns the `data` field of a JSON response."""
         if json_body is not None:
             body = body_of(json.dumps(json_body).encode())
             headers = {"content-type": "application/json"}
-        answer = await self.call(method, path, headers=headers, body=body, is_repeatable=is_repeatable)
-        return await data_of(answer)
+        response = await self.call(method, path, headers=headers, body=body, is_repeatable=is_repeatable)
+        return await data_of(response)
 
     async def pause(self, earlier: int) -> None:
-        """Waits after a failure that `earlier` ones came before. Chance keeps clients apart that lost a server together."""
+        """Backs off exponentially in the number of `earlier` pauses, with jitter to spread out clients."""
         longest = min(PAUSE_SECONDS_MAX, self._config.retry_interval * 2 ** min(earlier, 30))
         await self.wire.sleep(longest * random.uniform(0.5, 1))
 
-    def _first_but(self, asked: set[int]) -> int:
+    def _first_except(self, tried: set[int]) -> int:
         at = self._preferred
-        while at in asked:
+        while at in tried:
             at = (at + 1) % len(self._addresses)
         return at
 
-    async def _answered(self, request: Request) -> Answer:
-        answer = await self.wire.send(request)
-        if answer.status < 300 or answer.status == 304:
-            return answer
-        raise await _refusal(answer)
+    async def _attempt(self, request: Request) -> Answer:
+        response = await self.wire.send(request)
+        if response.status < 300 or response.status == 304:
+            return response
+        raise await _refusal(response)
 
 
 def path_of(*segments: str, **query: object) -> str:
-    """A path of the API. Parameters that are None are left out."""
+    """Builds an API path, omitting parameters that are None."""
     given = {name: value for name, value in query.items() if value is not None}
     path = "/api/v1/" + "/".join(quote(check_text(segment, "file_id"), safe="") for segment in segments)
     return f"{path}?{urlencode(given)}" if given else path
@@ -139,7 +139,7 @@ def body_of(content: bytes) -> Body:
 
 
 async def data_of(answer: Answer) -> Any:
-    """The `data` of an answer, which is closed. Raises `NetworkError` for an answer of another program."""
+    """Returns the `data` field of a response, and closes it. Raises `NetworkError` if it is not from Cairn."""
     text = await text_of(answer)
     try:
         return json.loads(text).get("data")
@@ -153,33 +153,30 @@ def error_of(code: object, message: str, status: int | None, details: Mapping[st
 
 
 def has_lost_server(error: LumeoFSError) -> bool:
-    """Whether another server, or the same one later, may answer."""
+    """Whether a retry, on this or another server, may succeed."""
     if error.status is not None:
         return error.status in (502, 503, 504) and not isinstance(error, NoAvailableNode)
     return isinstance(error, (ConnectionRefused, NetworkError, Timeout)) and not _is_about_tls(error)
 
 
 def is_conflict(error: LumeoFSError) -> bool:
-    """Whether somebody else was faster."""
+    """Whether the error is a conflict with a concurrent change."""
     return error.status == 409 and isinstance(error, NetworkError)
 
 
-def _is_for_others(error: LumeoFSError) -> bool:
-    """
-    Whether only another server may do what this one has not begun with: it is full or in maintenance, or its certificate is
-    wrong.
-    """
+def _needs_other_server(error: LumeoFSError) -> bool:
+    """Whether the server did not start the call and never will: it is full, in maintenance, or fails TLS."""
     return error.status == 507 or isinstance(error, NoAvailableNode) or _is_about_tls(error)
 
 
-def _may_repeat(error: LumeoFSError, is_repeatable: bool) -> bool:
+def _may_retry(error: LumeoFSError, is_repeatable: bool) -> bool:
     if isinstance(error, ConnectionRefused):
         return not _is_about_tls(error)
     return is_repeatable and (has_lost_server(error) or is_conflict(error))
 
 
 def _is_about_tls(error: BaseException | None) -> bool:
-    """Certificates do not change from one attempt to the next."""
+    """Whether the error was caused by TLS, which a retry would not fix."""
     while error is not None:
         if isinstance(error, ssl.SSLError):
             return True
@@ -187,23 +184,23 @@ def _is_about_tls(error: BaseException | None) -> bool:
     return False
 
 
-async def text_of(answer: Answer) -> bytes:
-    """All of a short body. Closes the response."""
+async def text_of(response: Answer) -> bytes:
+    """Reads a small body, and closes the response."""
     text = bytearray()
     try:
-        async for piece in answer.pieces():
+        async for piece in response.pieces():
             text += piece
             if len(text) > ANSWER_BYTES_MAX:
-                raise InternalError(f"an answer has more than {ANSWER_BYTES_MAX} bytes", answer.status)
+                raise InternalError(f"the response exceeds {ANSWER_BYTES_MAX} bytes", response.status)
     finally:
-        await answer.close()
+        await response.close()
     return bytes(text)
 
 
-async def _refusal(answer: Answer) -> LumeoFSError:
-    status = answer.status
+async def _refusal(response: Answer) -> LumeoFSError:
+    status = response.status
     try:
-        body = json.loads(await text_of(answer))
+        body = json.loads(await text_of(response))
         return error_of(body["code"], str(body["message"]), status, body.get("details"))
     except (LumeoFSError, ValueError, KeyError, TypeError):
         return _foreign_errors.get(status, InternalError)(_foreign(status), status)
@@ -228,9 +225,9 @@ _foreign_errors: Mapping[int, type[LumeoFSError]] = {
 
 
 def _foreign(status: int) -> str:
-    """Describes an answer that comes from something else at the address, or on the way to the server."""
+    """Describes a response from a proxy or another program instead of Cairn."""
     if status == 413:
-        return "a proxy before the server takes no body so large (HTTP 413): raise its limit"
+        return "a proxy rejected the request body as too large (HTTP 413): raise its limit"
     if status >= 500:
-        return f"HTTP {status}, as a proxy answers that cannot reach its server"
-    return f"something answers, but not as a server of files does (HTTP {status}): is the address right?"
+        return f"HTTP {status}, probably from a proxy that cannot reach the server"
+    return f"the response is not from a Cairn server (HTTP {status}): is the address correct?"

@@ -1,4 +1,4 @@
-"""Files by name and version, on any of several servers: the calls of `AsyncClient`, for programs that block."""
+"""The blocking file client. It has the same methods as `AsyncClient`."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 
-class _NeverWaiting(AsyncClient):
+class _BlockingClient(AsyncClient):
     def _wire(self, config: ClientConfig) -> Wire:
         return BlockingWire(config)
 
 
 class Client:
     """
-    Takes the addresses of the servers, or a `ClientConfig`. All calls raise a `LumeoFSError` when they fail.
+    A file client for a list of server addresses or a `ClientConfig`. Failed calls raise a `LumeoFSError`.
 
     Threads may share one client, and forked processes may use it.
     """
 
     def __init__(self, master_addrs: Sequence[str] | ClientConfig) -> None:
-        self._client = _NeverWaiting(master_addrs)
+        self._client = _BlockingClient(master_addrs)
 
     def upload(
         self,
@@ -48,10 +48,10 @@ class Client:
         resume: bool = False,
     ) -> str:
         """
-        Stores bytes, the file at a `Path`, an open file from where it stands, or a stream of bytes, and returns the file's id.
+        Stores bytes, a `Path`, an open file from its current position, or a stream, and returns the file's id.
 
-        A name that exists gets a new version, or with `if_exists="fail"` an error. With `resume` an upload of the same
-        content that was broken off is gone on with. A stream without a `size` cannot outlive its connection.
+        An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
+        of the same content. A stream without a `size` fails if its connection breaks.
         """
         return run(
             self._client.upload(
@@ -65,26 +65,26 @@ class Client:
     def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
     ) -> Generator[bytes, None, None]:
-        """The bytes as they come; resumes where a connection breaks. A whole file is checked against its checksums."""
+        """Streams a file or a range, resuming if the connection breaks. A whole file is verified by its checksums."""
         return iterate(self._client.download_stream(file_id, version=version, start=start, length=length))
 
     def get_file_info(self, file_id: str, *, version: int | None = None) -> FileInfo:
         return run(self._client.get_file_info(file_id, version=version))
 
     def list_files(self, prefix: str = "", page: int = 1, page_size: int = 20) -> list[FileEntry]:
-        """One page of the files, sorted by the bytes of their names; at most a hundred."""
+        """Returns one page of at most 100 files, sorted bytewise by name."""
         return run(self._client.list_files(prefix, page, page_size))
 
     def list_versions(self, file_id: str, page: int = 1, page_size: int = 20) -> list[FileInfo]:
-        """The newest first."""
+        """Returns one page of a file's versions, newest first."""
         return run(self._client.list_versions(file_id, page, page_size))
 
     def restore_version(self, file_id: str, version: int) -> FileInfo:
-        """Makes an earlier version the newest."""
+        """Restores an earlier version as the latest one."""
         return run(self._client.restore_version(file_id, version))
 
     def delete(self, file_id: str) -> None:
-        """Deletes a file with all its versions."""
+        """Deletes a file and all its versions."""
         run(self._client.delete(file_id))
 
     def create_upload_session(
@@ -96,7 +96,7 @@ class Client:
         content_type: str | None = None,
         if_exists: IfExists = "version",
     ) -> UploadSession:
-        """An upload in chunks, which outlives this process. `chunk_size` bounds one request."""
+        """Starts an upload that any process can resume. `chunk_size` limits the size of one request."""
         return UploadSession(
             run(
                 self._client.create_upload_session(
@@ -106,17 +106,17 @@ class Client:
         )
 
     def list_upload_sessions(self, page: int = 1, page_size: int = SESSIONS_PAGE) -> list[UploadSession]:
-        """Uploads that are not complete, also those of other processes."""
+        """Returns one page of incomplete uploads, including those of other processes."""
         return [UploadSession(session) for session in run(self._client.list_upload_sessions(page, page_size))]
 
     def upload_batch(
         self, files: Sequence[tuple[str, BlockingContent | os.PathLike[str]]], *, if_exists: IfExists = "version"
     ) -> list[str | LumeoFSError]:
-        """Stores up to a thousand files with one request, and returns the id or the error of each."""
+        """Stores up to 1,000 files in one request, and returns each file's id or error, in order."""
         return run(self._client.upload_batch(files, if_exists=if_exists))
 
     def download_batch(self, file_ids: Sequence[str]) -> Generator[DownloadedFile, None, None]:
-        """Up to a thousand files with one request, in the order asked for, each as a whole in memory."""
+        """Downloads up to 1,000 files in one request, and yields them in order. Each is buffered in memory."""
         return iterate(self._client.download_batch(file_ids))
 
     def close(self) -> None:
@@ -132,7 +132,7 @@ class Client:
 
 
 class UploadSession:
-    """`create_upload_session` and `list_upload_sessions` make these."""
+    """A resumable upload, as returned by `create_upload_session` and `list_upload_sessions`."""
 
     def __init__(self, session: AsyncUploadSession) -> None:
         self._session = session
@@ -151,28 +151,28 @@ class UploadSession:
 
     @property
     def uploaded_size(self) -> int:
-        """Bytes that are durable: where the next chunk begins."""
+        """The number of durable bytes, which is the offset of the next chunk."""
         return self._session.uploaded_size
 
     def upload_chunk(self, content: bytes | bytearray | memoryview) -> None:
-        """Sends the next bytes, as many as you like. Raises `NetworkError` if another sender has sent since."""
+        """Appends bytes of any length. Raises `NetworkError` if another sender has written in the meantime."""
         run(self._session.upload_chunk(content))
 
     def upload_rest(self, content: BlockingContent) -> None:
-        """Sends all that is missing. A file must stand at the first byte that the server does not have."""
+        """Uploads the remaining bytes. A file must be positioned at `uploaded_size`."""
         run(self._session.upload_rest(content))
 
     def refresh(self) -> None:
-        """Asks how far the upload is."""
+        """Fetches the session's state from the server."""
         run(self._session.refresh())
 
     def complete(self) -> str:
-        """Makes the file and returns its id. Raises `InvalidParameter` while bytes are missing."""
+        """Creates the file and returns its id. Raises `InvalidParameter` if bytes are missing."""
         return run(self._session.complete())
 
     def abort(self) -> None:
         run(self._session.abort())
 
     def is_beginning_of(self, content: BlockingContent) -> bool:
-        """Whether the bytes that the server has are the beginning of this content: a name and a size do not tell."""
+        """Whether the uploaded bytes are a prefix of `content`, by comparing checksums."""
         return run(self._session.is_beginning_of(content))

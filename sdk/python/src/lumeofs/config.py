@@ -1,4 +1,4 @@
-"""How a client finds its servers, who it is, and how patient it is."""
+"""Client configuration: addresses, credentials, timeouts and retries."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ from .errors import InvalidParameter
 @dataclass(frozen=True)
 class ClientConfig:
     """
-    `master_addrs` are `HOST:PORT` or URLs of servers of one cluster, in order of preference.
+    `master_addrs` lists the servers of one cluster as `HOST:PORT` or URLs, in order of preference.
 
-    Credentials are a `token`, or `username` and `password`. Times are seconds. `ca`, `cert` and `key` are paths of PEM
-    files: the authority to trust instead of the usual ones, and the client's own certificate with its key.
+    Authenticate with a `token`, or with `username` and `password`. Times are in seconds. `ca`, `cert` and `key` are
+    paths of PEM files: a CA bundle that replaces the default CAs, and the client certificate and its private key.
     """
 
     master_addrs: Sequence[str]
     timeout: float = 30
-    """How long a server may be silent."""
+    """The idle timeout of a request."""
     connect_timeout: float = 5
     retry_count: int = 3
-    """Attempts after each server has been asked once, for calls that may be made twice."""
+    """How many times an idempotent call is retried after it has failed on every server."""
     retry_interval: float = 1
-    """The pause before such an attempt; it doubles up to ten seconds."""
+    """The initial retry delay. Retries use exponential backoff with jitter, up to 10 seconds."""
     max_connections: int = 16
     enable_cache: bool = False
-    """Remember what `get_file_info` said, and ask only whether it still holds."""
+    """Caches the results of `get_file_info`, and revalidates them with conditional requests."""
     cache_size: int = 1000
     compression: bool = False
-    """Send gzip where that is shorter, and ask for it on whole downloads."""
+    """Enables gzip for uploads that it makes smaller, and for whole-file downloads."""
     token: str | None = field(default=None, repr=False)
     username: str | None = None
     password: str | None = field(default=None, repr=False)
@@ -45,7 +45,7 @@ class ClientConfig:
 
 
 def addresses_of(config: ClientConfig) -> list[str]:
-    """The servers' URLs. Raises `InvalidParameter` for what is no address."""
+    """Returns the servers' URLs. Raises `InvalidParameter` for an invalid address."""
     if isinstance(config.master_addrs, str) or len(config.master_addrs) == 0:
         raise InvalidParameter("master_addrs must be a list with at least one address")
     return [_address(text) for text in config.master_addrs]
@@ -59,26 +59,26 @@ def _address(text: str) -> str:
     except ValueError:
         is_address = False
     if not is_address:
-        raise InvalidParameter(f"{text!r} is no server address: expected HOST:PORT or http://HOST:PORT")
+        raise InvalidParameter(f"{text!r} is not a server address: expected HOST:PORT or http://HOST:PORT")
     if "@" in parts.netloc:
-        raise InvalidParameter(f"a name and a password do not belong into the address of {parts.hostname}")
+        raise InvalidParameter(f"the address of {parts.hostname} must not contain a user name or password")
     return f"{parts.scheme}://{parts.netloc}{parts.path.rstrip('/')}"
 
 
 def authorization_of(config: ClientConfig) -> dict[str, str]:
-    """The header that says who calls, if anybody."""
+    """Returns the Authorization header, or no header if there are no credentials."""
     if config.token is not None:
-        # A token that was read from a file ends with a line break.
+        # A token read from a file usually ends with a newline.
         token = config.token.strip()
         if not (token.isascii() and token.isprintable()):
-            raise InvalidParameter("the token has characters that no token has")
+            raise InvalidParameter("the token contains invalid characters")
         return {"authorization": f"Bearer {token}"}
     if config.username is None:
         return {}
     if config.password is None:
-        raise InvalidParameter(f"there is no password for {config.username}")
+        raise InvalidParameter(f"no password was given for {config.username}")
     if ":" in config.username:
-        raise InvalidParameter("an account name has no colon")
+        raise InvalidParameter("an account name must not contain a colon")
     pair = f"{config.username}:{config.password}".encode()
     return {"authorization": f"Basic {base64.b64encode(pair).decode()}"}
 

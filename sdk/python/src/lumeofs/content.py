@@ -1,4 +1,4 @@
-"""What is uploaded: bytes, open files, and streams, as parts that can be sent again after a failure."""
+"""Adapts upload content (bytes, open files and streams) to parts that can be resent after a failure."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Content = Union[BlockingContent, AsyncIterable[bytes]]
 
 
 class Part(Protocol):
-    """A section of the content that can be read from any of its bytes on, as often as it takes."""
+    """A section of the content that can be reread from any offset."""
 
     size: int
 
@@ -40,7 +40,7 @@ class BytesPart:
     def rewind(self) -> None: ...
 
     def compressed(self, start: int, end: int) -> bytes | None:
-        """None where that is not shorter."""
+        """Returns the gzip encoding, or None if that is not smaller."""
         if end - start < COMPRESS_BYTES_MIN:
             return None
         shorter = gzip.compress(self._bytes[start:end], 1)
@@ -48,7 +48,7 @@ class BytesPart:
 
 
 class FilePart:
-    """A file from where it stands to its end."""
+    """A file from its current position to its end."""
 
     def __init__(self, file: BinaryIO, wire: Wire) -> None:
         self._file = file
@@ -58,7 +58,7 @@ class FilePart:
         file.seek(self._begin)
 
     def rewind(self) -> None:
-        """Has the file stand where it stood."""
+        """Restores the file's original position."""
         self._file.seek(self._begin)
 
     async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
@@ -66,7 +66,7 @@ class FilePart:
         while start < end:
             piece = _piece(await self._wire.read(self._file, min(PIECE_BYTES, end - start)))
             if not piece:
-                raise InvalidParameter(f"the file has become shorter while it was read: it ends at {start}")
+                raise InvalidParameter(f"the file was truncated during the upload: it ends at {start}")
             start += len(piece)
             yield piece
 
@@ -82,7 +82,7 @@ def open_path(path: os.PathLike[str]) -> BinaryIO:
 
 
 def check_content(content: object) -> None:
-    """Raises `InvalidParameter` unless it is bytes, a binary file or a stream. A stream's pieces are checked as they come."""
+    """Raises `InvalidParameter` unless it is bytes, a binary file or a stream, whose pieces are checked later."""
     if isinstance(content, io.TextIOBase):
         raise wrong_argument("content", "is a file opened as text: open it with 'rb'")
     if isinstance(content, io.IOBase) and (content.closed or not content.readable()):
@@ -95,7 +95,7 @@ def check_content(content: object) -> None:
 
 
 def whole_part(content: Content, wire: Wire) -> WholePart | None:
-    """The content as one part, or None for a stream, which can be read only once."""
+    """Returns the content as one part, or None for a stream, which can be read only once."""
     check_content(content)
     if _is_file(content):
         return FilePart(content, wire) if _has_size(content) else None
@@ -103,7 +103,7 @@ def whole_part(content: Content, wire: Wire) -> WholePart | None:
 
 
 async def pieces_of(content: Content | os.PathLike[str], wire: Wire) -> AsyncGenerator[bytes, None]:
-    """All of the content, once."""
+    """Streams all of the content, in a single pass."""
     if isinstance(content, os.PathLike):
         with open_path(content) as file:
             async for piece in pieces_of(file, wire):
@@ -124,7 +124,7 @@ async def pieces_of(content: Content | os.PathLike[str], wire: Wire) -> AsyncGen
 
 
 async def gathered(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[BytesPart, None]:
-    """The pieces as parts of one length, of which one is in memory."""
+    """Regroups the pieces into fixed-size parts, buffering one at a time."""
     part = bytearray()
     async for piece in pieces:
         rest = memoryview(piece)
@@ -148,7 +148,7 @@ def _is_file(content: object) -> TypeIs[BinaryIO]:
 
 
 def _has_size(file: BinaryIO) -> bool:
-    """Whether seeking tells the size. Pipes cannot seek, and devices and the files of /proc fail or claim to be empty."""
+    """Whether seeking gives the size. Pipes cannot seek, and devices and /proc files fail or appear empty."""
     try:
         begin = file.tell() if file.seekable() else None
         if begin is None:

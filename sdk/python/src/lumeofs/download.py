@@ -1,8 +1,8 @@
 """
-The bytes of a file, over as many connections as it takes: where one breaks, the next begins.
+Downloads a file, resuming on a new connection after each interruption.
 
-Caches and proxies may answer a question for a part with the whole file, or with what they have. So only what an answer
-says about itself counts. A whole file is checked against its manifest.
+A cache or proxy may respond to a range request with the whole file or a different range, so the status and
+Content-Range are always checked. A whole file is verified against its manifest.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class Asked:
     version: int | None = None
     start: int = 0
     length: int | None = None
-    """To the end without it."""
+    """None reads to the end."""
     prefers_gzip: bool = False
 
     @property
@@ -38,7 +38,7 @@ class Asked:
 async def download(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
     """Raises `NetworkError` if the file changes while it is read, and `StorageError` for wrong bytes."""
     if asked.start < 0 or (asked.length or 0) < 0:
-        raise InvalidParameter("a part begins at 0 or later, and has no negative length")
+        raise InvalidParameter("the start and length of a range must not be negative")
     pieces = _whole(calls, asked) if asked.is_whole else _resumed(calls, asked, None)
     try:
         async for piece in pieces:
@@ -51,12 +51,12 @@ async def _whole(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
     first = await _open(calls, asked, 0, None)
     manifest = manifest_named_by(first.headers.get("etag"), first.headers.get("cairn-manifest"))
     if manifest is None:
-        # A proxy has dropped the entity tag, so the response does not say which version it is.
+        # A proxy dropped the ETag, so the response does not identify its version.
         await first.close()
         info = await calls.data("GET", path_of("files", asked.file_id, "info", version=asked.version))
         manifest = manifest_named_by(info.get("manifest"))
         if manifest is None:
-            raise StorageError("the download cannot be checked: does a proxy remove its ETag header?")
+            raise StorageError("the download cannot be verified: does a proxy remove its ETag header?")
         asked = replace(asked, version=info["version"])
         first = await _open(calls, asked, 0, None)
     pieces = _resumed(calls, asked, first)
@@ -73,20 +73,20 @@ async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGen
     tag: str | None = None
     while asked.end is None or at < asked.end:
         begun = at
-        answer = first or await _open(calls, asked, at, tag)
+        response = first or await _open(calls, asked, at, tag)
         first = None
-        tag = tag or _tag_of(answer)
+        tag = tag or _tag_of(response)
         try:
-            async for piece in _wanted(answer, at, asked.end):
+            async for piece in _wanted(response, at, asked.end):
                 at += len(piece)
                 yield piece
             return
         except LumeoFSError as error:
-            # Without a tag nobody knows whether the next answer is about the same bytes.
+            # Without an ETag, a resumed response might belong to different content.
             if not has_lost_server(error) or at == begun or tag is None:
                 raise
         finally:
-            await answer.close()
+            await response.close()
 
 
 async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
@@ -94,33 +94,33 @@ async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
     if at > 0 or asked.end is not None:
         headers["range"] = f"bytes={at}-{'' if asked.end is None else asked.end - 1}"
     elif asked.prefers_gzip:
-        # Ranges count plain bytes, so only whole files are compressed.
+        # Only whole files are compressed, because ranges refer to uncompressed offsets.
         headers["accept-encoding"] = "gzip, identity;q=0.5"
     if tag is not None:
         headers["if-range"] = tag
-    answer = await calls.call("GET", path_of("files", asked.file_id, version=asked.version), headers=headers)
-    content_type = answer.headers.get("content-type", "application/octet-stream")
-    if not content_type.startswith("application/octet-stream") and manifest_named_by(_tag_of(answer)) is None:
-        await answer.close()
+    response = await calls.call("GET", path_of("files", asked.file_id, version=asked.version), headers=headers)
+    content_type = response.headers.get("content-type", "application/octet-stream")
+    if not content_type.startswith("application/octet-stream") and manifest_named_by(_tag_of(response)) is None:
+        await response.close()
         raise foreign_content(content_type)
-    if tag is not None and _tag_of(answer) != tag:
-        await answer.close()
-        raise NetworkError("the file has changed while it was read", 409)
-    return answer
+    if tag is not None and _tag_of(response) != tag:
+        await response.close()
+        raise NetworkError("the file changed during the download", 409)
+    return response
 
 
-def _tag_of(answer: Answer) -> str | None:
-    """A weak tag means the same content, compressed on the way."""
-    tag = answer.headers.get("etag")
+def _tag_of(response: Answer) -> str | None:
+    """A weak ETag means the same content, compressed in transit."""
+    tag = response.headers.get("etag")
     return None if tag is None else tag.removeprefix("W/")
 
 
-async def _wanted(answer: Answer, start: int, end: int | None) -> AsyncGenerator[bytes, None]:
-    """The bytes from `start` to `end`, out of an answer that is that part or the whole file."""
-    at = _start_of(answer, start, end)
-    if "content-length" not in answer.headers and answer.headers.get("transfer-encoding") != "chunked":
-        raise NetworkError("something on the way sends a file without saying where it ends")
-    async for piece in answer.pieces():
+async def _wanted(response: Answer, start: int, end: int | None) -> AsyncGenerator[bytes, None]:
+    """Yields the bytes from `start` to `end`, from a response with that range or the whole file."""
+    at = _start_of(response, start, end)
+    if "content-length" not in response.headers and response.headers.get("transfer-encoding") != "chunked":
+        raise NetworkError("the response has no length or chunked encoding, so truncation cannot be detected")
+    async for piece in response.pieces():
         wanted = piece[max(0, start - at) : None if end is None else max(0, end - at)]
         at += len(piece)
         if wanted:
@@ -128,18 +128,20 @@ async def _wanted(answer: Answer, start: int, end: int | None) -> AsyncGenerator
         if end is not None and at >= end:
             return
     if 0 < start and at <= start:
-        raise InvalidParameter(f"the file has {at} bytes, and none from {start} on", 416)
+        raise InvalidParameter(f"offset {start} is past the end of the file, which has {at} bytes", 416)
 
 
-def _start_of(answer: Answer, start: int, end: int | None) -> int:
-    """Where the answer begins."""
-    if answer.status == 200:
+def _start_of(response: Answer, start: int, end: int | None) -> int:
+    """Returns the file offset of the response's first byte."""
+    if response.status == 200:
         return 0
-    said = answer.headers.get("content-range", "")
-    found = re.fullmatch(r"bytes (\d+)-(\d+)/(\d+|\*)", said)
-    if answer.status == 206 and found is not None:
+    content_range = response.headers.get("content-range", "")
+    found = re.fullmatch(r"bytes (\d+)-(\d+)/(\d+|\*)", content_range)
+    if response.status == 206 and found is not None:
         first, last, size = found.groups()
         wanted_end = int(last) + 1 if size == "*" else int(size)
         if int(first) == start and int(last) + 1 == min(wanted_end, end or wanted_end):
             return start
-    raise StorageError(f"the answer is not the part asked for, from byte {start} on: status {answer.status}, {said!r}")
+    raise StorageError(
+        f"the response is not the requested range from byte {start}: status {response.status}, {content_range!r}"
+    )

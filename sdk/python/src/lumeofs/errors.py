@@ -1,4 +1,4 @@
-"""What can go wrong: one class for each number and name of the API, so that programs catch what they can handle."""
+"""One exception class per error code of the API."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import ClassVar
 
 
 class LumeoFSError(Exception):
-    """Any of the errors below. `status` is that of the HTTP answer, and None if there was none."""
+    """The base class of all errors. `status` is the HTTP status, or None if there was no response."""
 
     code: ClassVar[int]
     name: ClassVar[str]

@@ -1,4 +1,4 @@
-"""What is known of files, for as many as fit. Whoever uses an entry must ask the server whether its tag still holds."""
+"""An LRU cache of file details. Callers must revalidate an entry with the server by its ETag."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .shapes import FileInfo
 
 
 class InfoCache:
-    """Threads may share one."""
+    """Thread-safe."""
 
     def __init__(self, size: int) -> None:
         self._size = size

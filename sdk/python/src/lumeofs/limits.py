@@ -1,22 +1,22 @@
-"""Every limit of the client that is no option."""
+"""Limits that are not configurable."""
 
 KIB = 1024
 MIB = 1024 * KIB
 
 ANSWER_BYTES_MAX = 16 * MIB
-"""An answer that is no file."""
+"""The size of a response other than file content."""
 
 PIECE_BYTES = 256 * KIB
-"""What is written to a connection, or read from a file, at once."""
+"""The size of one socket write or file read."""
 
 DIRECT_BYTES_MIN = 4 * MIB
-"""The rest of an answer for which it is worth to give up the connection afterwards."""
+"""The remaining body size from which direct socket reads are worth losing the connection afterwards."""
 
 PART_BYTES = 8 * MIB
-"""What is kept of a stream that cannot be read again, until a server has it."""
+"""How much of a non-seekable stream is buffered until the server acknowledges it."""
 
 HELD_BACK_BYTES_MAX = 4 * MIB
-"""Bytes of a downloaded chunk that wait for its check. Default chunks have at most 2 MiB."""
+"""How much of a downloaded chunk is withheld until it is verified. Default chunks are at most 2 MiB."""
 
 MANIFEST_LEVEL_MAX = 4
 
@@ -27,12 +27,12 @@ BATCH_FILES_MAX = 1000
 BATCH_HEAD_BYTES_MAX = 16 * KIB
 
 PAUSE_SECONDS_MAX = 10.0
-"""The longest pause before another attempt."""
+"""The maximum retry delay."""
 
 STANDSTILLS_MAX = 5
-"""Attempts in a row at a transfer that bring no byte further."""
+"""Consecutive transfer attempts without progress."""
 
 RESUMED_UPLOADS_MAX = 3
-"""Attempts at an upload that another process is going on with, too."""
+"""Attempts to resume an upload that another process is also resuming."""
 
 SESSIONS_PAGE = 100

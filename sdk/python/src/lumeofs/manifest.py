@@ -1,8 +1,8 @@
 """
-Checks the download of a whole file against the SHA-256 of each chunk, which the file's manifest lists.
+Verifies a whole-file download against the SHA-256 of each chunk, which the file's manifest lists.
 
-The entity tag of a download names the manifest, whose nodes are blobs that never change (docs/FORMATS.md). A server sends
-a short manifest along on request; otherwise each node costs one request, and covers 512 chunks.
+The ETag identifies the manifest, whose nodes are immutable blobs (docs/reference/formats.md). The server inlines a
+small manifest on request; otherwise each node (512 chunks) costs one request.
 """
 
 from __future__ import annotations
@@ -34,20 +34,20 @@ class Manifest:
 
 
 def manifest_named_by(tag: str | None, inline: str | None = None) -> Manifest | None:
-    """`tag` is an entity tag or a digest. Proxies may weaken a tag, extend it, or drop it."""
+    """Parses an ETag or a digest. Proxies may weaken, extend or drop the ETag."""
     found = re.search(r"blake3:([0-9a-f]{64})", tag or "")
     return None if found is None else Manifest(found[1], inline)
 
 
 def foreign_content(content_type: str) -> StorageError:
-    return StorageError(f"the response is {content_type}, not stored content: does a proxy want a login?")
+    return StorageError(f"the response is {content_type}, not stored content: does a proxy require a login?")
 
 
 async def checked(calls: Calls, manifest: Manifest, pieces: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
     """
-    Passes the bytes on once they are checked, and raises `StorageError` at the first chunk that differs.
+    Yields only verified bytes, and raises `StorageError` at the first mismatching chunk.
 
-    Of a chunk above `HELD_BACK_BYTES_MAX`, only the end waits for the check.
+    For a chunk above `HELD_BACK_BYTES_MAX`, only the tail is withheld until the check.
     """
     source = pieces.__aiter__()
     rest = b""
@@ -89,7 +89,7 @@ async def _root(calls: Calls, manifest: Manifest) -> bytes:
 
 
 async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncGenerator[tuple[bytes, int], None]:
-    """The SHA-256 and the size of each chunk below a node. `wanted_level` is None for the root."""
+    """Yields the SHA-256 and size of each chunk below a node. `wanted_level` is None for the root."""
     if len(node) < _HEAD.size:
         raise _damaged()
     magic, version, level, count = _HEAD.unpack_from(node)
@@ -113,22 +113,22 @@ async def _node(calls: Calls, hex_hash: str) -> bytes:
     failures = 0
     while True:
         try:
-            answer = await calls.call("GET", f"/blobs/{hex_hash}", serves_download=True)
+            response = await calls.call("GET", f"/blobs/{hex_hash}", serves_download=True)
         except LumeoFSError as error:
             if error.status != 404:
                 raise
-            reason = "was the file deleted, or does a proxy not pass /blobs on?"
+            reason = "was the file deleted, or does a proxy not forward /blobs?"
             raise StorageError(f"the file's manifest blake3:{hex_hash} is missing: {reason}") from error
         try:
-            return await text_of(answer)
+            return await text_of(response)
         except LumeoFSError as error:
             failures += 1
             if not has_lost_server(error) or failures == STANDSTILLS_MAX:
                 raise
 
 
-_PROXY_HINT = "if a proxy is in the way, it must pass /blobs on"
+_PROXY_HINT = "any proxy must forward /blobs"
 
 
 def _damaged() -> StorageError:
-    return StorageError(f"the server sent a damaged manifest, so the download cannot be checked; {_PROXY_HINT}")
+    return StorageError(f"the server sent a damaged manifest, so the download cannot be verified; {_PROXY_HINT}")

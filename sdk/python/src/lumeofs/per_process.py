@@ -1,4 +1,4 @@
-"""State that a forked child must not share with its parent: connections, locks, and the name of a sender."""
+"""State that a forked child must not share with its parent: connections, locks and sender ids."""
 
 from __future__ import annotations
 
@@ -24,5 +24,5 @@ class PerProcess(Generic[T]):
         pid = os.getpid()
         if pid in self._values:
             return self._values[pid]
-        # A lock could have been held during the fork. `setdefault` needs none, and gives all threads the same value.
+        # No lock, because one could have been held during the fork. `setdefault` gives all threads the same value.
         return self._values.setdefault(pid, self._create())

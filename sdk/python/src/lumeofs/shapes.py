@@ -1,11 +1,11 @@
-"""The answers of the API, with its own field names."""
+"""Response types of the API, with its field names."""
 
 from __future__ import annotations
 
 from typing import Literal, TypedDict
 
 IfExists = Literal["version", "fail"]
-"""What becomes of a name that exists: it gets a new version, or the upload fails with `FileAlreadyExists`."""
+"""The policy for an existing name: add a version, or fail with `FileAlreadyExists`."""
 
 
 class FileEntry(TypedDict):
@@ -14,7 +14,7 @@ class FileEntry(TypedDict):
     file_size: int
     version: int
     created_at: str
-    """When the first version was stored, in RFC 3339; `modified_at` is this one's time."""
+    """When the first version was stored, in RFC 3339 format. `modified_at` is the time of this version."""
     modified_at: str
 
 

@@ -1,8 +1,8 @@
 """
-An upload that can be broken off and gone on with, by this process or another.
+An upload that this or another process can resume.
 
-The server keeps what came, and says how far it is. Each session object sends under a name of its own, which the server
-remembers. So it can tell whether bytes that came meanwhile are its own, and never sends after another sender's.
+The server keeps the received bytes and reports the offset. Each session object sends with a unique sender id, which
+the server records, so the object can recognize its own writes and never appends after another sender's.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .per_process import PerProcess
 
 
 class AsyncUploadSession:
-    """`create_upload_session` and `list_upload_sessions` make these."""
+    """A resumable upload, as returned by `create_upload_session` and `list_upload_sessions`."""
 
     def __init__(self, calls: Calls, state: dict[str, Any], sender: str, compression: bool) -> None:
         self._calls = calls
@@ -42,20 +42,20 @@ class AsyncUploadSession:
 
     @property
     def uploaded_size(self) -> int:
-        """Bytes that are durable: where the next chunk begins."""
+        """The number of durable bytes, which is the offset of the next chunk."""
         return int(self._state["uploaded_size"])
 
     @property
     def if_exists(self) -> str:
-        """What becomes of an earlier file of that name: `version` or `fail`."""
+        """The policy for an existing name: `version` or `fail`."""
         return str(self._state.get("if_exists", "version"))
 
     async def upload_chunk(self, content: bytes | bytearray | memoryview) -> None:
-        """Sends the next bytes, as many as you like. Raises `NetworkError` if another sender has sent since."""
+        """Appends bytes of any length. Raises `NetworkError` if another sender has written in the meantime."""
         await self._send(BytesPart(content), self.uploaded_size)
 
     async def upload_rest(self, content: Content) -> None:
-        """Sends all that is missing. A file must stand at the first byte that the server does not have."""
+        """Uploads the remaining bytes. A file must be positioned at `uploaded_size`."""
         whole = whole_part(content, self._calls.wire)
         if whole is not None and not self._compression:
             await self._send(whole, self.uploaded_size)
@@ -64,7 +64,7 @@ class AsyncUploadSession:
             await self._send(part, self.uploaded_size)
 
     async def upload_missing(self, whole: Part) -> None:
-        """Sends what the server does not have of the whole file."""
+        """Uploads the remaining bytes, given the whole file."""
         if not self._compression:
             await self._send(whole, 0)
             return
@@ -72,11 +72,11 @@ class AsyncUploadSession:
             await self._send(part, self.uploaded_size)
 
     async def refresh(self) -> None:
-        """Asks how far the upload is."""
+        """Fetches the session's state from the server."""
         self._state = await self._calls.data("GET", path_of("uploads", self.upload_id))
 
     async def complete(self) -> str:
-        """Makes the file and returns its id. Raises `InvalidParameter` while bytes are missing."""
+        """Creates the file and returns its id. Raises `InvalidParameter` if bytes are missing."""
         stored = await self._calls.data("POST", path_of("uploads", self.upload_id, "complete"))
         return str(stored["file_id"])
 
@@ -85,9 +85,9 @@ class AsyncUploadSession:
 
     async def is_beginning_of(self, content: Content) -> bool:
         """
-        Whether the bytes that the server has are the beginning of this content: a name and a size do not tell.
+        Whether the uploaded bytes are a prefix of `content`, by comparing checksums.
 
-        Also False if that cannot be found out, or if another sender is sending at this moment.
+        Returns False if that cannot be determined, or if another sender is active.
         """
         whole = whole_part(content, self._calls.wire)
         if whole is None:
@@ -121,9 +121,9 @@ class AsyncUploadSession:
             page += 1
 
     async def _send(self, part: Part, first: int) -> None:
-        """Sends a part of the file that begins at `first`, or what is missing of it."""
+        """Uploads the unsent bytes of a part that starts at file offset `first`."""
         end = first + part.size
-        standstills = 0
+        stalls = 0
         while self.uploaded_size < end:
             at = self.uploaded_size
             until = min(end, at + (self._state.get("chunk_size") or part.size))
@@ -132,27 +132,27 @@ class AsyncUploadSession:
             except LumeoFSError as error:
                 if not (has_lost_server(error) or is_conflict(error)):
                     raise
-                # What got no answer may have arrived, as a whole or in part.
+                # A request without a response may still have been applied, fully or partly.
                 before = self._state.get("sender")
                 await self.refresh()
-                if not self._is_alone(before, at) or not first <= self.uploaded_size <= end:
-                    raise NetworkError("the upload is no longer where this sender has left it", 409) from error
-                standstills = 0 if self.uploaded_size > at else standstills + 1
-                if standstills > STANDSTILLS_MAX:
+                if not self._is_only_sender(before, at) or not first <= self.uploaded_size <= end:
+                    raise NetworkError("another sender has changed the upload", 409) from error
+                stalls = 0 if self.uploaded_size > at else stalls + 1
+                if stalls > STANDSTILLS_MAX:
                     raise
-                if standstills > 0:
-                    await self._calls.pause(standstills - 1)
+                if stalls > 0:
+                    await self._calls.pause(stalls - 1)
 
-    def _is_alone(self, before: str | None, at: int) -> bool:
-        """Whether no bytes of others came, where `before` had sent last, up to `at`."""
+    def _is_only_sender(self, before: str | None, at: int) -> bool:
+        """Whether no other sender has written since the upload was at offset `at` with last sender `before`."""
         if "sender" not in self._state:
-            # An earlier release, which knows of no senders.
+            # Older servers do not track senders.
             return True
         sender = self._state["sender"]
         return bool(sender == self._sender.get() or (sender == before and self.uploaded_size <= at))
 
     async def _put(self, part: Part, start: int, end: int) -> dict[str, Any]:
-        place = path_of(
+        path = path_of(
             "uploads",
             self.upload_id,
             offset=self.uploaded_size,
@@ -166,8 +166,8 @@ class AsyncUploadSession:
             if shorter is not None:
                 headers["content-encoding"] = "gzip"
                 body = body_of(shorter)
-        # Only the next offset tells where another attempt has to begin.
-        state: dict[str, Any] = await self._calls.data("PUT", place, headers=headers, body=body, is_repeatable=False)
+        # Not retried here, because a retry must first fetch the server's offset.
+        state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
         return state
 
 

@@ -1,8 +1,8 @@
 """
-One HTTP request and its answer, over httpx: once for programs that block, and once for those that wait.
+The HTTP transport over httpx, in a blocking and an asynchronous version.
 
-Whatever httpx raises leaves here as an error of ours: `ConnectionRefused` if no server can have seen the request. Each
-process has connections of its own, so a client may be used after a fork.
+httpx exceptions are converted to `LumeoFSError`s; `ConnectionRefused` means that no server can have received the
+request. Connections are per process, so a client may be used after a fork.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ class Request:
     headers: Mapping[str, str] = field(default_factory=dict)
     body: Body | None = None
     serves_download: bool = False
-    """A download waits for this request. It uses a second pool of connections, since downloads may hold all of the first."""
+    """A download depends on this request. It uses a second connection pool, because downloads can exhaust the first."""
 
 
 class Answer(Protocol):
-    """Must be closed."""
+    """An HTTP response. It must be closed."""
 
     @property
     def status(self) -> int: ...
@@ -73,25 +73,25 @@ _failures = (httpx.TransportError, httpx.DecodingError, httpcore.TimeoutExceptio
 def _failure(error: Exception, url: str) -> LumeoFSError:
     host = httpx.URL(url).netloc.decode()
     if isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout)):
-        return ConnectionRefused(f"{host} cannot be reached: {error or 'no answer'}")
+        return ConnectionRefused(f"cannot reach {host}: {error or 'no response'}")
     if isinstance(error, (httpx.TimeoutException, httpcore.TimeoutException)):
-        return Timeout(f"{host} does not answer")
-    return NetworkError(f"{host} broke the connection off: {error}")
+        return Timeout(f"{host} is not responding")
+    return NetworkError(f"the connection to {host} was interrupted: {error}")
 
 
 def _headers(request: Request) -> dict[str, str]:
     size = None if request.body is None else request.body.size
-    # httpx asks for compression unless it is told otherwise.
+    # httpx requests compression by default.
     return {"accept-encoding": "identity", **request.headers, **({} if size is None else {"content-length": str(size)})}
 
 
 class _Settings:
-    """What httpx is told by both wires."""
+    """The httpx settings that both wires share."""
 
     def __init__(self, config: ClientConfig) -> None:
         self.headers = authorization_of(config)
         self.verify = tls_context_of(config)
-        # Calls wait for a connection as long as the others need theirs.
+        # No pool timeout: a call waits for a free connection indefinitely.
         self.timeout = httpx.Timeout(config.timeout, connect=config.connect_timeout, pool=None)
         self.limits = httpx.Limits(
             max_connections=config.max_connections, max_keepalive_connections=config.max_connections
@@ -100,9 +100,9 @@ class _Settings:
 
 def _direct_bytes(response: httpx.Response, received: int) -> int:
     """
-    How many bytes of a body to read from the connection itself, which can be used for nothing else afterwards.
+    Returns how many body bytes to read directly from the socket, or 0 to keep using httpx.
 
-    httpx copies each byte several times, which halves the rate of large downloads. 0 where it has to go on.
+    httpx copies each byte several times, which halves download throughput. A direct read makes the connection unusable.
     """
     is_plain = response.http_version == "HTTP/1.1" and "content-encoding" not in response.headers
     left = int(response.headers.get("content-length", 0)) - received
@@ -115,7 +115,7 @@ def _refuse_after_fork(pid: int) -> None:
         raise InvalidParameter("this download began before a fork, and belongs to the parent process")
 
 
-class _BlockingAnswer:
+class _BlockingResponse:
     def __init__(self, response: httpx.Response, timeout: float) -> None:
         self._response = response
         self._pid = os.getpid()
@@ -125,7 +125,7 @@ class _BlockingAnswer:
 
     async def pieces(self) -> AsyncGenerator[bytes, None]:
         received = direct = 0
-        # Its end would close the connection.
+        # Keep a reference, because finalizing the iterator would close the connection.
         pieces = self._response.iter_bytes()
         try:
             for piece in pieces:
@@ -153,11 +153,13 @@ class _BlockingAnswer:
 
 class BlockingWire:
     def __init__(self, config: ClientConfig) -> None:
-        told = _Settings(config)
+        settings = _Settings(config)
         self._timeout = config.timeout
 
         def create() -> httpx.Client:
-            return httpx.Client(headers=told.headers, verify=told.verify, timeout=told.timeout, limits=told.limits)
+            return httpx.Client(
+                headers=settings.headers, verify=settings.verify, timeout=settings.timeout, limits=settings.limits
+            )
 
         self._pools = PerProcess(lambda: (create(), create()))
 
@@ -166,7 +168,7 @@ class BlockingWire:
         http = self._pools.get()[request.serves_download]
         prepared = http.build_request(request.method, request.url, headers=_headers(request), content=content)
         try:
-            return _BlockingAnswer(http.send(prepared, stream=True), self._timeout)
+            return _BlockingResponse(http.send(prepared, stream=True), self._timeout)
         except httpx.TransportError as error:
             raise _failure(error, request.url) from error
 
@@ -181,7 +183,7 @@ class BlockingWire:
             http.close()
 
 
-class _WaitingAnswer:
+class _AsyncResponse:
     def __init__(self, response: httpx.Response, timeout: float) -> None:
         self._response = response
         self._pid = os.getpid()
@@ -191,7 +193,7 @@ class _WaitingAnswer:
 
     async def pieces(self) -> AsyncGenerator[bytes, None]:
         received = direct = 0
-        # Its end would close the connection.
+        # Keep a reference, because finalizing the iterator would close the connection.
         pieces = self._response.aiter_bytes()
         try:
             async for piece in pieces:
@@ -219,11 +221,13 @@ class _WaitingAnswer:
 
 class WaitingWire:
     def __init__(self, config: ClientConfig) -> None:
-        told = _Settings(config)
+        settings = _Settings(config)
         self._timeout = config.timeout
 
         def create() -> httpx.AsyncClient:
-            return httpx.AsyncClient(headers=told.headers, verify=told.verify, timeout=told.timeout, limits=told.limits)
+            return httpx.AsyncClient(
+                headers=settings.headers, verify=settings.verify, timeout=settings.timeout, limits=settings.limits
+            )
 
         self._pools = PerProcess(lambda: (create(), create()))
 
@@ -232,7 +236,7 @@ class WaitingWire:
         http = self._pools.get()[request.serves_download]
         prepared = http.build_request(request.method, request.url, headers=_headers(request), content=content)
         try:
-            return _WaitingAnswer(await http.send(prepared, stream=True), self._timeout)
+            return _AsyncResponse(await http.send(prepared, stream=True), self._timeout)
         except httpx.TransportError as error:
             raise _failure(error, request.url) from error
 
