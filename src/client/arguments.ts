@@ -54,7 +54,6 @@ export function hashArgument(value: HashInput, name: string): BlobHash {
   return hasHash(value) ? bareHash(value.hash, `${name}.hash`) : bareHash(value, name);
 }
 
-/** Returns the value itself if it needs no conversion. */
 export function digestArgument(value: DigestInput, name: string): Digest {
   if (!hasHash(value)) throw wrongType(name, 'a digest with a size, { hash, size }', value);
   if (isExactDigest(value)) return value;
@@ -70,7 +69,6 @@ export function blobArgument(value: HashInput | ExpectedBlob, name: string): Dig
   return hasSize ? digestArgument(value as DigestInput, name) : { hash: hashArgument(value as HashInput, name) };
 }
 
-/** Whether the value is a digest that needs no conversion. */
 export function isExactDigest(value: unknown): value is Digest {
   return hasHash(value) && value.hash instanceof Uint8Array && value.hash.length === hashLength && isSize(value.size);
 }

@@ -121,7 +121,6 @@ export class BlobClient {
     return this.#services;
   }
 
-  /** The transport for the generated RPC clients. */
   protected async generated(): Promise<Transport> {
     const { transportOver } = await import('./grpc/connect-transport.js');
     return transportOver(this.#connection);
@@ -153,9 +152,8 @@ export class BlobClient {
   }
 
   /**
-   * Stores one blob from bytes, a string (as UTF-8), a stream of either, or a `Blob`, which is read incrementally.
-   * Throws `digest_mismatch` if the content does not match `expect`, and `too_large` if a stream with an unknown digest
-   * exceeds `unnamedSourceBytesMax`.
+   * Stores bytes, a string (as UTF-8), a stream of either, or a `Blob`, which is read incrementally. Throws
+   * `digest_mismatch` if the content differs from `expect`, `too_large` if a stream of unknown size exceeds 64 MiB.
    */
   async put(source: ContentInput, { expect, ...options }: PutOptions = {}): Promise<PutResult> {
     const content = source instanceof Blob ? source : sourceArgument(source, 'source');
@@ -214,9 +212,8 @@ export class BlobClient {
   }
 
   /**
-   * Stores small in-memory blobs in batches. Each blob must be at most `batchedBlobBytesMax`. Returns, for each blob in
-   * order, whether it already existed or the error that prevented storing it. Throws `unavailable` or `timeout` if the
-   * server does not respond.
+   * Stores in-memory blobs of at most `batchedBlobBytesMax` each, in batches. Returns, in order, whether each already
+   * existed or why it was not stored. Throws `unavailable` or `timeout` if the server does not respond.
    */
   async putSmall(
     given: readonly { readonly digest: HashInput; readonly bytes: BytesInput }[],

@@ -70,7 +70,6 @@ export function openNodeTransport(
   };
 }
 
-/** Builds the blob transfer operations on top of `open`. */
 export function transfersOver(
   open: GrpcCalls['open'],
 ): Pick<ClientTransport, 'open' | 'upload' | 'read' | 'readSlice'> {

@@ -1,5 +1,4 @@
-// The transport between cluster nodes, authenticated by the node token alone. Calls fail fast without retries, because
-// callers can try another node.
+// The transport between cluster nodes, authenticated by the node token. It never retries: callers can try another node.
 
 import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';

@@ -1,7 +1,6 @@
-// Obtains the token that the Transport service requires, and the server's recommended concurrency. A token is bound to
-// the first session that presents it, and expires if it is not presented in time. So each session requests its own, and
-// stale unused tokens are replaced. The address in the response is ignored, because the configured one is known to work
-// through any proxy or NAT.
+// Obtains the token that the Transport service requires, and the recommended concurrency. A token is bound to the first
+// session that presents it, and expires if none does in time. So each session requests its own, and stale unused tokens
+// are replaced. The address in the response is ignored: the configured one is known to work through any proxy.
 
 import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';

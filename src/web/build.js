@@ -1,5 +1,4 @@
-// The second step of `npm run build`: bundles the web UI into dist/web. Skipped if no source has changed, which keeps
-// `npm start` fast.
+// The second step of `npm run build`: bundles the web UI into dist/web, unless no source has changed.
 
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

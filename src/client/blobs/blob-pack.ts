@@ -31,9 +31,7 @@ export class BlobPacker {
     this.#writer = new EnvelopeWriter(count * headBytesMax + bytes + 1, reusable);
   }
 
-  /**
-   * Returns space for a blob plus one byte, to detect content longer than `size`. Undefined if the envelope is full.
-   */
+  /** Returns space for a blob plus one byte, to detect overlong content. Undefined if the envelope is full. */
   room(size: number): Uint8Array | undefined {
     const { envelope, at } = this.#writer;
     const start = at + itemBytes(size) - size;
@@ -58,7 +56,6 @@ function writeHead(writer: EnvelopeWriter, digest: Digest, bytes: number): void 
   writer.tag(tags.bytes2, bytes);
 }
 
-/** The encoded length of a blob's item. */
 function itemBytes(size: number, bytes = size): number {
   return fieldLength(contentBytes(size, bytes));
 }

@@ -9,7 +9,6 @@ import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { BlobConnection } from '../transport/blob-connection.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 
-/** Yields the range's bytes in order. Throws `corrupt` if they do not match the digest. */
 export async function* download(
   read: BlobConnection['read'],
   engine: HashEngine,

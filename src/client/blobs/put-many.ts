@@ -53,7 +53,6 @@ export interface PutSummary {
   readonly firstError?: CairnError;
 }
 
-/** The RPCs that `putMany` uses. */
 export interface PutCalls {
   missing(digests: readonly Digest[], signal: AbortSignal | undefined): Promise<Digest[]>;
   batchWrite(pack: BlobPack, signal: AbortSignal | undefined): Promise<(boolean | CairnError)[]>;
@@ -90,7 +89,6 @@ const uploaded: PutOutcome = { status: 'uploaded' };
 /** One or more items with the same digest. The content is sent once; if an item is unreadable, the next is tried. */
 type Duplicates<Item> = readonly Item[];
 
-/** One run of `putMany`. */
 class Put<Item extends PutItem, Pack extends PutPack> {
   readonly #groups = new TaskGroup(limits.putGroupsInFlightCountMax);
   /** Created on the first upload, because it costs an RPC and most syncs upload nothing. */

@@ -26,9 +26,7 @@ export class StoredTree {
     this.#reader = reader;
   }
 
-  /**
-   * Throws `not_found` if the blob is missing, `invalid_argument` if it is not a tree. `signal` cancels all node reads.
-   */
+  /** Throws `not_found` if the blob is missing, `invalid_argument` if it is not a tree. `signal` cancels node reads. */
   static async open(client: TreeReads, hash: BlobHash, signal?: AbortSignal): Promise<StoredTree> {
     return new StoredTree(client, hash, await TreeReader.open(treeSource(client, signal), hash));
   }

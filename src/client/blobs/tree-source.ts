@@ -39,7 +39,6 @@ interface Position {
 interface ReadAhead {
   /** The node that follows the last fetch, or undefined if that fetch reached the end of its branch. */
   readonly next: string | undefined;
-  /** The number of nodes fetched last. */
   readonly count: number;
 }
 

@@ -12,10 +12,7 @@ import type { UploadOptions } from '../transport/blob-connection.js';
 import { toCairnError } from '../transport/error-codes.js';
 import { decodeCommittedSize, encodeChunk, encodeUpload } from '../transport/message.js';
 
-/**
- * Resolves to whether the blob already existed. Throws `digest_mismatch` if the content does not match the digest, and
- * rethrows errors from the source.
- */
+/** Resolves to whether the blob already existed. Throws `digest_mismatch` for wrong content, or the source's error. */
 export async function upload(
   open: GrpcCalls['open'],
   digest: Digest,

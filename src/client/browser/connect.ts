@@ -1,5 +1,3 @@
-// The browser version of `connect`.
-
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';

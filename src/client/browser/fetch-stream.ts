@@ -11,7 +11,6 @@ import { isIdempotent } from '../transport/methods.js';
 import type { FetchCaller } from './fetch-caller.js';
 
 const streamType = 'application/connect+proto';
-/** The flag of the last envelope. */
 const endFlag = 2;
 
 interface StreamEnd {

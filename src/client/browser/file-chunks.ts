@@ -1,5 +1,4 @@
-// Content-defined chunking in the browser. It uses the server's default parameters, so that content deduplicates
-// regardless of how it was uploaded.
+// Content-defined chunking with the server's default parameters, so that browser uploads deduplicate with all others.
 
 import { createSHA256 } from 'hash-wasm';
 import { concatBytes } from '../../base/bytes.js';

@@ -27,7 +27,6 @@ export interface StoreFilesOptions<File> {
   readonly onBytes?: ((bytes: number, how: 'uploaded' | 'present') => void) | undefined;
 }
 
-/** The state of one file's upload. */
 interface FileUpload<File> {
   readonly file: File;
   /** Chunks and manifest nodes not yet known to be stored, plus one until chunking has finished. */
@@ -47,9 +46,8 @@ interface StoreFilesClients {
 }
 
 /**
- * Stores files under their names. An existing name gets a new version, unless the content is unchanged. Errors of
- * single files go to `onFile`. Rejects on errors that affect all files, such as `unavailable`, `unauthenticated` and
- * `no_space`.
+ * Stores files under their names. An existing name gets a new version, unless the content is unchanged. Per-file errors
+ * go to `onFile`. Errors that affect all files (`unavailable`, `unauthenticated`, `no_space`, …) reject.
  */
 export async function storeFiles<File extends FileToStore>(
   clients: StoreFilesClients,

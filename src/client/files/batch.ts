@@ -24,9 +24,7 @@ export type BatchDownloaded =
       /** The server's suggested download name: the last path segment of the file name. */
       readonly fileName: string;
       readonly fileSize: number;
-      /**
-       * Throws `corrupt` on a manifest mismatch. Read it before advancing to the next file, which discards the rest.
-       */
+      /** Throws `corrupt` on a manifest mismatch. Advancing to the next file discards any unread content. */
       readonly content: AsyncIterable<Uint8Array>;
       readonly error?: undefined;
     }

@@ -1,7 +1,6 @@
-// Verifies a whole-file download against its manifest, chunk by chunk. The download's ETag is the manifest hash and the
-// manifest nodes are immutable blobs, so a concurrently stored version cannot be mixed in. The server inlines a small
-// manifest on request; otherwise each node (512 chunks) costs one request. Memory use is one node per level plus one
-// chunk.
+// Verifies a whole-file download against its manifest, chunk by chunk. The ETag is the manifest hash and manifest nodes
+// are immutable, so a concurrently stored version cannot be mixed in. The server inlines a small manifest on request;
+// otherwise each node (512 chunks) costs one request. Memory use is one node per level plus one chunk.
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
@@ -51,9 +50,8 @@ export function foreignContent(contentType: string): CairnError {
 }
 
 /**
- * Reads the manifest root and returns a stream transform that yields only verified bytes. The transform throws
- * `corrupt` at the first mismatching chunk. For a chunk above `heldBackBytesMax`, only the tail is withheld until the
- * check.
+ * Reads the manifest root and returns a transform that yields only verified bytes, and throws `corrupt` at the first
+ * mismatching chunk. For a chunk above `heldBackBytesMax`, only the tail is withheld until the check.
  */
 export async function openFileCheck(
   manifest: NamedManifest | undefined,

@@ -300,9 +300,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * Downloads up to 1,000 files in one request, and yields each file or its error in request order. Each `content` is
-   * verified as in `downloadAll`. Throws `unavailable` if the response is interrupted. Leaving the loop closes the
-   * connection.
+   * Downloads up to 1,000 files in one request, and yields each file or its error in order. Each `content` is verified.
+   * Throws `unavailable` if the response is interrupted. Leaving the loop closes the connection.
    */
   async *downloadBatch(
     fileIds: readonly string[],

@@ -24,14 +24,10 @@ import { responseError } from './response-error.js';
 export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Timeouts, number>> {
   /** `HOST:PORT` or URLs, in order of preference. */
   readonly addresses: readonly string[];
-  /** The maximum number of connections per address. */
   readonly maxConnections: number;
 }
 
-/**
- * A stream is not read until the connection is open, and should throw only `CairnError`s. A function creates a new
- * stream for each attempt.
- */
+/** A stream is read once connected, and should throw only `CairnError`s. A function creates one for each attempt. */
 type Body = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8Array>);
 
 interface Call extends HttpCall<Body> {

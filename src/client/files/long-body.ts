@@ -1,6 +1,5 @@
-// Reads large response bodies directly from the socket. Node's HTTP parser copies every piece into a new buffer, which
-// costs more CPU than the rest of a large download. The parser never sees the end of such a response, so the connection
-// is closed afterwards.
+// Reads large response bodies directly from the socket. Node's HTTP parser copies every piece, which costs more CPU
+// than the rest of the download. The parser never sees the end of such a response, so the connection is then closed.
 
 import type { Agent, IncomingMessage } from 'node:http';
 import type { OnReadOpts, Socket } from 'node:net';

@@ -5,7 +5,6 @@ import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 
-/** Reads a small body as text. */
 export async function textOf(body: AsyncIterable<Uint8Array>): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';

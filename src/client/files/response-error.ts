@@ -54,7 +54,6 @@ const codesOfItems: Readonly<Record<number, ErrorCode>> = {
   5002: 'permission_denied',
 };
 
-/** The error of one item of a batch. */
 export function errorOfItem({ code, message, details }: ErrorBody): CairnError {
   return new CairnError(codesOfItems[code] ?? 'internal', message, { subject: subjectOf(details) });
 }

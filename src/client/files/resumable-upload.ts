@@ -12,7 +12,6 @@ export interface ResumableUpload {
   readonly ifExists: 'version' | 'fail';
   readonly copiesMin: number | undefined;
   readonly read: ReadFrom;
-  /** Lists the incomplete uploads. */
   list(): Promise<ResumableSession[]>;
   create(): Promise<ResumableSession>;
   /** Sends all bytes that the session does not have yet. */

@@ -1,5 +1,4 @@
-// Downloads one file version, resuming on a new connection after each interruption. All responses must have the same
-// ETag.
+// Downloads one file version, resuming after each interruption. All responses must have the same ETag.
 
 import type { Readable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
@@ -8,22 +7,17 @@ import { bodyFailure } from './read-body.js';
 
 export interface OpenedDownload {
   readonly body: Readable;
-  /** The ETag, if the response has one. */
   readonly tag: string | undefined;
 }
 
 export interface ResumedDownload {
-  /** The number of bytes in the file. */
   readonly size: number;
   readonly signal: AbortSignal | undefined;
   /** Opens the content from `start`. With `tag`, the ETag must match. Retries until it gets a response. */
   open(start: number, tag: string | undefined): Promise<OpenedDownload>;
 }
 
-/**
- * Fails like `open`, with `unavailable` after several consecutive responses without data, and with `corrupt` if the
- * server sends too many bytes.
- */
+/** Fails like `open`, with `unavailable` after repeated responses without data, and with `corrupt` on excess bytes. */
 export async function* resumedDownload({ size, signal, open }: ResumedDownload): AsyncGenerator<Uint8Array> {
   let tag: string | undefined;
   let stalls = 0;

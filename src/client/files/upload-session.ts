@@ -17,7 +17,6 @@ export const octets = { 'content-type': 'application/octet-stream' };
 
 export interface UploadSessionDeps {
   readonly calls: FileCalls;
-  /** This object's unique sender id. */
   readonly sender: string;
   /** Transforms each part before it is sent, for example to compress it. */
   readonly prepare?: ((sent: SentBody) => Promise<SentBody>) | undefined;

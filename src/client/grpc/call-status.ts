@@ -14,7 +14,6 @@ export interface CallEnd {
   readonly address: Address;
 }
 
-/** Throws unless the call succeeded. */
 export function checkStatus({ headers, failure, address }: CallEnd): void {
   const status = headers['grpc-status'];
   if (status === '0') return;

@@ -37,7 +37,6 @@ export class ClientCall {
   #failure: unknown;
   /** True if the call failed locally rather than in the network or the server. */
   #failedHere = false;
-  /** Wakes the method that waits for the next event. */
   #wake: (() => void) | undefined;
 
   /** Throws `unavailable` if the session has already closed. */
@@ -103,9 +102,7 @@ export class ClientCall {
     else void this.#sendAll(envelopes);
   }
 
-  /**
-   * Resolves when a unary response is complete, or a stream's first message arrives. Rejects if the call fails first.
-   */
+  /** Resolves when a unary response is complete or a stream's first message arrives. Rejects on an earlier failure. */
   async begins(): Promise<void> {
     while (!this.#isOver && !(this.#isStreaming && this.#messages.length > 0)) {
       if (this.#mayStartEmpty && this.#headers !== undefined) return;
@@ -127,7 +124,6 @@ export class ClientCall {
     }
   }
 
-  /** Returns the message of a unary response. */
   async only(): Promise<Uint8Array> {
     const message = await this.next();
     if (message !== undefined) return message;

@@ -6,7 +6,6 @@ import { envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
-/** The flag of a compressed message. */
 export const compressedFlag = 1;
 
 /** Compresses the envelope's message if that makes it smaller. */

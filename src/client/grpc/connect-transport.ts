@@ -21,10 +21,7 @@ export interface StreamCalls {
   open(call: StreamedCall): Promise<{ next(): Promise<Uint8Array | undefined> }>;
 }
 
-/**
- * Ignores per-call headers and deadlines, and response headers, because no caller uses them. Streaming calls require
- * `open`.
- */
+/** Ignores per-call headers and deadlines, and response headers, which no caller uses. Streaming requires `open`. */
 export function transportOver({ call, open }: Pick<BlobConnection, 'call'> & Partial<StreamCalls>): Transport {
   return {
     async unary(method, signal, _timeout, _headers, input) {

@@ -29,7 +29,6 @@ export interface StreamedCall {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A stream of response messages. */
 export type ResponseStream = Pick<ClientCall, 'next' | 'only' | 'giveUp'>;
 
 export interface GrpcCalls {
@@ -48,9 +47,7 @@ export interface KnownProtocol {
 export class GrpcConnection implements GrpcCalls {
   readonly #credentials: OutgoingHttpHeaders;
   readonly #idleTimeouts: Readonly<Record<ReturnType<typeof idleTimeoutOf>, number | undefined>>;
-  /** The most recently opened session. */
   #session: Session | undefined;
-  /** All open sessions. */
   readonly #sessions = new Set<Session>();
 
   /** Throws `invalid_argument` for malformed credentials. */

@@ -1,5 +1,4 @@
-// Call streams over HTTP/1.1, for servers behind a proxy without HTTP/2. They have the same interface as HTTP/2
-// streams. Each stream occupies one connection.
+// HTTP/2-style call streams over HTTP/1.1, for servers behind a proxy without HTTP/2. Each occupies one connection.
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import type { OutgoingHttpHeaders } from 'node:http2';

@@ -13,7 +13,6 @@ import type { CallStream, Session } from './session.js';
 const noCommonProtocol = 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL';
 
 export class Http2Session implements Session {
-  /** Why the session broke. */
   failure: Error | undefined;
   readonly #session: ClientHttp2Session;
   readonly #windows: ReceiveWindows;

@@ -6,7 +6,6 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { compressedFlag, decompressed } from './compressed-envelope.js';
 
-/** The flag of a message that holds trailers. */
 const trailersFlag = 0x80;
 
 export class MessageReader {

@@ -1,6 +1,5 @@
 // The envelopes of a streaming request, replayable for retries. A reopenable source is restarted. For any other source
-// the first envelopes are buffered, which covers a refusal: the server refuses a call before it has accepted more than
-// one window of data.
+// the first envelopes are buffered, which covers a refusal: that comes before the server accepts a second window.
 
 import { limits } from '../../base/limits.js';
 

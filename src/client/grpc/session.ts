@@ -8,13 +8,11 @@ import type { Address } from '../transport/address.js';
 export interface CallStream extends Duplex {
   readonly rstCode?: number | undefined;
   setTimeout(milliseconds: number): void;
-  /** Cancels the stream. */
   close(code?: number): void;
 }
 
 export interface Session {
   readonly address: Address;
-  /** Whether the session can be used for another call. */
   readonly takesStreams: boolean;
   /** Why the session broke. */
   readonly failure: Error | undefined;
@@ -24,6 +22,5 @@ export interface Session {
   recordRead(): void;
   /** Cancels a stream. */
   giveUp(stream: CallStream): void;
-  /** Closes the session and all its streams. */
   destroy(): void;
 }

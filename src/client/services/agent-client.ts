@@ -20,10 +20,7 @@ export class AgentClient {
     this.#service = createClient(AgentService, transport);
   }
 
-  /**
-   * Resolves once the node uses this placement or a later one, and its writes of these blobs that were in flight at
-   * that point have finished.
-   */
+  /** Resolves once the node uses this placement or a later one, and has finished its earlier writes of these blobs. */
   async awaitWrites(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
     const request = { hashes: [...blobs], placementRevision: BigInt(placementRevision) };
     for await (const { done } of this.#service.awaitWrites(request)) if (done) return;

@@ -94,9 +94,7 @@ export class BlockClient {
     return (await called(this.#blocks.streamWrite(requests(), signal && { signal }), signal)).blockIdx.map(Number);
   }
 
-  /**
-   * Reads blocks in order, including holes, and checks their CRCs. Throws `not_found` for an unknown file or version.
-   */
+  /** Reads CRC-checked blocks in order, including holes. Throws `not_found` for an unknown file or version. */
   async *read(
     ino: FileNumber,
     { first, last, version, signal }: ReadBlocksOptions = {},

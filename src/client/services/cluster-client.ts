@@ -117,10 +117,7 @@ export class ClusterClient {
     }
   }
 
-  /**
-   * Checks whether a node can be stopped safely; `obstacles` lists what would fail. `nodeId` defaults to the responding
-   * node. Throws `not_found` for an unknown node.
-   */
+  /** Lists what would fail if a node (by default the responding one) stopped now. `not_found` for an unknown node. */
   async checkStop(nodeId = '', signal?: AbortSignal): Promise<{ nodeId: string; obstacles: string[] }> {
     const response = await called(this.#service.checkStop({ nodeId }, signal && { signal }));
     return { nodeId: response.nodeId, obstacles: response.obstacles };

@@ -48,8 +48,7 @@ export class NamedTreeClient {
   }
 
   /**
-   * Stores the tree as the next version of `name`, unless it already is the latest version. Throws
-   * `failed_precondition` if a blob of the tree is missing.
+   * Stores the tree as the next version, unless it already is the latest. `failed_precondition` if it is incomplete.
    */
   async set(
     name: string,
@@ -66,10 +65,7 @@ export class NamedTreeClient {
     return decode(response.tree!);
   }
 
-  /**
-   * Resolves `docs`, `docs@3`, or `docs@2026-01-05` (the latest version at the end of that UTC day). Throws `not_found`
-   * if there is no match.
-   */
+  /** Resolves `docs`, `docs@3`, or `docs@2026-01-05` (as of the end of that UTC day). Throws `not_found` otherwise. */
   async find(name: string, { signal }: CallOptions = {}): Promise<NamedTree> {
     return decode((await called(this.#service.getNamedTree({ name }, withSignal(signal)), signal)).tree!);
   }
@@ -90,9 +86,8 @@ export class NamedTreeClient {
   }
 
   /**
-   * Removes the versions that the retention rule does not keep, and yields them newest first. The latest version is
-   * always kept. Versions are removed a page at a time, so leaving the loop stops the pruning. Throws
-   * `invalid_argument` for a rule that keeps nothing.
+   * Removes the versions that the rule does not keep, and yields them newest first; leaving the loop stops the pruning.
+   * The latest version is always kept. Throws `invalid_argument` for a rule that keeps nothing.
    */
   prune(
     name: string,

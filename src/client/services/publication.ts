@@ -1,5 +1,4 @@
-// A publisher's state across reconnects. Records are buffered until the server acknowledges them as durable, and are
-// resent on the next call.
+// A publisher's state across reconnects. Records are buffered until acknowledged, and resent on the next call.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
@@ -12,10 +11,7 @@ import { sourceError } from '../transport/error-codes.js';
 export interface PublishedRecord {
   /** At least one byte. */
   readonly bytes: BytesInput;
-  /**
-   * Marks data that readers need first, such as a video header. A reader that joins later first gets the latest such
-   * record.
-   */
+  /** Marks data that readers need first, such as a video header. Late readers first get the latest such record. */
   readonly isMetadata?: boolean | undefined;
   /** Any integer. Defaults to the time when the server receives the record, in Unix milliseconds. */
   readonly timestamp?: number | undefined;
@@ -78,10 +74,7 @@ export class Publication {
     }
   }
 
-  /**
-   * Records that everything before `end` is durable. Throws `conflict` if `end` is not one of our record boundaries,
-   * which means that another publisher has appended.
-   */
+  /** Marks all before `end` as durable. Unless one of our records ends there, another publisher wrote: `conflict`. */
   acknowledge(id: string, end: number): void {
     if (this.id === '') {
       this.id = id;

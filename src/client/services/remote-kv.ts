@@ -1,7 +1,6 @@
 // A `KvStore` over MetaService, for admins. Unlike a local engine, it limits all reads of a transaction together to one
-// page, and sets `more` if they are truncated. The most frequent calls bypass the Connect client, whose overhead equals
-// the server's processing time. Once started, a watch reconnects indefinitely and resumes after the last reported
-// revision.
+// page, and sets `more` if they are truncated. Frequent calls bypass the Connect client, whose overhead equals the
+// server's processing time. Once started, a watch reconnects indefinitely and resumes where it left off.
 
 import {
   create,

@@ -83,9 +83,8 @@ export class RetentionClient {
   }
 
   /**
-   * Starts a hold: a temporary GC pin for data that is about to be named or pinned. Collectable blobs that are looked
-   * up or stored with `asParts` from now on are not garbage-collected until the returned function is called or the
-   * connection breaks.
+   * Starts a hold: a temporary GC pin for data that is about to be named or pinned. Blobs looked up or stored with
+   * `asParts` from now on are not collected until the returned function is called or the connection breaks.
    */
   async holdParts({ signal, all = false, onLost }: HoldPartsOptions = {}): Promise<() => void> {
     const ended = new AbortController();

@@ -1,5 +1,4 @@
-// The client for live streams. If a server fails, publishers and followers resume on another one without gaps or
-// duplicates.
+// The client for live streams. If a server fails, publishers and followers resume elsewhere without gaps or duplicates.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
@@ -202,9 +201,7 @@ export class StreamClient {
     return decode((await called(this.#service.stopStream(request, signal && { signal }), signal)).status!);
   }
 
-  /**
-   * Deletes a stream, live or stopped, and its blob unless that is referenced. Throws `not_found` for an unknown key.
-   */
+  /** Deletes a live or stopped stream, and its blob unless referenced. Throws `not_found` for an unknown key. */
   async remove(key: string, { signal }: CallOptions = {}): Promise<void> {
     await called(this.#service.deleteStream({ streamKey: key }, signal && { signal }), signal);
   }

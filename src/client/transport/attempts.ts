@@ -15,15 +15,11 @@ import { isBrokenConnection } from './error-codes.js';
 type AttemptsOptions = Readonly<Record<'retryCount' | 'retryIntervalMilliseconds', number>>;
 
 export interface RetryPolicy {
-  /** Returns true if the call may be retried after this failure. */
   mayRetry(failure: CairnError): boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
-/**
- * True if the server did not start the call and only another server can succeed: this one is full or in maintenance, or
- * its address or certificate is wrong.
- */
+/** True if the server did not start the call and never will: it is full, in maintenance, or `isPermanent` applies. */
 export function needsOtherServer(failure: CairnError): boolean {
   return failure.code === 'no_space' || failure.code === 'no_node' || isPermanent(failure);
 }
@@ -35,9 +31,7 @@ export class Attempts<Server> {
   readonly #options: AttemptsOptions;
   readonly #clock: Clock;
   readonly #random: Random;
-  /** The index of the server to try first. */
   #preferred = 0;
-  /** Whether any server was ever reached. */
   #hasReachedServer = false;
 
   /** `servers` are in order of preference. Throws `invalid_argument` if there are none. */

@@ -33,8 +33,7 @@ export interface UploadOptions {
 export interface BlobConnection {
   readonly call: Call;
   /**
-   * Resolves to whether the blob already existed. Throws `digest_mismatch` if the content does not match the digest,
-   * and rethrows errors from the source.
+   * Resolves to whether the blob already existed. Throws `digest_mismatch` for wrong content, or the source's error.
    */
   upload(digest: Digest, source: BlobSource | Blob, options: UploadOptions): Promise<boolean>;
   /** Streams a range from one response, unverified. Leaving the loop cancels the call. */

@@ -1,5 +1,4 @@
-// Wrappers for calls of the generated clients. They convert errors to `CairnError`s, with the code `canceled` if the
-// caller's signal aborted.
+// Wrappers that convert errors of the generated clients to `CairnError`s (`canceled` if the caller's signal aborted).
 
 import { toCairnError } from './error-codes.js';
 

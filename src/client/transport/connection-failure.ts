@@ -65,10 +65,7 @@ const reasons: Readonly<Record<string, Reason>> = {
   ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE: wantsCertificate,
 };
 
-/**
- * Returns `cause` if it is a `CairnError`, and otherwise `unavailable` with an explanation. `cause` is undefined if the
- * connection closed without an error.
- */
+/** Returns a `CairnError` cause as is, and explains any other. `cause` is undefined after a close without an error. */
 export function connectionFailure(cause: unknown, address: Address): CairnError {
   if (cause instanceof CairnError) return cause;
   // An HTTP/2 stream only reports that it was cancelled. Its cause has the reason.

@@ -1,6 +1,5 @@
-// Maps gRPC status codes back to Cairn's error codes. Several Cairn codes share a status, so the server also sends the
-// exact code in a header. Without that header, as for batch items, the table gives the most common code, which callers
-// may refine.
+// Maps gRPC statuses back to Cairn's error codes. Several codes share a status, so the server also sends the exact code
+// in a header. Without it, as for batch items, the table gives the most common code, which callers may refine.
 
 import { CairnError, type ErrorCode, errorCodes } from '../../base/errors.js';
 

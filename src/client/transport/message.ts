@@ -1,6 +1,5 @@
 // Hand-written codecs for the messages of a sync (see proto/). The generated code is several times slower for thousands
-// of small items, and takes longer to load than an RPC takes to run. Each request is encoded as one contiguous
-// envelope.
+// of small items, and takes longer to load than an RPC takes to run. Each request is one contiguous envelope.
 
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import {
@@ -191,7 +190,6 @@ class Reader {
 
   constructor(private readonly message: Uint8Array) {}
 
-  /** Steps to the next field, if there is one. */
   next(): boolean {
     if (this.#at >= this.message.length) return false;
     const tag = this.#varint();

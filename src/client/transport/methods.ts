@@ -24,7 +24,6 @@ export function isIdempotent(method: string): boolean {
   return reads.test(method) || idempotentWrites.test(method);
 }
 
-/** True if the response is a stream of messages. */
 export function isServerStreaming(method: string): boolean {
   return streams.test(method) || longLived.test(method);
 }
@@ -35,7 +34,6 @@ export function idleTimeoutOf(method: string): 'short' | 'long' | 'never' {
   return watches.test(method) || longLived.test(method) ? 'never' : 'short';
 }
 
-/** True if the response may start with headers only. */
 export function mayStartEmpty(method: string): boolean {
   return idleTimeoutOf(method) === 'never' && !respondsImmediately.test(method);
 }

@@ -44,12 +44,10 @@ export class Reconnection {
     this.#linked.release();
   }
 
-  /** Records the start of a call. */
   begin(): void {
     this.#begunAt = this.#deps.clock.monotonic();
   }
 
-  /** Records that the call made progress. */
   progress(): void {
     this.#failures = 0;
     this.#hasBegun = true;

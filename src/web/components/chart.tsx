@@ -2,7 +2,6 @@
 
 export interface ChartProps {
   readonly label: string;
-  /** The current value, formatted. */
   readonly value: string;
   /** Oldest first. Undefined marks a missing sample. */
   readonly values: readonly (number | undefined)[];

@@ -13,7 +13,6 @@ export interface ListingProps<T> {
   readonly columns: readonly Column[];
   readonly empty: ComponentChildren;
   readonly keyOf: (item: T) => string;
-  /** Renders the cells of a row. */
   readonly row: (item: T) => ComponentChildren;
 }
 

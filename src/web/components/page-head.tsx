@@ -1,5 +1,4 @@
-// The header of every view: title, breadcrumbs and actions. The title takes the focus after navigation, so that a
-// screen reader starts there.
+// The title, breadcrumbs and actions of a view. The title takes the focus after navigation, for screen readers.
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';

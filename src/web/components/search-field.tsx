@@ -7,7 +7,6 @@ const pauseMilliseconds = 200;
 
 export interface SearchFieldProps {
   readonly label: string;
-  /** Called after a pause in typing. */
   readonly onSearch: (text: string) => void;
 }
 

@@ -8,10 +8,8 @@ import { Failure } from './failure.js';
 
 export interface ShownVersion {
   readonly number: number;
-  /** When the version was stored. */
   readonly time: number;
   readonly href: string;
-  /** True for the version being displayed. */
   readonly isShown: boolean;
 }
 
@@ -19,7 +17,6 @@ export interface VersionsProps<T> {
   readonly title: string;
   readonly list: List<T>;
   readonly versionOf: (item: T) => ShownVersion;
-  /** Renders the details and actions of a version. */
   readonly details: (item: T, index: number) => ComponentChildren;
 }
 

@@ -1,5 +1,4 @@
-// Content that can be previewed or downloaded: a file version, a file in a tree, or a blob. `read` verifies the bytes
-// against their digests.
+// Content to preview or download: a file version, a tree's file, or a blob. `read` verifies the bytes against digests.
 
 import { type Digest, hashHex } from '../../base/digest.js';
 import { type FileDetails, parseHash } from '../../client/browser.js';
@@ -34,7 +33,6 @@ export function blobContent({ blobs }: Session, digest: Digest, name: string): C
 /** Bytes are moved into `Blob`s in batches of this size, which lets the browser spill large content to disk. */
 const blobBatchBytes = 16 * 2 ** 20;
 
-/** Reads a whole range into a `Blob`. */
 export async function readContent(content: Content, range: Range): Promise<Blob> {
   const handed: Blob[] = [];
   let pieces: BlobPart[] = [];

@@ -1,5 +1,4 @@
-// Reports an upload that was interrupted by closing the tab. The browser loses access to the files, so the user must
-// select them again.
+// Reports an upload that closing the tab interrupted. The browser cannot reopen files, so the user must reselect them.
 
 import { useCell } from '../state/cell.js';
 import { useTexts } from '../state/preferences.js';

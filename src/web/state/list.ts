@@ -4,7 +4,6 @@ import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import type { CairnError } from '../../client/browser.js';
 import { toFailure } from './loaded.js';
 
-/** Entries per page. */
 const stepCount = 100;
 
 export interface List<T> {

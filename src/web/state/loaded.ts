@@ -8,7 +8,6 @@ import { endSession } from './session.js';
 export interface Loaded<T> {
   /** The latest result. Cleared when the keys change. */
   readonly value: T | undefined;
-  /** The error of the latest attempt, if it failed. */
   readonly error: CairnError | undefined;
   reload(): void;
 }

@@ -18,7 +18,6 @@ const ofBrowser: Language = navigator.language.startsWith('zh') ? 'zh' : 'en';
 export const language: Cell<Language> = new Cell(savedLanguage.read() ?? ofBrowser);
 export const theme: Cell<Theme> = new Cell(savedTheme.read() ?? 'system');
 
-/** Returns the strings of the selected language. */
 export function useTexts(): Texts {
   return languages[useCell(language)];
 }

@@ -1,5 +1,4 @@
-// The login session and its API clients. As with `cairn login`, logging in creates an expiring token. All tabs of the
-// browser share it.
+// The login session and its API clients. Like `cairn login`, logging in creates an expiring token. All tabs share it.
 
 import { type BlobClient, CairnError, connect, type ErrorCode, FileClient } from '../../client/browser.js';
 import { Cell, useCell } from './cell.js';

@@ -18,10 +18,8 @@ export const english = {
     accounts: 'Accounts',
   },
 
-  /** Ends a sentence that is followed by another. */
   sentence: (text: string) => `${text}. `,
   list: (names: readonly string[]) => names.join(', '),
-  /** Joins a label and its value. */
   labelled: (name: string, value: string) => `${name}: ${value}`,
 
   loading: 'Loading…',
@@ -150,7 +148,6 @@ export const english = {
     checkedSince: 'Last verified',
     notChecked: 'not yet',
     keptBy: 'Referenced by',
-    /** The server sends the reason in English. */
     referencedBy: (reason: string) => reason,
     keptAlone: 'Nothing (standalone blob, kept until it is deleted)',
     keptByNothing: 'Nothing (the next garbage collection deletes it)',

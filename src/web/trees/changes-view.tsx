@@ -11,7 +11,6 @@ import { useFormat } from '../state/use-format.js';
 
 export interface ChangesViewProps {
   readonly name: string;
-  /** Version numbers. */
   readonly from: string;
   readonly to: string;
 }

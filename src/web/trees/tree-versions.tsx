@@ -1,5 +1,4 @@
-// The version history of a named tree. If a file is selected, each version shows whether that file is identical there
-// and offers it for download.
+// A named tree's version history. For a selected file, each version shows whether it is identical, and a download.
 
 import { useEffect, useState } from 'preact/hooks';
 import { hashesEqual } from '../../base/digest.js';

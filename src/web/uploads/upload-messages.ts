@@ -22,7 +22,6 @@ export interface UploadReport {
   /** Bytes that were uploaded, and bytes that the server already had. */
   readonly sentBytes: number;
   readonly presentBytes: number;
-  /** Indexes of the files that were stored. */
   readonly stored: readonly number[];
   readonly failed: readonly { readonly index: number; readonly error: ErrorData }[];
   /** Set only in the final report. `error` is set if the upload stopped before every file was attempted. */

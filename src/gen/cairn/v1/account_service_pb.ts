@@ -839,8 +839,7 @@ export const OperationSchema: GenEnum<Operation> = /*@__PURE__*/
  */
 export const AccountService: GenService<{
   /**
-   * Exchanges a user name and password for tokens. UNAUTHENTICATED if they are wrong; RESOURCE_EXHAUSTED after too many
-   * failures.
+   * Exchanges a name and password for tokens. UNAUTHENTICATED if wrong; RESOURCE_EXHAUSTED after too many failures.
    *
    * @generated from rpc cairn.v1.AccountService.Login
    */
@@ -860,8 +859,7 @@ export const AccountService: GenService<{
     output: typeof RegisterResponseSchema;
   },
   /**
-   * Exchanges a refresh token for a new refresh token and access token. A refresh token is single-use: reusing one ends
-   * the login.
+   * Exchanges a refresh token for a new pair of tokens. A refresh token is single-use: reusing one ends the login.
    *
    * @generated from rpc cairn.v1.AccountService.RefreshToken
    */
@@ -942,9 +940,8 @@ export const AccountService: GenService<{
     output: typeof SetPasswordResponseSchema;
   },
   /**
-   * Creates a long-lived token for the caller's account, with at most the caller's permissions. Admins can do so for
-   * any account. Unless the caller entered the password within the last hour, the token ends with the caller's login or
-   * token.
+   * Creates a long-lived token with at most the caller's permissions. Only admins can do so for other accounts. Unless
+   * the caller entered the password within the last hour, the token ends with the caller's login or token.
    *
    * @generated from rpc cairn.v1.AccountService.CreateToken
    */
@@ -954,8 +951,7 @@ export const AccountService: GenService<{
     output: typeof CreateTokenResponseSchema;
   },
   /**
-   * Lists an account's tokens, without their secrets. Only admins can list other accounts. A limited token sees only
-   * itself.
+   * Lists an account's tokens without secrets. Other accounts need an admin. A limited token sees only itself.
    *
    * @generated from rpc cairn.v1.AccountService.ListTokens
    */
@@ -965,8 +961,7 @@ export const AccountService: GenService<{
     output: typeof ListTokensResponseSchema;
   },
   /**
-   * Revokes a token and its descendants immediately. Only admins can do so for other accounts. A limited token may
-   * revoke only itself.
+   * Revokes a token and its descendants now. Other accounts need an admin. A limited token may revoke only itself.
    *
    * @generated from rpc cairn.v1.AccountService.RevokeToken
    */

@@ -427,8 +427,7 @@ export type EndSweepResponse = Message<"cairn.v1.EndSweepResponse"> & {
   deleted: Uint8Array[];
 
   /**
-   * Blobs that were retained, because they were stored again or the node has forgotten this delete. Blobs in neither
-   * list were absent.
+   * Blobs retained because they were stored again or the node has forgotten this delete. All others were absent.
    *
    * @generated from field: repeated bytes spared = 2;
    */
@@ -766,8 +765,7 @@ export const AgentService: GenService<{
     output: typeof AwaitWritesResponseSchema;
   },
   /**
-   * The prepare phase of a two-phase delete. Until EndSweep, the blobs count as missing for callers that would rely on
-   * them.
+   * The prepare phase of a two-phase delete. Until EndSweep, callers that would rely on the blobs see them as missing.
    *
    * @generated from rpc cairn.v1.AgentService.CondemnParts
    */

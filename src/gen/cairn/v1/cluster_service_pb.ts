@@ -596,8 +596,7 @@ export const GetClusterInfoResponseSchema: GenMessage<GetClusterInfoResponse> = 
   messageDesc(file_cairn_v1_cluster_service, 17);
 
 /**
- * A health problem. docs/reference/conditions.md lists the components (`part`), states and codes. Later releases may
- * add components and codes.
+ * A health problem. docs/reference/conditions.md lists the components (`part`) and codes; releases may add more.
  *
  * @generated from message cairn.v1.Condition
  */

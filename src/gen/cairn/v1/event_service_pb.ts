@@ -436,8 +436,7 @@ export type WatchEventsResponse = Message<"cairn.v1.WatchEventsResponse"> & {
   event?: Event | undefined;
 
   /**
-   * The position to resume from. Sent first and then about once a minute, because on an idle stream the last event's id
-   * can become too old.
+   * The position to resume from. Sent first and then about once a minute, so that it stays fresh on an idle stream.
    *
    * @generated from field: string after_event_id = 2;
    */
@@ -918,8 +917,7 @@ export const EventService: GenService<{
     output: typeof WatchEventsResponseSchema;
   },
   /**
-   * Multiplexes requests and events on one stream. An invalid message gets an error response, and the stream stays
-   * open.
+   * Multiplexes requests and events. An invalid message gets an error response, and the stream stays open.
    *
    * @generated from rpc cairn.v1.EventService.MessageStream
    */

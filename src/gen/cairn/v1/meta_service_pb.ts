@@ -168,8 +168,7 @@ export type RangeKeysRequest = Message<"cairn.v1.RangeKeysRequest"> & {
   revision: bigint;
 
   /**
-   * For backups: also returns the values under `auth/account/`, which include password hashes. Signing keys and login
-   * secrets stay empty.
+   * For backups: also returns `auth/account/` values, with password hashes. Signing keys and logins stay empty.
    *
    * @generated from field: bool with_accounts = 7;
    */

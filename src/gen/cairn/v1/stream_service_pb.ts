@@ -546,8 +546,7 @@ export const StreamService: GenService<{
     output: typeof AppendRecordsResponseSchema;
   },
   /**
-   * Streams existing records and then new ones, until the stream is stopped. `unavailable` if the node shuts down;
-   * resume on another.
+   * Streams existing and new records until the stream stops. `unavailable` if the node shuts down; resume on another.
    *
    * @generated from rpc cairn.v1.StreamService.Subscribe
    */
