@@ -2,7 +2,7 @@
 
 const name = '("(?:[^"\\\\]|\\\\.)*")';
 
-const translations: readonly (readonly [english: string, chinese: string])[] = [
+export const translations: readonly (readonly [english: string, chinese: string])[] = [
   [`version (\\d+) of the file ${name}`, '文件 $2 的第 $1 版'],
   ['version (\\d+) of the numbered file (\\d+)', '编号文件 $2 的第 $1 版'],
   [`the tree ${name}`, '目录树 $1'],
