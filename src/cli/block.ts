@@ -1,4 +1,4 @@
-// cairn block: files of numbered blocks, and their versions.
+// cairn block: reads and writes block files, which are versioned arrays of blocks.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
@@ -105,7 +105,7 @@ async function write(
 ): Promise<void> {
   const size = at === undefined ? parseBytes(sizeText) : limits.numberedBlockBytesMax;
   if (size < 1 || size > limits.numberedBlockBytesMax) {
-    throw new CairnError('invalid_argument', `a block has from 1 to ${limits.numberedBlockBytesMax} bytes`);
+    throw new CairnError('invalid_argument', `the block size must be between 1 and ${limits.numberedBlockBytesMax} bytes`);
   }
   const cut = inBlocks(await openInput(path), size);
   let written: number[];
@@ -113,10 +113,10 @@ async function write(
   else {
     const first = await cut.next();
     if (!first.done && !(await cut.next()).done) {
-      throw new CairnError('invalid_argument', `the input is longer than a block, which has at most ${size} bytes`);
+      throw new CairnError('invalid_argument', `the input exceeds the maximum block size of ${size} bytes`);
     }
     const bytes = first.done ? new Uint8Array(0) : first.value;
-    written = [await blocks.write(ino, bytes, { index: parseCount(at, 'the number of the block'), signal })];
+    written = [await blocks.write(ino, bytes, { index: parseCount(at, '--at'), signal })];
   }
   for (const index of written) {
     output.line(json ? JSON.stringify({ index }) : `${index}`);
@@ -144,7 +144,7 @@ async function read(
   await writePieces(context, { path: output, label: 'read', pieces: pieces() });
 }
 
-/** All blocks but the last have the full size. */
+/** Splits the input into blocks of `size` bytes; the last may be shorter. */
 async function* inBlocks(input: AsyncIterable<Buffer>, size: number): AsyncGenerator<Uint8Array> {
   let block = Buffer.allocUnsafe(size);
   let filled = 0;
@@ -155,7 +155,7 @@ async function* inBlocks(input: AsyncIterable<Buffer>, size: number): AsyncGener
       filled += copied;
       if (filled < size) continue;
       yield block;
-      // The one before may not have been sent yet.
+      // The previous buffer may still be in flight.
       block = Buffer.allocUnsafe(size);
       filled = 0;
     }
@@ -185,7 +185,7 @@ async function list(blocks: BlockClient, { output, json, signal }: CommandContex
 function parseIno(text: string): bigint {
   const ino = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n;
   if (ino > 0n && ino < 2n ** 64n) return ino;
-  throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no number of a file: expected 1 to 2^64 - 1`);
+  throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not a valid file number: expected 1 to 2^64 - 1`);
 }
 
 function run(command: Command, work: (blocks: BlockClient, context: CommandContext) => Promise<void>): Promise<never> {

@@ -1,5 +1,5 @@
-// A part of `npm run build`: puts the compiled command, and the packages that it uses, into a few files under dist/bundle/. Node loads
-// those in half the time that it takes for a thousand small ones. Does nothing if nothing was compiled or installed since.
+// Build step: bundles the compiled command and its packages into a few files in dist/bundle/, which Node loads in half
+// the time of a thousand small modules. Skipped if nothing was compiled or installed since the last run.
 
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,30 +8,30 @@ import type { RolldownPluginOption } from 'rolldown';
 
 const project = fileURLToPath(new URL('../..', import.meta.url));
 const compiled = join(project, 'dist');
-/** These packages look for files of their own: machine code, the modules of their threads. */
+/** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
 const leftAlone = /^(@napi-rs\/|blake3-wasm|fs-native-extensions|level|pino|piscina)/;
 
 export interface BundleOptions {
-  /** More modules to begin with. */
+  /** Additional entry points. */
   readonly more?: readonly string[];
   readonly plugins?: RolldownPluginOption;
 }
 
-/** Replaces the directory, which must lie two levels below the files that `bin/` expects around it. */
+/** Replaces `directory`, which must be two levels below the package root. */
 export async function bundleCommand(directory: string, { more = [], plugins }: BundleOptions = {}): Promise<void> {
   const main = join(directory, 'main.js');
-  // npm writes the second with every installation.
+  // npm rewrites .package-lock.json on every install.
   const sources = [join(compiled, '.tsbuildinfo'), join(project, 'node_modules/.package-lock.json'), ...more];
   if (existsSync(main) && sources.every((path) => !existsSync(path) || modified(main) >= modified(path))) return;
   const { build } = await import('rolldown');
-  // Whoever is interrupted leaves no half of a bundle behind.
+  // Build in a temporary directory, so that an interrupted build leaves no partial bundle.
   const unfinished = `${directory}-${process.pid}`;
   await build({
     input: [join(compiled, 'cli/main.js'), ...more, ...threads()],
     platform: 'node',
     external: leftAlone,
     plugins,
-    // All files go into one directory, since a module looks beside itself for the module that its thread starts with.
+    // One flat directory, because worker entry points are resolved relative to the module that starts them.
     output: { dir: unfinished, entryFileNames: '[name].js', comments: false },
     logLevel: 'warn',
   });
@@ -39,7 +39,7 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
   renameSync(unfinished, directory);
 }
 
-/** What worker threads start with. Listed by their sources, since dist/ may still have files whose sources are gone. */
+/** Entry points of worker threads. Listed from src/, because dist/ may contain stale files. */
 function threads(): string[] {
   return ['cli', 'server'].flatMap((room) =>
     readdirSync(join(project, 'src', room), { encoding: 'utf8', recursive: true }).flatMap((file) =>

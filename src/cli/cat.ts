@@ -1,4 +1,4 @@
-// cairn cat: a file of a tree to standard output. Symbolic links are followed inside the tree, which they cannot leave.
+// cairn cat: writes one file of a tree to standard output. Symbolic links are resolved within the tree.
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
@@ -32,7 +32,7 @@ async function cat(context: CommandContext, text: string, path: string): Promise
   for await (const piece of client.get(digest, { signal })) await output.bytes(piece);
 }
 
-/** The file at a path. `..` and symbolic links are resolved as an operating system would, with the tree as root. */
+/** Resolves `..` and symbolic links as a file system would, with the tree as root. */
 async function findFile(reader: TreeReader, path: string): Promise<FileItem> {
   const left = path.split('/').reverse();
   const resolved: string[] = [];

@@ -1,4 +1,4 @@
-// cairn diff: prints how two trees differ. Exits like diff(1): 0 if they are the same, 1 if they differ, more on trouble.
+// cairn diff: prints how two trees differ. Exit codes follow diff(1).
 
 import type { Command } from 'commander';
 import { hashesEqual } from '../base/digest.js';

@@ -1,4 +1,4 @@
-// cairn file: files by name and version.
+// cairn file: stores and reads named, versioned files.
 
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
@@ -174,7 +174,7 @@ function run(command: Command, work: (client: FileClient, context: CommandContex
 
 async function put(client: FileClient, context: CommandContext, paths: string[], flags: FileFlags): Promise<void> {
   if (flags.name !== undefined && paths.length > 1) {
-    throw new CairnError('invalid_argument', '--name is for one file');
+    throw new CairnError('invalid_argument', '--name requires exactly one file');
   }
   if (paths.includes('-')) {
     if (flags.name === undefined) {

@@ -1,5 +1,5 @@
-// cairn get: writes a blob, or a range of it, to standard output or a file. An ordinary file appears
-// under its name only when it is complete; a command that ends earlier leaves nothing behind.
+// cairn get: writes a blob or a range to standard output or a file. A regular file is renamed into place only when it
+// is complete, so an interrupted download leaves nothing behind.
 
 import type { Command } from 'commander';
 import type { Digest } from '../base/digest.js';
@@ -44,13 +44,13 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
   const wanted = parseRange(flags.range ?? '0');
   const jobs = flags.jobs === undefined ? 1 : parseCount(flags.jobs, 'the number of jobs');
   if (jobs < 1 || jobs > limits.downloadJobsCountMax) {
-    throw new CairnError('invalid_argument', `jobs: from 1 to ${limits.downloadJobsCountMax}`);
+    throw new CairnError('invalid_argument', `--jobs must be between 1 and ${limits.downloadJobsCountMax}`);
   }
   if (jobs > 1 && flags.output === undefined) {
-    throw new CairnError('invalid_argument', 'several jobs need a file to write to: -o FILE');
+    throw new CairnError('invalid_argument', '--jobs above 1 requires -o FILE');
   }
   if (flags.file) {
-    if (jobs > 1) throw new CairnError('invalid_argument', '--file and several jobs do not go together');
+    if (jobs > 1) throw new CairnError('invalid_argument', '--file cannot be combined with --jobs above 1');
     const pieces = client.getFile(await blobOf(context, text), { ...wanted, signal });
     await writePieces(context, { path: flags.output, label: 'get', pieces });
     return;

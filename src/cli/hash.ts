@@ -1,4 +1,4 @@
-// cairn hash: prints the digests of files, in lines that `missing` reads. Asks no server.
+// cairn hash: prints the digests of local files, in the format that `missing` reads. Needs no server.
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';

@@ -1,5 +1,5 @@
-// cairn login and cairn logout. A login is saved as a token that the server has made to last for a while. Any number of
-// commands can use it at once; the tokens of the server's own logins do not allow that, since each is good for one refresh.
+// cairn login and cairn logout. A login is saved as an expiring API token, which concurrent commands can share. A
+// session's refresh token would not work here, because it is single-use.
 
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
@@ -36,7 +36,7 @@ async function login(context: CommandContext, { token, user }: ConnectionFlags):
   if (token !== undefined) {
     throw new CairnError(
       'invalid_argument',
-      'a login takes a password: a token is presented with --token or $CAIRN_TOKEN',
+      'login needs a password; to use a token, pass --token or $CAIRN_TOKEN to other commands',
     );
   }
   const { url } = connection;
@@ -56,20 +56,20 @@ async function login(context: CommandContext, { token, user }: ConnectionFlags):
       ? JSON.stringify({ server: url, user: name, expires_at: until })
       : `logged in to ${url} as ${name}${until === undefined ? '' : ` until ${until}`}`,
   );
-  if (process.env.CAIRN_TOKEN !== undefined) context.note('while $CAIRN_TOKEN is set, commands use that instead');
+  if (process.env.CAIRN_TOKEN !== undefined) context.note('$CAIRN_TOKEN is set, and takes precedence over this login');
   if (old !== undefined) await endLogin(context, old);
 }
 
 async function logout(context: CommandContext): Promise<void> {
   const { url } = context.connection;
   const login = await savedLogin(url);
-  if (login === undefined) return context.note(`there is no login to ${url}`);
-  // The login is forgotten first, because the server may be gone for good.
+  if (login === undefined) return context.note(`not logged in to ${url}`);
+  // Delete the saved login first, because the server may be permanently gone.
   await saveLogin(url, undefined);
   await endLogin(context, login);
 }
 
-/** Fails before a password is asked for that would be of no use. */
+/** Fails before the password prompt if the server has no accounts. */
 async function refuseWithoutAccounts(accounts: AccountClient, url: string): Promise<void> {
   const caller = await accounts.self().catch((error: unknown) => {
     if (error instanceof CairnError && error.code === 'unauthenticated') return undefined;
@@ -78,7 +78,7 @@ async function refuseWithoutAccounts(accounts: AccountClient, url: string): Prom
   if (caller === undefined || caller.account !== undefined) return;
   throw new CairnError(
     'failed_precondition',
-    `${url} has no accounts: every command works without a login; the first account is made with "${commandName()} user add NAME --role admin"`,
+    `${url} has no accounts, so no login is needed; create the first account with "${commandName()} user add NAME --role admin"`,
   );
 }
 
@@ -86,10 +86,10 @@ async function endLogin({ connection, fail }: CommandContext, { user, token, id 
   try {
     await withAccounts(connection, { token }, (accounts) => accounts.revokeToken(undefined, id));
   } catch (error) {
-    // The token has ended already.
+    // The token has already expired or been revoked.
     if (error instanceof CairnError && (error.code === 'unauthenticated' || error.code === 'not_found')) return;
     const reason = error instanceof Error ? error.message : String(error);
-    const message = `the token ${id} is forgotten here, but still good: ${reason}; to end it later: ${commandName()} token revoke ${id} --user ${user} --server ${connection.url}`;
+    const message = `the token ${id} was deleted locally but is still valid: ${reason}; to revoke it later: ${commandName()} token revoke ${id} --user ${user} --server ${connection.url}`;
     fail(new CairnError(error instanceof CairnError ? error.code : 'internal', message, { cause: error }));
   }
 }

@@ -1,4 +1,4 @@
-// cairn ls of a tree: its entries, or those at a path and below. Also how entries of trees are printed.
+// cairn ls TREE: lists and formats the entries of a tree.
 
 import { dateAt } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
@@ -11,7 +11,6 @@ import { treeOf } from './command/tree-argument.js';
 import { digestJson, formatPath } from './terminal/format.js';
 
 export interface LsTreeFlags {
-  /** Also show when files were modified. */
   readonly times?: boolean;
 }
 
@@ -38,8 +37,8 @@ export function notInTree(path: string): CairnError {
 }
 
 /**
- * Mode, size, digest and path, with a dash for what is missing: `-rw- 1234
- * blake3:<hex> path`, `l--- - - path -> target`. Times stand before paths.
+ * Formats "mode size digest [time] path", with a dash for absent fields: `-rw- 1234 blake3:<hex> path`, `l--- - - path
+ * -> target`.
  */
 function formatItem(item: TreeItem, { times }: LsTreeFlags): string {
   const path = `${times ? `${(item.kind === 'file' && isoTime(item)) || '-'} ` : ''}${formatPath(item.path)}`;

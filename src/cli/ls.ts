@@ -1,4 +1,4 @@
-// cairn ls: every blob, in order of digest; or the entries of a tree, in order of path.
+// cairn ls: lists all blobs in digest order, or the entries of a tree in path order.
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
@@ -24,7 +24,7 @@ export function addLsCommand(program: Command): void {
 }
 
 async function ls({ client, signal, json, output }: CommandContext, { times }: LsTreeFlags): Promise<void> {
-  if (times) throw new CairnError('invalid_argument', 'blobs have no times; --times is for a tree');
+  if (times) throw new CairnError('invalid_argument', '--times requires a tree: blobs have no times');
   for await (const digest of client.list({ signal })) {
     output.line(json ? JSON.stringify(digestJson(digest)) : formatDigest(digest));
     await output.room();

@@ -1,5 +1,5 @@
-// cairn missing: reads lines that name blobs from standard input, and prints those whose blobs the server lacks, unchanged.
-// Lines are `blake3:<hex> <size>` and whatever follows, as put prints them, or a digest and a name, as b3sum does.
+// cairn missing: a filter that passes through the input lines whose blobs the server lacks. A line is `blake3:<hex>
+// <size>` followed by anything, as put prints it, or a digest and a name, as b3sum prints it.
 
 import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashKey, toDigest } from '../base/digest.js';
@@ -12,7 +12,7 @@ import { readLines, standardInput, wrongLine } from './terminal/read-lines.js';
 interface Item {
   readonly line: string;
   readonly hash: BlobHash;
-  /** Undefined if the line does not say. */
+  /** Undefined if the line has no size. */
   readonly size: number | undefined;
 }
 
@@ -64,6 +64,6 @@ function parseItem(line: string, number: number): Item {
     const isName = /^( [ *]|\s*$)/.test(rest!);
     return { line, hash, size: isName ? undefined : parseCount(rest!.trim().split(/\s/, 1)[0]!, 'the size') };
   } catch (error) {
-    throw wrongLine(standardInput.name, number, `cannot be read: ${(error as CairnError).message}`);
+    throw wrongLine(standardInput.name, number, `is invalid: ${(error as CairnError).message}`);
   }
 }

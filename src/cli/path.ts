@@ -1,4 +1,4 @@
-// cairn path: prints where blobs lie on this machine's disk, for programs that can read them in place.
+// cairn path: prints the local paths of blobs, for programs that read them in place.
 
 import type { Command } from 'commander';
 import { formatHash } from '../base/digest.js';
@@ -29,8 +29,8 @@ async function path(context: CommandContext, texts: readonly string[]): Promise<
     const located = found[i];
     if (located === undefined) fail(...absent(hash));
     else if (located.localPath === undefined) {
-      const reason = 'has no file of its own here: it has at most 64 KiB, or the server is on another machine.';
-      const instead = `${commandName()} get reads it`;
+      const reason = 'has no local file: it is at most 64 KiB, or the server is on another machine.';
+      const instead = `Use \`${commandName()} get\` to read it`;
       fail(new CairnError('failed_precondition', `${digest} ${reason} ${instead}`), { digest });
     } else output.line(json ? JSON.stringify({ digest, path: located.localPath }) : located.localPath);
   }

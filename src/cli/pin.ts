@@ -1,4 +1,4 @@
-// cairn pin: names that keep blobs, trees and files from being deleted.
+// cairn pin: manages pins, the named GC roots that protect blobs, trees and files.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
@@ -74,7 +74,7 @@ function run(
   return runCommand(command, async (context) => work(await context.client.retention(), context));
 }
 
-/** What fails for one is reported, and the others are done all the same. */
+/** Reports a failure and continues with the next argument. */
 async function eachOf(
   context: CommandContext,
   texts: readonly string[],

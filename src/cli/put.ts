@@ -1,4 +1,5 @@
-// cairn put: stores files on the server. Hashing, asking what is missing and sending overlap; lines come in argument order.
+// cairn put: uploads files as blobs. Hashing, the query for missing blobs and uploads are pipelined; output keeps the
+// order of the arguments.
 
 import type { Command } from 'commander';
 import type { BlobSource } from '../base/blob-store.js';
@@ -22,7 +23,7 @@ interface PutFlags extends ReplicasFlags {
   readonly null?: boolean;
 }
 
-/** One argument. Its index decides where its line is printed. */
+/** One input file. `index` is the position of its output line. */
 interface Argument extends NamedFile {
   readonly index: number;
 }
@@ -59,7 +60,7 @@ export function addPutCommand(program: Command): void {
 
 async function put(context: CommandContext, names: readonly string[], flags: PutFlags): Promise<void> {
   if (names.length === 0 && flags.filesFrom === undefined) {
-    throw new CairnError('invalid_argument', 'nothing to put: give files, - or --files-from');
+    throw new CairnError('invalid_argument', 'nothing to put: pass files, - or --files-from');
   }
   if (names.filter((name) => name === '-').length + (flags.filesFrom === '-' ? 1 : 0) > 1) {
     throw new CairnError('invalid_argument', 'standard input can be read only once');
@@ -72,7 +73,7 @@ class PutCommand {
   readonly #hasher = new FileHasher();
   readonly #progress;
   readonly #lines: OrderedLines;
-  /** Files that changed between their hashing and their sending; they are sent from copies. */
+  /** Files that changed between hashing and upload. They are retried from temporary copies. */
   readonly #refused: Argument[] = [];
   readonly #temporary: TemporaryFile[] = [];
   readonly #copiesMin: number | undefined;

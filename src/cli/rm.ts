@@ -1,4 +1,4 @@
-// cairn rm: deletes blobs. Those that something needs are deleted only with --force.
+// cairn rm: deletes blobs. Referenced blobs require --force.
 
 import type { Command } from 'commander';
 import { type BlobHash, formatHash } from '../base/digest.js';
@@ -14,7 +14,9 @@ interface RmFlags {
   readonly dryRun?: boolean;
 }
 
-/** Deletes blobs, or only checks; returns whether each was there. If one is needed, it rejects and deletes none. */
+/**
+ * Deletes blobs, or simulates that, and returns whether each existed. Rejects without deleting if any is referenced.
+ */
 type Deletion = (hashes: readonly BlobHash[]) => Promise<boolean[]>;
 
 export function addRmCommand(program: Command): void {
@@ -54,7 +56,7 @@ function deletionBy({ client, signal }: CommandContext, { force = false, dryRun 
   return async (hashes) => (await client.stat(hashes, { signal })).map((stat) => stat !== undefined);
 }
 
-/** For each blob, whether it was there, or why it stays. At most as many as one call takes. */
+/** Returns for each blob whether it existed, or why it was not deleted. `hashes` must fit in one call. */
 async function deleteEach(deletion: Deletion, hashes: readonly BlobHash[]): Promise<(boolean | CairnError)[]> {
   try {
     return await deletion(hashes);
@@ -62,7 +64,7 @@ async function deleteEach(deletion: Deletion, hashes: readonly BlobHash[]): Prom
     if (!(error instanceof CairnError) || error.code !== 'failed_precondition') throw error;
     if (hashes.length === 1) return [error];
   }
-  // A call deletes all or nothing, but one blob that is needed is no reason to keep the others: delete them one by one.
+  // A call is all-or-nothing, so retry individually: one referenced blob must not block the others.
   const outcomes: (boolean | CairnError)[] = [];
   for (const hash of hashes) outcomes.push(...(await deleteEach(deletion, [hash])));
   return outcomes;

@@ -1,4 +1,4 @@
-// A running server as the registry of kinds reads it.
+// Adapts a client to the `StoreView` through which data kinds read a running server.
 
 import type { CairnClient } from '../client/cairn-client.js';
 import type { StoreView } from '../store/gc/data-kind.js';

@@ -1,4 +1,4 @@
-// cairn slice: writes a range of a blob with the proof that its bytes are the blob's. `cairn verify --slice` opens it.
+// cairn slice: writes a range of a blob with its Merkle proof. `cairn verify --slice` decodes it.
 
 import type { Command } from 'commander';
 import { resolveRange } from '../base/range.js';

@@ -1,4 +1,4 @@
-// cairn stat: the sizes of blobs known by digest.
+// cairn stat: prints the sizes of blobs.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';

@@ -1,4 +1,4 @@
-// cairn stream: live streams, which are read while they are written.
+// cairn stream: publishes and follows live streams.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
@@ -115,7 +115,7 @@ async function follow(
   key: string,
   { from, now, output }: FollowFlags,
 ): Promise<void> {
-  if (now && from !== undefined) throw new CairnError('invalid_argument', 'give either --from or --now');
+  if (now && from !== undefined) throw new CairnError('invalid_argument', '--from and --now are mutually exclusive');
   const start = now ? undefined : parseCount(from ?? '0', '--from');
   async function* pieces() {
     for await (const { bytes } of streams.follow(key, { from: start, signal: context.signal })) yield bytes;

@@ -1,4 +1,4 @@
-// cairn trees: names of trees and their versions. `cairn sync --name` makes them.
+// cairn trees: manages named trees and their versions, which `cairn sync --name` creates.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';

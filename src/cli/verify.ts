@@ -1,4 +1,4 @@
-// cairn verify: compares a directory with a tree, or a file with a digest. It also opens slices.
+// cairn verify: compares a directory with a tree, or a file with a digest, or decodes a slice.
 
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
@@ -38,7 +38,7 @@ export function addVerifyCommand(program: Command): void {
 async function verify(context: CommandContext, what: string, against: string, flags: VerifyFlags): Promise<void> {
   const range = flags.slice === undefined ? undefined : parseRange(flags.slice);
   if (flags.output !== undefined && range === undefined) {
-    throw new CairnError('invalid_argument', '-o is for the bytes that a slice proves: give --slice, too');
+    throw new CairnError('invalid_argument', '-o requires --slice');
   }
   if (range === undefined && (!mayBeDigest(against) || (await isDirectory(against)))) {
     const { verifyDirectory } = await import('./checkout/verify-directory.js');

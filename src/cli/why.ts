@@ -1,4 +1,4 @@
-// cairn why: what keeps a blob from being deleted.
+// cairn why: reports what protects a blob from garbage collection.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
@@ -34,8 +34,8 @@ async function why(context: CommandContext, texts: readonly string[]): Promise<v
 }
 
 function reasonOf(kept: boolean, neededBy: string, keptUntil: number): string {
-  if (neededBy !== '') return `is needed by ${neededBy}`;
-  if (!kept) return 'is needed by nothing, and will be collected';
+  if (neededBy !== '') return `is referenced by ${neededBy}`;
+  if (!kept) return 'is unreferenced and will be garbage-collected';
   const end = keptUntil === 0 ? 'until it is deleted' : `until ${formatTime(keptUntil)}, and as long as it is used`;
-  return `was stored by itself, and stays ${end}`;
+  return `is a standalone blob and stays ${end}`;
 }

@@ -1,4 +1,4 @@
-// Commands about accounts act on a running server, or on a data directory that no server has open.
+// Account and token commands work against a running server, or offline on a stopped server's data directory.
 
 import type { Command } from 'commander';
 import type { AccountAdmin } from '../../client/services/account-client.js';
@@ -27,7 +27,6 @@ export function runAccountCommand(
       await work(await context.client.accounts(), context);
       return;
     }
-    // Loaded here, because it loads the server.
     const { withOfflineAccounts } = await loadServer(() => import('../../server/offline/offline-accounts.js'));
     await withOfflineAccounts({ data, make: command.name() === 'add' }, (admin) => work(admin, context));
   });

@@ -1,4 +1,4 @@
-// cairn backup: copies all that a running server has to a directory or a bucket, from where `cairn restore` brings it back.
+// cairn backup: takes, lists, checks and prunes incremental backups in a directory or bucket.
 
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
@@ -73,7 +73,7 @@ export function addBackupCommand(program: Command): void {
   );
 }
 
-/** A backup of metadata that has gone back in time must not displace the backups that have the newer names. */
+/** False if the server's metadata was rolled back: a backup of it must not displace backups with newer names. */
 async function mayPrune({ client, signal, fail }: CommandContext): Promise<boolean> {
   try {
     await (await client.retention()).checkMetadata({ signal });
@@ -82,12 +82,15 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
     const code = errorCode(cause);
     if (code === 'unimplemented') return true;
     if (code !== 'failed_precondition' && code !== 'corrupt') throw cause;
-    fail(new CairnError(code, `no backup is pruned, since on the server ${(cause as Error).message}`, { cause }));
+    fail(new CairnError(code, `no backup is pruned because of a problem on the server: ${(cause as Error).message}`, { cause }));
     return false;
   }
 }
 
-/** The same for a server whose whole directory is an old copy. The place remembers that until the operator accepts it. */
+/**
+ * False if the server's whole data directory was rolled back. The repository records that until the operator accepts
+ * it.
+ */
 async function isServerCurrent({ client, fail }: CommandContext, place: string, isAccepted: boolean): Promise<boolean> {
   const { countBackup } = await import('../../backup/backup-count.js');
   const server = await client.metadata();
@@ -99,18 +102,18 @@ async function isServerCurrent({ client, fail }: CommandContext, place: string, 
   });
   if (newer === undefined) return true;
   const message =
-    `no backup is pruned: the server has gone back in time, and may lack what backup ${newer} has. ` +
+    `no backup is pruned: the server was rolled back and may lack data that backup ${newer} has. ` +
     `Restore what you need with --at ${newer}, and then back up once with --accept-rollback`;
   fail(new CairnError('failed_precondition', message));
   return false;
 }
 
-/** In a full place, first deletes what failed runs have left, and then the backups that the rule would remove anyway. */
+/** If the repository is full, deletes orphans of failed runs and retries, then prunes ahead of time and retries. */
 async function backUpWithRoom(context: CommandContext, place: string, rule: KeepRule | undefined): Promise<void> {
   const remedies = [
-    { note: 'what failed backups had left was removed', apply: (opened: BackupRepository) => opened.deleteOrphans() },
+    { note: 'deleted the orphaned data of failed backups', apply: (opened: BackupRepository) => opened.deleteOrphans() },
     {
-      note: 'old backups were removed before there was a new one',
+      note: 'pruned old backups before taking the new one',
       apply: async (opened: BackupRepository) => (rule === undefined ? 0 : opened.makeSpace(rule)),
     },
   ];
@@ -122,7 +125,7 @@ async function backUpWithRoom(context: CommandContext, place: string, rule: Keep
         if (rule !== undefined) await opened.prune(rule);
         await opened.finish();
       });
-      if (applied !== undefined) context.note(`the place is full: ${applied}`);
+      if (applied !== undefined) context.note(`the repository is full: ${applied}`);
       return;
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
@@ -136,7 +139,7 @@ async function backUpWithRoom(context: CommandContext, place: string, rule: Keep
         return false;
       });
       if (hasSpace) continue;
-      if (applied !== undefined) context.note(`the place is full: ${applied}`);
+      if (applied !== undefined) context.note(`the repository is full: ${applied}`);
       throw error;
     }
   }
@@ -149,11 +152,11 @@ async function checkPlace({ signal, startProgress, fail, output, json }: Command
     return { usage: await opened.store.usage(), ...(await opened.check(signal, progress)) };
   }).finally(() => progress.stop());
   for (const error of errors) fail(error);
-  const result = errors.length === 0 ? 'all backups are whole' : 'not all backups are whole';
+  const result = errors.length === 0 ? 'all backups are intact' : 'some backups are damaged';
   if (json) output.line(JSON.stringify({ ...usage, damaged: damaged.length, whole: errors.length === 0 }));
   else output.line(`${count(usage.blobs, 'blob', 'blobs')}, ${formatBytes(usage.bytes)}: ${result}`);
   if (damaged.length === 0 || !place.startsWith('s3://')) return;
-  // A reader of a bucket records nothing, and the next backup must know of the damage.
+  // A bucket opened read-only cannot record damage, so reopen it for writing: the next backup repairs what is recorded.
   const { verifyBlobs } = await import('../../backup/verify-blobs.js');
   await withPlace(place, true, ({ store }) => verifyBlobs({ store, signal }, damaged));
 }
@@ -203,11 +206,11 @@ async function backUp({ client, clock, signal, startProgress, fail, note }: Comm
     });
     const left = await verifyBlobs({ store: place.store, signal }, damaged);
     const repaired = damaged.length - left.length;
-    if (repaired > 0) note(`${count(repaired, 'blob was', 'blobs were')} damaged in the place, and copied again`);
-    // Those that the new backup needs and lacks were reported as losses. These are there, and cannot be read.
+    if (repaired > 0) note(`${count(repaired, 'blob was', 'blobs were')} damaged in the repository, and copied again`);
+    // Blobs missing from the new backup were already reported as losses. These exist but are unreadable.
     const stats = await place.store.stat(left.map(({ hash }) => hash));
     const unreadable = left.filter((_, index) => stats[index] !== undefined).map(({ hash }) => formatHash(hash));
-    if (unreadable.length > 0) fail(new CairnError('corrupt', `the place cannot read ${someOf(unreadable)}`));
+    if (unreadable.length > 0) fail(new CairnError('corrupt', `cannot read from the repository: ${someOf(unreadable)}`));
     else if (left.length > 0)
       note(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
     return taken;

@@ -1,11 +1,11 @@
-// cairn cluster locate: which nodes should have a blob, and which do.
+// cairn cluster locate: reports the state of each replica of a blob.
 
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';
 import { blobsOf } from '../command/digest-argument.js';
 
-/** A blob that no node has sets the exit code. */
+/** Fails for each blob that has no reachable replica. */
 export async function locateBlobs(context: CommandContext, digests: readonly string[]): Promise<void> {
   const { client, signal, output, json } = context;
   const blobs = await blobsOf(context, digests, (error, fields) => context.fail(error, fields));
@@ -17,7 +17,7 @@ export async function locateBlobs(context: CommandContext, digests: readonly str
     const isKnown = replicas.every(({ copy }) => copy === 'missing');
     const error = isKnown
       ? new CairnError('not_found', `no node has ${digest}`)
-      : new CairnError('unavailable', `no node that responds has ${digest}`);
+      : new CairnError('unavailable', `no reachable node has ${digest}`);
     context.fail(error, { digest });
   }
 }

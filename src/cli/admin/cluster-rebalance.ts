@@ -1,4 +1,4 @@
-// cairn cluster rebalance: how far blobs are with moving to an even distribution, and how fast they may move.
+// cairn cluster rebalance: reports rebalancing progress and sets its rate limit.
 
 import { CairnError } from '../../base/errors.js';
 import { FileClient, type RebalanceStatus } from '../../client/files/file-client.js';

@@ -1,5 +1,5 @@
-// cairn cluster drain, forget, replace, mend and accept-loss: what becomes of the replicas of a node that goes. What operators say of those that are gone for good
-// is written into the metadata from here, so any server does that can reach it.
+// cairn cluster drain, forget, replace, repair and accept-loss. These commands read and write the placement metadata
+// directly, so they work through any server that can reach the metadata.
 
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
 import { sleep } from '../../base/clock.js';
@@ -45,7 +45,7 @@ async function withCopies({ client, clock }: CommandContext, work: (copies: Copi
   }
 }
 
-/** Says how far the drain of a node is. With `wait` it returns when the node is empty, and fails when the drain cannot finish. */
+/** Reports the progress of a drain. With `wait`, returns once the node is empty and fails if the drain is blocked. */
 export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
   const { clock, signal, note } = context;
   await withCopies(context, async ({ deps: { map }, nodes, rows }) => {
@@ -75,7 +75,7 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
   });
 }
 
-/** `failed_precondition` while the node is online, or has blobs that no other node has. */
+/** Throws `failed_precondition` if the node is online or may hold the last replica of a blob. */
 export async function forgetNode(context: CommandContext, nodeId: string): Promise<void> {
   await withCopies(context, async (copies) => {
     const { deps, nodes } = copies;
@@ -97,7 +97,7 @@ function refuseOnline(nodes: Nodes, nodeId: string): void {
   const node = nodes.find(nodeId);
   if (node === undefined) throw noNode(nodeId);
   if (!node.isOnline) return;
-  throw new CairnError('failed_precondition', `${nodeId} is online: stop it first, or wait until it counts as offline`);
+  throw new CairnError('failed_precondition', `${nodeId} is online: stop it, or wait until it is marked offline`);
 }
 
 /** Warns if too few nodes are left to take over the replicas of the one that was removed. */
@@ -110,7 +110,7 @@ function warnOfFewerReplicas({ clock, note }: CommandContext, { deps, nodes, row
   note(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
 }
 
-/** May be repeated after a failure. `failed_precondition` while the node is there. */
+/** Idempotent. Throws `failed_precondition` if the node is online. */
 export async function replaceNode(context: CommandContext, nodeId: string): Promise<void> {
   await withCopies(context, async (copies) => {
     const { kv, deps, nodes } = copies;
@@ -121,9 +121,9 @@ export async function replaceNode(context: CommandContext, nodeId: string): Prom
         await members.remove(nodeId);
       } catch (error) {
         const code = errorCode(error);
-        // Members change one after the other.
+        // Raft allows one membership change at a time; retry.
         if (code === 'conflict') return undefined;
-        // It is no member any more, or there is no group of members.
+        // The node was already removed, or the deployment has no Raft group.
         if (code !== 'not_found' && code !== 'unimplemented') throw error;
       }
       return true;
@@ -134,7 +134,7 @@ export async function replaceNode(context: CommandContext, nodeId: string): Prom
   });
 }
 
-/** What is lost is named, and sets the exit code. */
+/** Reports each blob without an intact replica as a failure. */
 export async function mendBlobs(context: CommandContext, digests: readonly string[]): Promise<void> {
   const { connection, signal, output, json } = context;
   const blobs = await blobsOf(context, digests, (error, fields) => context.fail(error, fields));
@@ -148,17 +148,17 @@ export async function mendBlobs(context: CommandContext, digests: readonly strin
       sum.mendedCopies += outcome.mended_copies;
       for (const id of outcome.lost_chunks) {
         const digest = formatHash(parseChunkId(id));
-        context.fail(new CairnError('corrupt', `no whole copy is left of ${digest}`), { digest });
+        context.fail(new CairnError('corrupt', `no intact replica of ${digest} is left`), { digest });
       }
     }
   } finally {
     client.close();
   }
-  const mended = `${count(sum.mendedCopies, 'copy was', 'copies were')} made again`;
-  output.line(json ? JSON.stringify(sum) : `${count(sum.whole, 'blob is', 'blobs are')} whole; ${mended}`);
+  const repaired = `${count(sum.mendedCopies, 'replica', 'replicas')} repaired`;
+  output.line(json ? JSON.stringify(sum) : `${count(sum.whole, 'blob is', 'blobs are')} intact; ${repaired}`);
 }
 
-/** Without `yes` it only says how much is lost, as an error. */
+/** Without `yes`, changes nothing and throws an error that estimates the loss. */
 export async function acceptLosses(context: CommandContext, yes: boolean): Promise<void> {
   const { output, json, clock } = context;
   await withCopies(context, async ({ deps, nodes }) => {
@@ -167,18 +167,18 @@ export async function acceptLosses(context: CommandContext, yes: boolean): Promi
     const { groups } = deps.map.placement;
     const each = await meanGroup(context, deps);
     const [blobs, bytes] = [Math.round(lost * each.blobs), Math.round(lost * each.bytes)];
-    const loss = `${lost} of ${groups.length} groups, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
+    const loss = `${lost} of ${groups.length} partitions, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
     if (lost > 0 && !yes) {
-      const message = `too many nodes are gone for good that had these: ${loss}; --yes goes on with what others have of them`;
+      const message = `too many replicas are permanently lost for ${loss}; --yes continues with what the remaining nodes hold`;
       throw new CairnError('failed_precondition', message);
     }
     await acceptLoss(deps, isKnown, dataNodes(nodes.list(), clock.now()));
     if (json) output.line(JSON.stringify({ groups: groups.length, lostGroups: lost, blobs, bytes }));
-    else output.line(lost === 0 ? 'nothing is lost for good' : `given up: what nobody has of ${loss}`);
+    else output.line(lost === 0 ? 'no data is permanently lost' : `accepted the loss of blobs without a replica in ${loss}`);
   });
 }
 
-/** What a group has, judging by the nodes that are there. */
+/** Estimates the mean size of a partition from the usage of the online nodes. */
 async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostPartitionsDeps, 'map'>) {
   const nodes = (await (await client.cluster()).nodes({}, signal)).filter(({ isOnline }) => isOnline);
   const names = new Set(nodes.map(({ nodeId }) => nodeId));

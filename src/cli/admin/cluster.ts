@@ -1,4 +1,4 @@
-// cairn cluster: the nodes, and the members of the group that keeps the metadata. Nodes are started, and join, with `cairn serve`.
+// cairn cluster: manages nodes, replicas and Raft membership.
 
 import { Argument, type Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
@@ -69,7 +69,7 @@ export function addClusterCommand(program: Command): void {
     .option('--wait', 'wait until the node is empty; fail if the drain cannot finish')
     .action((node: string, state: 'on' | 'off', { wait = false }: { wait?: boolean }, command: Command) =>
       runCommand(command, async (context) => {
-        if (wait && state === 'off') throw new CairnError('invalid_argument', '--wait is for a drain that is on');
+        if (wait && state === 'off') throw new CairnError('invalid_argument', '--wait requires the state "on"');
         const cluster = await context.client.cluster();
         showNode(context, await cluster.order(node, state === 'on' ? 'draining' : 'online'));
         if (state === 'on') await (await copies()).reportDrain(context, node, wait);
@@ -196,7 +196,7 @@ export function addClusterCommand(program: Command): void {
     );
 }
 
-/** Loaded when it is needed: it loads what servers know of copies. */
+/** Loaded lazily, because it pulls in the server's placement code. */
 const copies = () => import('./cluster-replicas.js');
 
 function showNode({ output, json }: CommandContext, node: ServerNode): void {
@@ -220,14 +220,13 @@ function show({ output, json }: CommandContext, members: readonly Member[]): voi
 }
 
 async function recover({ output, json, note }: CommandContext, data: string, yes: boolean): Promise<void> {
-  // Loaded here, because it loads the server.
   const { recoverGroup, lastRaftEntry } = await loadServer(() => import('../../server/offline/recover-group.js'));
   if (!yes) {
     const { term, index } = await lastRaftEntry(data);
     throw new CairnError(
       'failed_precondition',
       `this node's log ends at term ${term}, index ${index}; of several nodes, choose the one with the highest term, then index. ` +
-        'Members that come back later are refused, and what only they had is lost: say --yes if there is no other way',
+        'Members that return later are rejected, and changes that only they had are lost: pass --yes only as a last resort',
     );
   }
   const { self, lost, index } = await recoverGroup(data);
@@ -235,11 +234,11 @@ async function recover({ output, json, note }: CommandContext, data: string, yes
   output.line(
     json
       ? JSON.stringify({ node: self.name, lost: names, index })
-      : `${self.name} is a group of its own now, with ${index} entries; no longer of it: ${names.join(', ') || 'nobody'}`,
+      : `${self.name} is now a single-member group with ${index} entries; removed members: ${names.join(', ') || 'none'}`,
   );
   if (json) return;
   note(
-    `start ${self.name}, and run \`cairn cluster accept-loss\`: it says whether blobs were lost with the other nodes, and with --yes ` +
-      'their partitions take writes again. Then add nodes with --join: until then each blob has one replica',
+    `start ${self.name} and run \`cairn cluster accept-loss\`: it reports whether blobs were lost with the other nodes, and with --yes ` +
+      'their partitions accept writes again. Then add nodes with --join: until then each blob has one replica',
   );
 }

@@ -1,4 +1,4 @@
-// Finds the blobs that a server has found damaged. Its lists leave them out, so a copy would take them for deleted.
+// Lists a server's damaged blobs. Ordinary listings omit them, so backup and move would mistake them for deleted.
 
 import { allDone } from '../../base/async/all-done.js';
 import type { Digest } from '../../base/digest.js';
@@ -8,8 +8,8 @@ import type { CairnClient } from '../../client/cairn-client.js';
 import { inRunsOf } from '../../client/transport/wire.js';
 
 /**
- * A node knows only the damage on its own disk. So in a cluster it is also asked about each of `unlisted`, which are blobs that its list
- * lacks. A blob may be yielded twice, and one that another node has whole may be yielded.
+ * A node knows only the damage on its own disk, so in a cluster each of `unlisted` (blobs absent from the listing) is
+ * also checked individually. May yield duplicates, and blobs that are intact on another node.
  */
 export async function* damagedAt(
   client: CairnClient,
@@ -19,7 +19,7 @@ export async function* damagedAt(
   try {
     for await (const { digest } of (await client.scrub()).damaged({ signal })) yield digest;
   } catch (error) {
-    // Such a server records no damage.
+    // This server does not track damage.
     if (errorCode(error) !== 'unimplemented') throw error;
   }
   if (unlisted.length === 0 || (await (await client.cluster()).nodes({}, signal)).length < 2) return;

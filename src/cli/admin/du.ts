@@ -1,4 +1,4 @@
-// cairn du: what files, named trees and pins cost.
+// cairn du: reports the space used by each GC root.
 
 import type { Command } from 'commander';
 import type { NameUsage } from '../../client/services/retention-client.js';

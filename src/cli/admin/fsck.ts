@@ -1,4 +1,4 @@
-// cairn fsck: checks all that a stopped store has on its disk, or a bucket.
+// cairn fsck: verifies a stopped store or a bucket offline.
 
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
@@ -48,17 +48,16 @@ async function runFsck(flags: FsckFlags, config: ServerConfig | undefined): Prom
     wrong++;
     if (isMended) mended++;
     const { where, what, advice } = finding;
-    output.line(json ? JSON.stringify(finding) : `${where}: ${what}; ${isMended ? 'it is made anew' : advice}`);
+    output.line(json ? JSON.stringify(finding) : `${where}: ${what}; ${isMended ? 'rebuilt' : advice}`);
   };
   try {
-    // Loaded here, because most commands do not need it.
     const { fsck } = await loadServer(() => import('../../server/offline/fsck/fsck.js'));
     const { fsckBucket } = await import('../../server/offline/fsck/fsck-bucket.js');
     const options = { data, repair, cutMetadata, onFinding, progress };
     const { blobs, bytes } = await (config === undefined ? fsck(options) : fsckBucket(config, options));
     progress.stop();
-    const found = wrong === 0 ? 'all is well' : `${count(wrong, 'thing is', 'things are')} wrong`;
-    const left = mended === 0 ? '' : `, of which ${mended} ${mended === 1 ? 'was' : 'were'} mended`;
+    const found = wrong === 0 ? 'all is well' : `${count(wrong, 'problem', 'problems')} found`;
+    const left = mended === 0 ? '' : `, of which ${mended} ${mended === 1 ? 'was' : 'were'} repaired`;
     output.line(
       json
         ? JSON.stringify({ blobs, bytes, wrong, mended })
@@ -71,7 +70,7 @@ async function runFsck(flags: FsckFlags, config: ServerConfig | undefined): Prom
     if (!(error instanceof CairnError)) throw error;
     const { code, message } = error;
     process.stderr.write(json ? `${JSON.stringify({ error: { code, message } })}\n` : `cairn: ${message}\n`);
-    // What was not found is a directory, not a blob.
+    // Here `not_found` means a missing data directory, which is an ordinary failure.
     process.exitCode = code === 'not_found' ? exitCodes.failed : exitCodeFor(error);
   }
 }

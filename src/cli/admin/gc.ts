@@ -1,4 +1,4 @@
-// cairn gc: deletes chunks and manifests that no file needs any more, which the server does by itself, too.
+// cairn gc: runs a garbage collection now instead of waiting for the background collector.
 
 import type { Command } from 'commander';
 import type { CollectedDeps } from '../../client/services/retention-client.js';

@@ -1,5 +1,5 @@
-// Keys and values of the metadata as text: printable UTF-8 as it is, anything else as `base64:…`. Both lead back
-// to the same bytes. Also the JSON of items, events and transactions, in which bytes are written the same way.
+// Text encoding of metadata keys and values: printable UTF-8 as is, anything else as `base64:…`. The encoding is
+// lossless, and is also used in the JSON forms of items, events and transactions.
 
 import { CairnError } from '../../base/errors.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
@@ -20,12 +20,12 @@ export function showBytes(bytes: Uint8Array): string {
   return base64Prefix + Buffer.from(bytes).toString('base64');
 }
 
-/** Throws `invalid_argument` if what follows `base64:` is not base64. */
+/** Throws `invalid_argument` for malformed base64. */
 export function parseBytes(text: string): Uint8Array {
   if (!text.startsWith(base64Prefix)) return textKey(text);
   const digits = text.slice(base64Prefix.length);
   if (!base64Pattern.test(digits)) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(text)} has no base64 behind its colon`);
+    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not valid base64 after its prefix`);
   }
   return new Uint8Array(Buffer.from(digits, 'base64'));
 }
@@ -45,7 +45,7 @@ export function resultJson(result: OperationResult) {
   return { kind: result.kind, items: result.items.map(itemJson), more: result.more };
 }
 
-/** Reads `{"compares": […], "success": […], "failure": […]}`. Throws `invalid_argument` if it is not a transaction. */
+/** Parses `{"compares": […], "success": […], "failure": […]}`. Throws `invalid_argument` if it is malformed. */
 export function parseTxn(text: string): Txn {
   const whole = fieldsOf(parseJson(text, 'the transaction'), 'the transaction');
   return {
@@ -103,7 +103,7 @@ export function parseJson(text: string, what: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    throw new CairnError('invalid_argument', `${what} is no JSON: ${(cause as Error).message}`, { cause });
+    throw new CairnError('invalid_argument', `${what} is not valid JSON: ${(cause as Error).message}`, { cause });
   }
 }
 
@@ -114,7 +114,7 @@ export function fieldsOf(json: unknown, what: string): Fields {
 
 export function bytesOf(fields: Fields, name: string): Uint8Array {
   const text = fields[name];
-  if (typeof text !== 'string') throw wrong(`"${name}"`, 'a text');
+  if (typeof text !== 'string') throw wrong(`"${name}"`, 'a string');
   return parseBytes(text);
 }
 

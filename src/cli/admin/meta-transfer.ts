@@ -1,7 +1,6 @@
-// cairn meta export and import: all keys and values, a JSON line each, between a line that says what the file
-// is and one that shows that it is whole. Revisions are not exported: the store that imports gives its own.
-// Nor are accounts: no server shows their secrets, and those of the store that imports stay as they are. So does what
-// belongs to its bucket.
+// Exports, imports and copies metadata. An export is JSON lines: a header, one line per key, and a trailer with the key
+// count that detects truncation. Revisions are not exported; the importing store assigns its own. Accounts (whose
+// secrets no server reveals) and the bucket index are neither exported nor changed by an import.
 
 import { CairnError } from '../../base/errors.js';
 import { refuseInnerCluster } from '../../cluster/nested-clusters.js';
@@ -14,7 +13,7 @@ import { bytesOf, fieldsOf, parseJson, showBytes } from './meta-text.js';
 
 const format = 'cairn metadata 1';
 
-/** What belongs to one server, or to its blobs, and means nothing elsewhere. */
+/** Keys that are specific to one deployment. */
 const stays = (key: Uint8Array) => isOfAccounts(key) || isOfBucket(key);
 
 interface Pair {
@@ -22,7 +21,7 @@ interface Pair {
   readonly value: Uint8Array;
 }
 
-/** The lines of an export, all of the same revision. */
+/** Yields the lines of an export, read at a single revision. */
 export async function* exportLines(kv: KvStore): AsyncGenerator<string> {
   let count = 0;
   let revision: number | undefined;
@@ -47,11 +46,11 @@ export interface ImportSummary {
 }
 
 /**
- * Makes the store hold what the file says, and nothing else: keys of the file are put, others deleted, in order, in as few
- * transactions as possible. The file is read twice; nothing is written before all of it has been checked (`invalid_argument`).
+ * Replaces the store's contents with the export, in key order and in as few transactions as possible. A first pass
+ * validates the whole file (`invalid_argument`) before anything is written.
  */
 export async function importFile(kv: KvStore, path: string, signal: AbortSignal): Promise<ImportSummary> {
-  if (path === '-') throw new CairnError('invalid_argument', 'an export is read twice: give the name of its file');
+  if (path === '-') throw new CairnError('invalid_argument', 'cannot import from standard input, because the export is read twice: pass a file name');
   for await (const _pair of readPairs(path)) refuseWhenAborted(signal);
   await refuseInnerCluster(kv);
   const summary: ImportSummary = { put: 0, deleted: 0 };
@@ -75,7 +74,7 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
   return summary;
 }
 
-/** Gives one store the names that another has, and no others. Returns how many keys were different. */
+/** Makes the names in `to` equal to those in `from`. Returns the number of keys changed. */
 export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal): Promise<number> {
   await refuseInnerCluster(to);
   const writer = new TxnWriter(to);
@@ -89,13 +88,13 @@ export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal)
   return changed;
 }
 
-/** Whether the first store has names that the other does not have, or that mean something else there. */
+/** Whether `kv` has a name that `other` lacks or maps to another value. */
 export async function hasOwnNames(kv: KvStore, other: KvStore): Promise<boolean> {
   for await (const { kind } of differencesOf(kv, other)) if (kind === 'put') return true;
   return false;
 }
 
-/** What has to be done for the second store to have the names of the first, in order of keys. */
+/** Yields, in key order, the operations that make the names in `to` equal to those in `from`. */
 async function* differencesOf(from: KvStore, to: KvStore): AsyncGenerator<Operation> {
   const present = namesIn(to);
   let old = await present.next();
@@ -114,14 +113,14 @@ async function* differencesOf(from: KvStore, to: KvStore): AsyncGenerator<Operat
   for (; !old.done; old = await present.next()) yield { kind: 'delete', range: { start: old.value.key } };
 }
 
-/** All that names need, and nothing about the machines. In order, and all of one revision. */
+/** Yields the portable rows (names, but nothing about nodes) in key order, read at a single revision. */
 async function* namesIn(kv: KvStore): AsyncGenerator<Pair, undefined> {
   const { dataKinds } = await import('../../server/data-kinds.js');
   for await (const row of allRows(kv)) if (dataKinds.isPortable(row.key)) yield row;
   return undefined;
 }
 
-/** The pairs in order. Throws `invalid_argument` if a key is repeated or out of order, or if the file is not whole. */
+/** Throws `invalid_argument` if a key is repeated or out of order, or if the file is truncated. */
 async function* readPairs(path: string): AsyncGenerator<Pair> {
   const input = openText(path);
   let count = -1;
@@ -132,26 +131,26 @@ async function* readPairs(path: string): AsyncGenerator<Pair> {
     const wrong = (words: string) => wrongLine(input.name, number, words);
     const fields = fieldsOf(parseJson(text, `line ${number} of ${input.name}`), `line ${number}`);
     if (count === -1) {
-      if (fields.format !== format) throw wrong('does not begin an export of metadata');
+      if (fields.format !== format) throw wrong('is not the header of a metadata export');
     } else if (isWhole) {
-      throw wrong('stands behind the end');
+      throw wrong('follows the end marker');
     } else if ('end' in fields) {
-      if (fields.end !== count) throw wrong('tells another number of keys');
+      if (fields.end !== count) throw wrong('has the wrong key count');
       isWhole = true;
     } else {
       const key = bytesOf(fields, 'key');
       if (last !== undefined && compareKeys(last, key) >= 0) throw wrong('is out of order');
-      if (isOfAccounts(key)) throw wrong('is about accounts, which stay where they were made');
+      if (isOfAccounts(key)) throw wrong('is an account key, which cannot be imported');
       last = key;
       yield { key, value: bytesOf(fields, 'value') };
     }
     count += 1;
   }
   if (!isWhole)
-    throw new CairnError('invalid_argument', `${input.name} has no line at its end that says so: it is not whole`);
+    throw new CairnError('invalid_argument', `${input.name} is truncated: the end marker is missing`);
 }
 
-/** Every key, in order. Keys that others add or delete meanwhile may be missed. */
+/** Yields the keys in order. Pages are read at different revisions, so concurrent changes may be missed. */
 async function* keysOf(kv: KvStore): AsyncGenerator<Uint8Array, undefined> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {

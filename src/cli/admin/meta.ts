@@ -1,4 +1,4 @@
-// cairn meta: a look inside a server's metadata, for admins. Its writes bypass everything that gives keys their meaning.
+// cairn meta: raw access to the metadata key-value store. Writes bypass the invariants of the layers above it.
 
 import type { Command } from 'commander';
 import { sleep } from '../../base/clock.js';
@@ -189,14 +189,14 @@ async function range(
     }
     await output.room();
     left -= page.items.length;
-    // Later pages are of the same revision.
+    // Read the following pages at the same revision.
     ({ revision } = page);
     after = page.items.at(-1)?.key;
     more = page.more && left > 0;
   }
 }
 
-/** Prints a note while changes cannot be heard of, because silence would mean that nothing changes. */
+/** Warns when the watch is interrupted, because silence would suggest that nothing changes. Resumes without a gap. */
 async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from: string | undefined): Promise<void> {
   const { signal, clock, note } = context;
   const present = (await kv.status()).revision;
@@ -211,7 +211,7 @@ async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from:
       }
     } catch (error) {
       if (signal.aborted || !['unavailable', 'timeout'].includes(errorCode(error))) throw error;
-      if (isHeard) note(`changes cannot be heard of, and will be told later: ${(error as Error).message}`);
+      if (isHeard) note(`watch interrupted; changes will be printed once it resumes: ${(error as Error).message}`);
       isHeard = false;
     }
   }
@@ -259,19 +259,19 @@ function statusJson(status: KvStatus) {
 function statusLines(status: KvStatus): string[] {
   const { engine, nodeId, role, term, leaderId, commitIndex, appliedIndex, revision, peers } = status;
   return [
-    `${nodeId} is ${role} in term ${term}, led by ${leaderId ?? 'nobody'} (${engine})`,
+    `${nodeId} is ${role} in term ${term}, ${leaderId === undefined ? 'without a leader' : `led by ${leaderId}`} (${engine})`,
     `revision ${revision}, committed ${commitIndex}, applied ${appliedIndex}`,
     ...peers.map((peer) => `peer ${peer.nodeId} ${peer.address} has ${peer.matchIndex}, next ${peer.nextIndex}`),
   ];
 }
 
-/** Throws `too_large` for more input than a transaction can have. */
+/** Throws `too_large` above the size limit of a transaction. */
 async function readAll(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   let bytes = 0;
   for await (const piece of input) {
     bytes += piece.length;
-    if (bytes > limits.kvInputBytesMax) throw new CairnError('too_large', 'the value is larger than any transaction');
+    if (bytes > limits.kvInputBytesMax) throw new CairnError('too_large', 'the value exceeds the transaction size limit');
     pieces.push(piece);
   }
   return Buffer.concat(pieces);

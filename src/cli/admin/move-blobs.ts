@@ -1,5 +1,5 @@
-// Copies all blobs that one server has, and another lacks. Parts stay parts. Nothing is sent twice, so a copy that was broken off goes on
-// where it was.
+// Copies blobs and key records between servers. Collectable blobs stay collectable. Blobs that the destination has are
+// skipped, so an interrupted copy resumes where it stopped.
 
 import { type BlobReader, type Copied, type CopyDeps, copyBlobs } from '../../backup/copy-blobs.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
@@ -9,7 +9,6 @@ import type { CairnClient } from '../../client/cairn-client.js';
 import { RemoteStore } from '../../client/remote-store.js';
 import { damagedAt } from './damaged-blobs.js';
 
-/** Reads a server's blobs. */
 export function readerAt(client: CairnClient, signal: AbortSignal): BlobReader {
   return {
     readSmall: (digests) => client.readBatch(digests, { signal }),
@@ -17,7 +16,7 @@ export function readerAt(client: CairnClient, signal: AbortSignal): BlobReader {
   };
 }
 
-/** Fails unless the other server has all of them in the end. Blobs that are stored or deleted meanwhile may or may not be copied. */
+/** Throws if a blob cannot be copied. Blobs written or deleted concurrently may or may not be copied. */
 export async function moveBlobs(
   from: CairnClient,
   to: CairnClient,
@@ -26,7 +25,7 @@ export async function moveBlobs(
   const copy = {
     ...{ from: readerAt(from, signal), to: new RemoteStore({ client: to, durability: 'disk' }), signal, progress },
     onLost(_: Digest, error: CairnError | undefined) {
-      // What was deleted meanwhile is none to copy.
+      // Without an error, the blob was deleted concurrently.
       if (error !== undefined) throw error;
     },
   };
@@ -42,19 +41,19 @@ export async function* keptBlobs(client: CairnClient, signal: AbortSignal): Asyn
   }
 }
 
-/** Gives the other server the keys of build tools and the SHA-256 aliases. */
+/** Copies the key records: cache keys of build tools and SHA-256 aliases. */
 export async function moveNotes(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
   const [source, target] = await Promise.all([from.retention(), to.retention()]);
   for await (const page of pagesOf(source.notes({ signal }))) {
     await target.writeNotes(page, { signal }).catch((cause: unknown) => {
       if (errorCode(cause) !== 'unimplemented') throw cause;
-      const message = 'the other server cannot take git-lfs objects and keys of build tools: upgrade it';
+      const message = 'the destination does not support importing git-lfs objects and cache keys: upgrade it';
       throw new CairnError('unimplemented', message, { cause });
     });
   }
 }
 
-/** The blobs that are damaged on the first server, and that the other one lacks. */
+/** Returns the blobs that are damaged on the source and missing on the destination. */
 export async function findUnmoved(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<Digest[]> {
   const unmoved: Digest[] = [];
   for await (const page of pagesOf(damagedAt(from, signal))) {
@@ -64,14 +63,14 @@ export async function findUnmoved(from: CairnClient, to: CairnClient, signal: Ab
   return unmoved;
 }
 
-/** Fails with `failed_precondition` if the other server lacks one of the first one's blobs. */
+/** Returns the number of blobs checked. Throws `failed_precondition` if the destination lacks one. */
 export async function checkCopies(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<number> {
   let count = 0;
   for await (const page of pagesOf(from.list({ signal }))) {
     const there = await to.stat(page.map(hashOf), { signal });
     const lacking = page.find(({ size }, index) => there[index]?.size !== size);
     if (lacking !== undefined) {
-      throw new CairnError('failed_precondition', `${formatHash(lacking.hash)} has not arrived: try again`);
+      throw new CairnError('failed_precondition', `${formatHash(lacking.hash)} is missing on the destination: run the move again`);
     }
     count += page.length;
   }

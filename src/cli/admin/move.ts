@@ -1,5 +1,6 @@
-// cairn move: takes all that one server has to another, which may keep it elsewhere: in an object store, or on a disk again. The first one
-// goes on while its blobs are copied. Then it takes nothing new, the rest follows with all names, and everything is checked.
+// cairn move: live migration to another server, which may use another backend. Blobs are pre-copied while the source
+// keeps serving. The source then enters maintenance mode, the remaining blobs and all names are copied, and the result
+// is verified.
 
 import type { Command } from 'commander';
 import type { Copied } from '../../backup/copy-blobs.js';
@@ -51,22 +52,22 @@ async function move(context: CommandContext, server: string, flags: MoveFlags): 
       if (replace || !(await hasOwnNames(newNames, names))) return;
       throw new CairnError(
         'failed_precondition',
-        `${url} has names that are not those of this server: --replace drops them`,
+        `${url} has names that differ from those on the source: --replace deletes them`,
       );
     };
     await refuseOwnNames();
-    // The other server needs none of the parts before it has the names.
+    // Until the names arrive, nothing on the destination references the collectable blobs.
     const release = await (await to.retention()).holdParts({ signal });
-    // The second time there is only what has come during the first.
+    // The second pass copies only what was written during the first.
     let copied = sum(await copy(context, to), await copy(context, to));
     await moveNotes(client, to, signal);
-    // Somebody may have begun to use the other server meanwhile.
+    // A client may have written to the destination in the meantime.
     await refuseOwnNames();
     await withoutWrites(context, async () => {
       copied = sum(copied, await copy(context, to));
       await moveNotes(client, to, signal);
       let changed = 0;
-      // Names may change until all clients have gone to the other server.
+      // Names can still change in maintenance mode, so repeat until a pass finds no difference.
       for (let more = 1; more > 0; changed += more) more = await copyNames(names, newNames, signal);
       const checked = await checkCopies(client, to, signal);
       const leftOut = await findMissing(context, to, withoutAccounts);
@@ -76,7 +77,7 @@ async function move(context: CommandContext, server: string, flags: MoveFlags): 
       if (json) output.line(JSON.stringify({ ...copied, checked, names: changed }));
       else {
         output.line(`${count(copied.blobs, 'blob', 'blobs')} copied, ${formatBytes(copied.bytes)}; ${checked} checked`);
-        output.line(`${url} has ${has}: restart it, and send all clients there. The old server takes nothing new`);
+        output.line(`${url} has ${has}: restart it and point all clients to it. The source stays in maintenance mode`);
       }
     });
   } finally {
@@ -84,21 +85,21 @@ async function move(context: CommandContext, server: string, flags: MoveFlags): 
   }
 }
 
-/** What the other server cannot be given. */
+/** Returns an error for each thing that could not be migrated. */
 async function findMissing({ client, signal }: CommandContext, to: CairnClient, withoutAccounts: boolean) {
   const { dataKinds } = await import('../../server/data-kinds.js');
   const errors = withoutAccounts
     ? []
     : await findLeftOut(dataKinds, await viewOf(client, signal), await viewOf(to, signal));
   const damaged = (await findUnmoved(client, to, signal)).map(({ hash }) => formatHash(hash));
-  if (damaged.length > 0) errors.push(new CairnError('corrupt', `damaged here, and so not moved: ${someOf(damaged)}`));
+  if (damaged.length > 0) errors.push(new CairnError('corrupt', `not moved, because damaged on the source: ${someOf(damaged)}`));
   return errors;
 }
 
 async function refuseSame(client: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
   const [from, other] = await Promise.all([client, to].map(async (each) => (await each.cluster()).info(signal)));
   if (from!.clusterName !== other!.clusterName) return;
-  throw new CairnError('invalid_argument', 'both addresses are of the same servers');
+  throw new CairnError('invalid_argument', 'the source and the destination are the same deployment');
 }
 
 async function copy(context: CommandContext, to: CairnClient): Promise<Copied> {
@@ -112,7 +113,7 @@ async function copy(context: CommandContext, to: CairnClient): Promise<Copied> {
 
 const sum = (a: Copied, b: Copied): Copied => ({ blobs: a.blobs + b.blobs, bytes: a.bytes + b.bytes });
 
-/** Has no node take anything new from the beginning of the work on. If that fails, all nodes go on as before. */
+/** Puts all nodes into maintenance mode and runs `work`. Restores their previous states only if that fails. */
 async function withoutWrites({ client, signal, fail }: CommandContext, work: () => Promise<void>): Promise<void> {
   const cluster = await client.cluster();
   const ordered: ServerNode[] = [];
@@ -126,8 +127,8 @@ async function withoutWrites({ client, signal, fail }: CommandContext, work: () 
   } catch (error) {
     for (const { nodeId, status } of ordered) {
       await cluster.order(nodeId, status === 'draining' ? 'draining' : 'online').catch((cause: unknown) => {
-        const advice = `as soon as it can be reached, say "cairn cluster maintenance ${nodeId} off"`;
-        fail(new CairnError('unavailable', `${nodeId} still takes nothing new: ${advice}`, { cause }));
+        const advice = `once it is reachable, run "cairn cluster maintenance ${nodeId} off"`;
+        fail(new CairnError('unavailable', `${nodeId} is still in maintenance mode: ${advice}`, { cause }));
       });
     }
     throw error;

@@ -1,4 +1,4 @@
-// cairn rebuild: makes the index of a stopped store anew from its log, or what the metadata knows of a bucket from the bucket.
+// cairn rebuild: rebuilds the blob index, from the log of a stopped store or from the objects in a bucket.
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
@@ -34,7 +34,7 @@ export function addRebuildCommand(program: Command): void {
     .option('--purge', 'with --store, also rewrite the objects that still contain bytes of deleted blobs')
     .option('--json', 'print JSON instead of text')
     .action((_flags: object, rebuild: Command) => {
-      // First, since that also reads what a configuration file says.
+      // Must come first: it applies the configuration file to the options.
       const config = bucketConfigOf(rebuild);
       return run(rebuild.optsWithGlobals<RebuildFlags>(), config);
     });
@@ -46,16 +46,15 @@ async function run(
   config: ServerConfig | undefined,
 ): Promise<void> {
   try {
-    // Loaded here, because most commands do not need it.
     const { rebuildBucket, rebuildIndex } = await loadServer(() => import('../../server/offline/rebuild.js'));
     if (config === undefined) {
       if (purge) throw new CairnError('invalid_argument', '--purge needs --store');
       const { blobs, bytes } = await rebuildIndex(data);
       await print(json ? `${JSON.stringify({ blobs, bytes })}\n` : `${blobs} blobs, ${formatBytes(bytes)}\n`);
     } else {
-      // Other metadata would take the bucket away from the servers that have it.
+      // With the default metadata store, the rebuild would take the bucket away from its servers.
       if (meta === undefined)
-        throw new CairnError('invalid_argument', 'say where the metadata of the servers is: --meta');
+        throw new CairnError('invalid_argument', '--store requires --meta, set as on the servers of the bucket');
       const rebuilt = await rebuildBucket(config, { purge });
       await print(json ? `${JSON.stringify(rebuilt)}\n` : describe(rebuilt));
     }
@@ -64,7 +63,7 @@ async function run(
     if (!(error instanceof CairnError)) throw error;
     const { code, message } = error;
     process.stderr.write(json ? `${JSON.stringify({ error: { code, message } })}\n` : `cairn: ${message}\n`);
-    // What was not found is a directory, not a blob.
+    // Here `not_found` means a missing data directory, which is an ordinary failure.
     process.exitCode = code === 'not_found' ? exitCodes.failed : exitCodeFor(error);
   }
 }
@@ -74,10 +73,10 @@ function describe({ blobs, bytes, found, foundBytes, lost, isTrusted }: RebuiltB
     `${count(blobs, 'blob', 'blobs')}, ${formatBytes(bytes)}`,
     `${found} of them, ${formatBytes(foundBytes)}, were not known to the metadata`,
   ];
-  if (lost > 0) lines.push(`${count(lost, 'blob', 'blobs')} that it knew are not in the bucket any more`);
+  if (lost > 0) lines.push(`${count(lost, 'blob', 'blobs')} listed in the metadata no longer in the bucket`);
   if (!isTrusted) {
     lines.push(
-      'nothing is collected until you have seen that all names are there, and said "cairn gc --trust-metadata"',
+      'garbage collection is paused: check that no names are missing, then run "cairn gc --trust-metadata"',
     );
   }
   return `${lines.join('\n')}\n`;

@@ -1,5 +1,4 @@
-// cairn restore: brings back what `cairn backup` has copied: everything, into an empty data directory or an empty running server, or
-// single names into a server that has others.
+// cairn restore: restores a whole backup into an empty data directory or server, or single items into a server in use.
 
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
@@ -41,7 +40,7 @@ export function addRestoreCommand(program: Command): void {
     .action((place: string, names: string[], { data, at, withoutAccounts }: RestoreFlags, command: Command) =>
       runCommand(command, async (context) => {
         if (data !== undefined && names.length > 0) {
-          throw new CairnError('invalid_argument', 'single names go to a running server: leave out --data');
+          throw new CairnError('invalid_argument', 'single items are restored into a running server: omit --data');
         }
         const { BackupSnapshot } = await import('../../backup/snapshot.js');
         await withPlace(place, false, async (opened) => {
@@ -92,7 +91,7 @@ async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<
   }
 }
 
-/** Parts stay until the names are there that need them. */
+/** Holds collectable blobs during `work`, because the names that reference them are restored last. */
 async function intoServer<T>(
   { client, signal, fail }: CommandContext,
   work: (to: RestoreTarget) => Promise<T>,
@@ -107,7 +106,7 @@ async function intoServer<T>(
     } catch (cause) {
       if (errorCode(cause) !== 'unimplemented') throw cause;
       takesNotes = false;
-      const message = 'git-lfs objects and keys of build tools are left out: upgrade the server, and restore again';
+      const message = 'git-lfs objects and cache keys were skipped: upgrade the server and restore again';
       fail(new CairnError('unimplemented', message, { cause }));
     }
   };
@@ -149,7 +148,7 @@ async function restoreNames(
       const progress = startProgress(formatPath(tree.name));
       await intoServer(context, async (to) => {
         const onLost = ({ hash }: Digest) =>
-          fail(new CairnError('corrupt', `${formatHash(hash)} is damaged in the backup, or missing`));
+          fail(new CairnError('corrupt', `${formatHash(hash)} is damaged or missing in the backup`));
         const copy = { from: readerOf(store), to: to.store, collectable: true, signal, progress, onLost } as const;
         await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
         const trees = await context.client.namedTrees();
@@ -198,7 +197,7 @@ async function restoreOther(
   if (!(await restore().finally(() => progress.stop()))) {
     throw new CairnError(
       'not_found',
-      'the backup has nothing of that name: `cairn backup PLACE --contents` lists what it has',
+      'not found in the backup: \`cairn backup REPOSITORY --contents\` lists its items',
     );
   }
   output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);

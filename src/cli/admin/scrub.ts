@@ -1,4 +1,4 @@
-// cairn scrub: what the server's look at old blobs has found, or one at all of them now.
+// cairn scrub: reports the results of background scrubbing, or runs a full scrub now.
 
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
@@ -55,8 +55,8 @@ async function checkAll({ signal, startProgress }: CommandContext, scrub: ScrubC
 
 function describe({ digest, damaged, neededBy }: DamagedBlob): string {
   const ranges = damaged.map(({ start, end }) => `${start}-${end - 1}`).join(', ');
-  const what = ranges === '' ? 'its bytes are not those of its name' : `damaged at bytes ${ranges} of ${digest.size}`;
-  return `${formatHash(digest.hash)} ${what}; ${neededBy === undefined ? 'nothing needs it' : `needed by ${neededBy}`}`;
+  const what = ranges === '' ? 'does not match its digest' : `damaged at bytes ${ranges} of ${digest.size}`;
+  return `${formatHash(digest.hash)} ${what}; ${neededBy === undefined ? 'unreferenced' : `referenced by ${neededBy}`}`;
 }
 
 function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubState): string[] {
@@ -68,11 +68,11 @@ function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubSta
   if (damaged > 0) {
     lines.push(`${count(damaged, 'blob is', 'blobs are')} damaged on this server`);
     lines.push(
-      'a cluster repairs that from other replicas; otherwise store the bytes again, or run: cairn restore PLACE DIGEST',
+      'a cluster repairs them from other replicas; otherwise upload them again, or run: cairn restore REPOSITORY DIGEST',
     );
   }
   if (unreadable > 0) {
-    lines.push(`${count(unreadable, 'blob', 'blobs')} could not be read: the server's log says which, and why`);
+    lines.push(`${count(unreadable, 'blob', 'blobs')} could not be read: see the server's log`);
   }
   return damaged + unreadable > 0 ? lines : [...lines, 'nothing is damaged'];
 }

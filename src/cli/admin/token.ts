@@ -1,4 +1,4 @@
-// cairn token: tokens that last, for programs. The secret of a token is printed once, when it is made.
+// cairn token: manages long-lived API tokens. A token's secret is printed only when it is created.
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { formatTime } from '../../base/clock.js';
@@ -51,8 +51,8 @@ export function addTokenCommand(program: Command): void {
           output.line(made.token);
           note(`token ${made.id}`);
           if (made.parentId !== undefined) {
-            const latest = made.expiresAt === undefined ? '' : `, by ${formatTime(made.expiresAt)}`;
-            note(`it ends with the login or token that created it${latest}: for an independent one, give --user`);
+            const latest = made.expiresAt === undefined ? '' : `, at the latest on ${formatTime(made.expiresAt)}`;
+            note(`it expires with the login or token that created it${latest}; pass --user to create an independent token`);
           }
         }
       }),
@@ -108,7 +108,7 @@ function parseOperations(text: string): OperationName[] {
   return text.split(',').map((name) => {
     const found = operationNames.find((each) => each === name.trim());
     if (found === undefined)
-      throw new InvalidArgumentError(`${JSON.stringify(name)} is none of ${operationNames.join(', ')}`);
+      throw new InvalidArgumentError(`${JSON.stringify(name)} is not one of ${operationNames.join(', ')}`);
     return found;
   });
 }

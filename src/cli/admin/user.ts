@@ -1,4 +1,4 @@
-// cairn user: the accounts of a server. Passwords are asked for, or read from standard input.
+// cairn user: manages accounts. Passwords come from a prompt or from standard input.
 
 import { Argument, type Command, Option } from 'commander';
 import { formatTime } from '../../base/clock.js';
@@ -84,7 +84,7 @@ export function addUserCommand(program: Command): void {
         const oldPassword = isOwn && own !== undefined ? await readOwnPassword(own) : undefined;
         const password = await readNewPassword(name ?? own ?? 'your account');
         await admin.setPassword(name, password, oldPassword).catch((cause: unknown) => {
-          // The server has just accepted the login.
+          // The saved login was just accepted, so the old password must be what was rejected.
           if (!asksServer || oldPassword === undefined || errorCode(cause) !== 'unauthenticated') throw cause;
           const subject = { kind: 'parameter', id: 'old_password' } as const;
           throw new CairnError('unauthenticated', 'the old password is wrong', { cause, subject });

@@ -1,14 +1,14 @@
-// File systems that treat several spellings as one name.
+// Detection of case-insensitive file systems.
 
 import { lstatSync } from 'node:fs';
 import { entryPath, type SafeDirectory } from './safe-directory.js';
 
-/** Two names with the same result are one to a file system that ignores case, or how accents are composed. */
+/** Names with equal results collide on a file system that ignores case or Unicode normalization. */
 export function foldName(name: string): string {
   return name.normalize('NFD').toLowerCase().toUpperCase().normalize('NFC');
 }
 
-/** Whether the directory lies on such a file system, tried on its entries; undefined if none of them can tell. */
+/** Probes case sensitivity with the directory's entries. Undefined if no entry is suitable. */
 export function foldsCase(root: SafeDirectory): boolean | undefined {
   const { known } = root.list();
   for (const name of known.keys()) {

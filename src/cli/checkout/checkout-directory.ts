@@ -1,6 +1,6 @@
-// One run of a checkout: makes the directories, compares what is there, writes what differs,
-// and removes what must go. Entries that Cairn has not put there stay, and are reported. A
-// dry run makes the same decisions, and prints them instead of changing anything.
+// One checkout run: creates directories, compares existing entries with the tree, writes those that differ and deletes
+// extra ones if requested. Conflicting entries that Cairn did not write are kept and reported. A dry run makes the same
+// decisions but only prints them.
 
 import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -28,27 +28,27 @@ import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-dire
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
 
 export interface CheckoutSum {
-  /** The tree's files, links and empty directories, and the bytes of its files. */
+  /** Number of files, links and empty directories in the tree. `bytes` is the total size of its files. */
   readonly entries: number;
   readonly bytes: number;
   written: number;
   bytesWritten: number;
-  /** Entries of which only the mode was changed. */
+  /** Entries whose mode was corrected in place. */
   modesChanged: number;
-  /** Entries of which only the time was changed. */
+  /** Entries whose modification time alone was corrected. */
   timesChanged: number;
   unchanged: number;
-  /** Entries that the tree does not have: removed, or left where they are. A directory with all it holds counts as one. */
+  /** Entries not in the tree that were deleted (`removed`) or left (`extra`). A directory counts once. */
   removed: number;
   extra: number;
-  /** Entries that are in the way of the tree's, and that Cairn has not put there. */
+  /** Conflicting local entries that were not overwritten. */
   kept: number;
-  /** Entries of the tree that `--exclude` has left out, and entries that `--delete` has spared. */
+  /** Tree entries skipped by `--exclude`, plus excluded local entries that `--delete` skipped. */
   excluded: number;
   failed: number;
 }
 
-/** Makes the directory what the tree says. Reports errors of single entries to the context, and rejects with any other. */
+/** Reports per-entry errors to the context and continues. Rejects on any other error. */
 export async function checkoutInto(
   context: CommandContext,
   { tree, reader }: { readonly tree: BlobHash; readonly reader: TreeReader },
@@ -102,7 +102,7 @@ class Checkout {
   readonly #writer: CheckoutWriter;
   readonly #progress: Progress;
   readonly #guard: CheckoutGuard;
-  /** Paths at which something stayed that the tree does not have, or has differently. */
+  /** Paths where the directory still differs from the tree. */
   readonly #kept = new Set<string>();
 
   constructor(private readonly deps: CheckoutDeps) {
@@ -166,7 +166,7 @@ class Checkout {
     this.#tellKept();
   }
 
-  /** For each place where something stands that differs, whether it may be replaced. */
+  /** Decides for each conflicting entry whether it may be replaced. */
   async #judge(bundle: readonly Compared[]): Promise<ReadonlyMap<Place, Verdict>> {
     const places = bundle.flatMap((step) => {
       if (step === 'pause' || 'extra' in step || step.place.item.kind === 'directory') return [];
@@ -186,12 +186,12 @@ class Checkout {
     try {
       if (!this.deps.spared.isAtOrBelow(found)) return verdict;
     } catch {
-      // A directory that cannot be searched may hold excluded entries.
+      // An unreadable directory may contain excluded entries.
     }
     return { mayGo: false, stamp: undefined, isExcluded: true };
   }
 
-  /** Waits until the files under way are finished or given up, so that none stays under its temporary name. */
+  /** Waits for writes in flight, so that no temporary file is left behind. */
   async close(): Promise<void> {
     await this.#writer.flush().catch(() => {});
     this.#progress.stop();
@@ -237,7 +237,7 @@ class Checkout {
       return;
     }
     if (directory !== undefined && item.kind === 'directory') {
-      // The directory was made when it was entered.
+      // The walk created the directory on entering it.
       this.sum[differences.length === 0 ? 'unchanged' : 'written']++;
     } else if (differences.length === 0) {
       this.sum.unchanged++;
@@ -245,7 +245,7 @@ class Checkout {
     } else if (verdict?.mayGo === false) {
       this.#keep(item.path, verdict);
     } else if (dryRun) {
-      // If a directory replaces something, that was printed when the directory was to be entered.
+      // `#enter` has already printed a directory that replaces another entry.
       if (item.kind !== 'directory' || existing === undefined) {
         this.#tell(attribute ?? (existing === undefined ? 'write' : 'replace'), item.path);
       }
@@ -253,7 +253,7 @@ class Checkout {
       else this.sum[`${attribute}sChanged`]++;
     } else if (directory !== undefined) {
       await this.deps.record.begin();
-      // An empty stamp: nothing may be there, in case somebody has put something there since.
+      // An empty stamp requires the name to be free, in case an entry was created since the comparison.
       const replaces = this.deps.flags.force ? undefined : existing === undefined ? '' : verdict?.stamp;
       if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
       else if (item.kind === 'file') {
@@ -270,7 +270,7 @@ class Checkout {
 
   #placeSymlink(item: SymlinkItem, name: string, directory: SafeDirectory, replaces: string | undefined): void {
     try {
-      // Checked again right before the link is made: a link that leads out must never be made.
+      // Defense in depth: never create a link that escapes the directory.
       checkItem(item);
       directory.makeWritable();
       placeSymlink(directory.path, name, item.target, replaces);
@@ -319,20 +319,20 @@ class Checkout {
     this.#progress.advance(item.digest.size);
   }
 
-  /** Keeps an entry that is in the way, and that Cairn has not put there. */
+  /** Records and reports a conflicting entry that may not be replaced. */
   #keep(path: string, { isExcluded }: Verdict): void {
     this.#kept.add(path);
     if (++this.sum.kept > limits.keptPathsShownCountMax) return;
     const why = isExcluded
-      ? 'it is excluded, or holds excluded entries; see --delete-excluded'
-      : 'it was put there or edited by somebody else; --force replaces it';
-    const message = `${formatPath(path)} stays as it is: ${why}`;
+      ? 'it is excluded or contains excluded entries; see --delete-excluded'
+      : 'it was created or edited locally; --force replaces it';
+    const message = `${formatPath(path)} was not replaced: ${why}`;
     this.deps.context.fail(new CairnError('failed_precondition', message), { path });
   }
 
   #tellKept(): void {
     const more = this.sum.kept - limits.keptPathsShownCountMax;
-    if (more > 0) this.deps.context.note(`${count(more, 'more entry stays', 'more entries stay')} as they are`);
+    if (more > 0) this.deps.context.note(`${count(more, 'more entry was', 'more entries were')} not replaced`);
   }
 
   #tell(action: 'write' | 'replace' | 'mode' | 'time' | 'remove', path: string): void {
@@ -340,7 +340,7 @@ class Checkout {
     output.line(json ? JSON.stringify({ action, path }) : `${action} ${formatPath(path)}`);
   }
 
-  /** Reports what could not be written, or throws if the disk is full, which concerns everything. */
+  /** Reports a failed write. Throws if the disk is full, which ends the checkout. */
   #reject(path: string, error: unknown): void {
     const failure = unwritable(formatPath(path), error);
     if (failure.code === 'no_space') throw failure;
@@ -349,7 +349,7 @@ class Checkout {
   }
 }
 
-/** What has to change of a file whose content is right: `mode`, perhaps with the time, or only `time`. */
+/** For a file with the right content: `mode` (possibly with the time), or `time` alone. */
 function attributeOf(differences: readonly Difference[]): 'mode' | 'time' | undefined {
   const [first] = differences;
   return first === 'mode' || first === 'time' ? first : undefined;
@@ -362,13 +362,13 @@ function openRoot(path: string, { dryRun }: CheckoutFlags): SafeDirectory | unde
     return SafeDirectory.open(path);
   } catch (error) {
     if (errorName(error) === 'EEXIST' || errorName(error) === 'ENOTDIR') {
-      throw new CairnError('failed_precondition', `${path} is no directory`, { cause: error });
+      throw new CairnError('failed_precondition', `${path} is not a directory`, { cause: error });
     }
     throw unwritable(path, error);
   }
 }
 
-/** Tries it with a file of its own if no entry can tell. */
+/** Probes case sensitivity with a temporary file. */
 function probeCase(root: SafeDirectory): boolean {
   const name = temporaryName();
   try {

@@ -1,6 +1,6 @@
-// Decides what a checkout may replace. It may replace what Cairn has put there. What somebody else has put there
-// or edited stays without `--force`, with one exception: `--delete` removes what the tree does not have, and that
-// includes whatever is of another kind than the tree's entry of the same name, and a link that leads elsewhere.
+// Decides which existing entries a checkout may replace. Entries that Cairn wrote or synced may be replaced; local
+// changes need `--force`. One exception: `--delete` also removes an entry of a different type than the tree's, and a
+// link with a different target, since the tree does not contain those.
 
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import type { ExcludeFlags } from '../sync/sync-excludes.js';
@@ -11,17 +11,16 @@ import { isTemporaryName } from './place-entry.js';
 import type { EntryKind, SafeDirectory } from './safe-directory.js';
 
 export interface CheckoutFlags extends ExcludeFlags {
-  /** Do not spare what the last sync of the directory has excluded. */
+  /** Do not preserve entries that the last sync of the directory excluded. */
   readonly deleteExcluded?: boolean;
-  /** Also remove what the tree does not have. */
+  /** Delete entries that are not in the tree. */
   readonly delete?: boolean;
-  /** Also replace what somebody else has put there. */
+  /** Overwrite local changes. */
   readonly force?: boolean;
-  /** Change nothing, and print what would be changed. */
   readonly dryRun?: boolean;
 }
 
-/** An entry that is in the way of one of the tree's. */
+/** An existing entry at a path where the tree has a different one. */
 export interface InTheWay {
   readonly directory: SafeDirectory;
   readonly name: string;
@@ -37,8 +36,8 @@ export class CheckoutGuard {
   ) {}
 
   /**
-   * For each entry, whether it may be replaced, and its stamp, which shows whether somebody has
-   * changed it since. Without an `item`, the tree has a directory there that holds something.
+   * Returns for each entry whether it may be replaced, and its stamp for detecting later changes. `item` is undefined
+   * where the tree has a non-empty directory.
    */
   async judge(
     entries: readonly { readonly found: InTheWay; readonly item: TreeItem | undefined }[],
@@ -67,7 +66,7 @@ export class CheckoutGuard {
     return this.workers.identify({ entries, byForce: !this.flags.dryRun });
   }
 
-  /** Whether everything in a directory was put there by Cairn. True for an empty one, which holds nothing to lose. */
+  /** Whether Cairn wrote everything in a directory. True for an empty directory. */
   async #isOurs({ directory, name, path }: InTheWay): Promise<boolean> {
     let inside: SafeDirectory;
     try {
@@ -98,6 +97,6 @@ export class CheckoutGuard {
 export interface Verdict {
   readonly mayGo: boolean;
   readonly stamp: string | undefined;
-  /** It stays because of an exclude pattern. */
+  /** The entry is kept because of an exclude pattern. */
   readonly isExcluded?: true;
 }

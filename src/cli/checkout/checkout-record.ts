@@ -1,7 +1,7 @@
-// What Cairn has put into a directory, by path and content, so that a checkout can tell it from what
-// somebody else put there or edited. Two things count: what earlier checkouts wrote, which is remembered
-// in the user's cache, and what the last `cairn sync` of the directory stored, while the server still
-// has all of it. If the memory is lost, everything that differs from the tree counts as somebody else's.
+// Records by path and content what Cairn has put into a directory, so that a checkout can detect local changes. An
+// entry is known if an earlier checkout wrote it (recorded in the user's cache directory), or if the last `cairn sync`
+// stored it and the server still has that whole tree. If the cache is lost, every entry that differs from the tree
+// counts as a local change.
 
 import { basename, dirname, join } from 'node:path';
 import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
@@ -21,7 +21,7 @@ export interface CheckoutRecordDeps {
   readonly onWarning: (message: string) => void;
 }
 
-/** The content of a file or a link as a short text; for a directory, only that it is one. */
+/** A string that identifies the content of a file or link. */
 export function contentOf(item: TreeItem): string {
   if (item.kind === 'file') return `file ${hashHex(item.digest.hash)}`;
   return item.kind === 'symlink' ? `link ${item.target}` : 'directory';
@@ -46,7 +46,9 @@ export class CheckoutRecord {
     return (await this.#known).has(`${path}\0${content}`);
   }
 
-  /** Must be called before the first change: a checkout that is broken off has written some of the tree's entries. */
+  /**
+   * Call before the first change. Records the tree up front, because an interrupted checkout has written some of it.
+   */
   async begin(): Promise<void> {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
@@ -58,10 +60,7 @@ export class CheckoutRecord {
     this.#write([...tree, ...this.#earlier]);
   }
 
-  /**
-   * Called when the directory is what the tree says, as far as that was possible.
-   * Forgets what was there before, except at and below the paths in `kept`.
-   */
+  /** Call when the checkout has finished. Drops the earlier records, except at and below the paths in `kept`. */
   async finish(kept: ReadonlySet<string>): Promise<void> {
     const last = this.#before?.tree;
     if (!this.#hasBegun && last !== undefined && hashesEqual(last, this.deps.tree)) return;
@@ -91,7 +90,7 @@ export class CheckoutRecord {
     try {
       writeMemory(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
     } catch (error) {
-      this.deps.onWarning(`cannot remember what is written here, so that the next checkout may want --force: ${error}`);
+      this.deps.onWarning(`cannot record the files written here, so the next checkout may need --force: ${error}`);
     }
   }
 }
@@ -104,7 +103,7 @@ function entriesOf(memory: FileMemory | undefined): readonly MemoryEntry[] {
   return Array.from({ length: memory?.count ?? 0 }, (_, i) => memory!.entry(i));
 }
 
-/** Whether the path, or a directory above it, is among `tops`. */
+/** Whether the path or one of its ancestors is in `tops`. */
 export function isAtOrBelow(path: string, tops: ReadonlySet<string>): boolean {
   for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1))
     if (tops.has(path.slice(0, end))) return true;

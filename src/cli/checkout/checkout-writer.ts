@@ -1,9 +1,8 @@
-// Brings files of a tree from the server into their directories: small ones together in batches,
-// written by worker threads; large ones streamed. Bytes are verified against their digest before
-// a file gets its name. The number of concurrent transfers bounds the memory used.
+// Downloads the files of a checkout. Small files are fetched in batches and written by worker threads; large ones are
+// streamed. Content is verified against its digest before the file is renamed into place. The concurrency limit bounds
+// memory use.
 //
-// A file that cannot be fetched or written fails alone. An error that concerns
-// all files (no connection, no space on the disk) ends the whole checkout.
+// A per-file error fails only that file. Other errors (connection lost, disk full) abort the checkout.
 
 import { open } from 'node:fs/promises';
 import { TaskGroup } from '../../base/async/task-group.js';
@@ -25,7 +24,7 @@ export interface Wanted {
   readonly item: FileItem;
   readonly directory: SafeDirectory;
   readonly name: string;
-  /** The stamp of what may be replaced; undefined if anything may be. */
+  /** Stamp of the entry that may be replaced; undefined to replace anything. */
   readonly replaces: string | undefined;
 }
 
@@ -45,12 +44,12 @@ interface Equals {
   readonly files: Wanted[];
 }
 
-/** Errors that concern one file alone. */
+/** Errors that fail only one file. */
 const failsAlone: ReadonlySet<ErrorCode> = new Set(['not_found', 'corrupt', 'failed_precondition', 'invalid_argument']);
 
 export class CheckoutWriter {
   readonly #transfers: TaskGroup;
-  /** Batches handed to the worker threads. A transfer ends when its batch has a slot here. */
+  /** Batches being written by worker threads. A transfer keeps its slot until its batch gets one here. */
   readonly #placing: TaskGroup;
   #batch = new Map<string, Equals>();
   #batchBytes = 0;
@@ -61,7 +60,7 @@ export class CheckoutWriter {
     this.#placing = new TaskGroup(deps.workers.threads + 1);
   }
 
-  /** Resolves when there is room for more. Rejects with the error that ended the whole checkout. */
+  /** Applies backpressure. Rejects with the error that aborted the checkout. */
   async add(wanted: Wanted): Promise<void> {
     const { digest } = wanted.item;
     if (digest.size > limits.batchedBlobBytesMax) {
@@ -132,7 +131,7 @@ export class CheckoutWriter {
     }
   }
 
-  /** For each content of the batch its verified bytes, or undefined if its files have failed. */
+  /** Returns the verified bytes of each blob, or undefined where its files were reported as failed. */
   async #fetch(batch: readonly Equals[]): Promise<(Uint8Array | undefined)[]> {
     const { client, signal } = this.deps;
     try {
@@ -147,7 +146,7 @@ export class CheckoutWriter {
         this.#failEquals(batch[0]!, error);
         return [undefined];
       }
-      // The blobs are fetched one by one, so that a damaged one does not fail the others.
+      // Retry the blobs individually, so that one damaged blob does not fail the others.
       const blobs: (Uint8Array | undefined)[] = [];
       for (const equals of batch) blobs.push(...(await this.#fetch([equals])));
       return blobs;
@@ -201,7 +200,7 @@ export class CheckoutWriter {
     for (const file of files) this.#fail(file, unfetched(file.item, error));
   }
 
-  /** Reports this file as failed, or throws an error that ends the whole checkout. */
+  /** Reports a per-file error, and throws any other. */
   #fail({ item, directory }: Wanted, error: CairnError): void {
     directory.release();
     if (!failsAlone.has(error.code)) throw error;
@@ -209,7 +208,7 @@ export class CheckoutWriter {
   }
 }
 
-/** An error from the server, with the path that it concerns. */
+/** Adds the file's path to a server error. */
 function unfetched({ path }: FileItem, { code, message, cause }: CairnError): CairnError {
   return new CairnError(code, `cannot fetch ${formatPath(path)}: ${message}`, { cause });
 }

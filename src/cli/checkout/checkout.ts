@@ -1,8 +1,8 @@
-// cairn checkout: writes a tree into a directory. The whole tree is read and checked before anything is written. Then every
-// entry that differs is replaced: files are compared by size and BLAKE3 hash, never by time alone, and what is the same is
-// not touched. Every file appears under its name complete and verified, so a checkout may be interrupted at any moment and
-// repeated: the next one finishes the job and removes what was left under temporary names. Nothing outside the directory is
-// written or removed: see safe-directory.ts and place-entry.ts. Only one checkout at a time may work on a directory.
+// cairn checkout: writes a tree into a directory. The whole tree is validated before anything is written. Files are
+// compared by size and BLAKE3 hash, never by time alone, and only those that differ are replaced. Each file is verified
+// and then renamed into place, so a checkout can be interrupted and rerun; the next run deletes stale temporary files.
+// Nothing outside the directory is modified: see safe-directory.ts and place-entry.ts. Concurrent checkouts into one
+// directory are not supported.
 
 import type { Command } from 'commander';
 import { formatHash, hashHex } from '../../base/digest.js';
@@ -44,7 +44,7 @@ async function checkout(context: CommandContext, text: string, directory: string
   const startedAt = clock.monotonic();
   const tree = await treeOf(context, text);
   const reader = await TreeReader.open(remembering(treeSource(client, signal)), tree);
-  // A tree that breaks a rule anywhere is refused before anything is written.
+  // Validate the whole tree first.
   for await (const _ of reader.items());
   const sum = await checkoutInto(context, { tree, reader }, directory, flags);
   const seconds = (clock.monotonic() - startedAt) / 1000;
@@ -52,7 +52,7 @@ async function checkout(context: CommandContext, text: string, directory: string
   else context.note(summary(sum, seconds, flags));
 }
 
-/** Keeps nodes in memory, as far as they fit, so that they are not asked for again. */
+/** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */
 function remembering(source: NodeSource): NodeSource {
   const nodes = new Map<string, Uint8Array>();
   let bytes = 0;
@@ -71,13 +71,13 @@ function summary(sum: CheckoutSum, seconds: number, { dryRun }: CheckoutFlags): 
   const parts = [
     `${sum.written} written (${formatBytes(sum.bytesWritten)})`,
     `${sum.unchanged} unchanged`,
-    ...(sum.modesChanged > 0 ? [`${sum.modesChanged} given their mode`] : []),
-    ...(sum.timesChanged > 0 ? [`${sum.timesChanged} given their time`] : []),
+    ...(sum.modesChanged > 0 ? [`${sum.modesChanged} with mode updated`] : []),
+    ...(sum.timesChanged > 0 ? [`${sum.timesChanged} with time updated`] : []),
     ...(sum.removed > 0 ? [`${sum.removed} removed`] : []),
-    ...(sum.kept > 0 ? [`${sum.kept} kept as they are`] : []),
+    ...(sum.kept > 0 ? [`${sum.kept} not replaced`] : []),
     ...(sum.excluded > 0 ? [`${sum.excluded} excluded`] : []),
     ...(sum.failed > 0 ? [`${sum.failed} failed`] : []),
   ];
-  const extra = sum.extra > 0 ? `; ${count(sum.extra, 'entry', 'entries')} not in the tree stayed` : '';
+  const extra = sum.extra > 0 ? `; ${count(sum.extra, 'entry', 'entries')} not in the tree left in place` : '';
   return `${dryRun ? 'would check' : 'checked'} out ${count(sum.entries, 'entry', 'entries')}: ${parts.join(', ')}, in ${seconds.toFixed(1)} s${extra}`;
 }

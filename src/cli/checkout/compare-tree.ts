@@ -1,5 +1,5 @@
-// Finds out which entries of a directory differ from a tree. Contents are always hashed: a size and a time that
-// agree prove nothing about the bytes. Worker threads hash some bundles ahead; the results keep the walk's order.
+// Compares the entries of a directory with a tree. Contents are always hashed, because equal size and time prove
+// nothing. Worker threads hash a few batches ahead; results keep the order of the walk.
 
 import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -8,10 +8,10 @@ import type { Examined, ExpectedFile, ExpectedLink } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
 import type { Place, Step } from './tree-walk.js';
 
-/** The steps of a walk, with the places examined: `found` is empty if all is as the tree says. */
+/** A walk step with its comparison result. `found` is empty if the entry matches the tree. */
 export type Compared = Exclude<Step, { readonly place: Place }> | { readonly place: Place; readonly found: Examined };
 
-/** Bundles of steps in order. Throws `canceled` soon after the signal is aborted. */
+/** Yields batches of steps in order. Throws `canceled` soon after the signal is aborted. */
 export async function* compare(
   steps: AsyncIterable<Step>,
   workers: EntryWorkers,
@@ -39,7 +39,7 @@ async function examineBundle(bundle: readonly Step[], workers: EntryWorkers): Pr
   });
 }
 
-/** What the kind alone tells; undefined if the entry itself must be looked at. */
+/** The result if the entry's type decides it; undefined if the entry must be read. */
 function atAGlance({ item, existing }: Place): Examined | undefined {
   if (existing === undefined) return ['missing'];
   if (existing !== item.kind) return ['type'];
@@ -54,7 +54,7 @@ function expected({ item, name, directory }: Place): (ExpectedFile | ExpectedLin
   return [{ directory: directory.path, name, hash: hashHex(hash), size, executable, readonly, modifiedAt }];
 }
 
-/** Groups steps into bundles that are worth a trip to a thread. A pause ends a bundle. */
+/** Batches steps to amortize the round trip to a worker. A pause ends a batch. */
 async function* inBundles(
   steps: AsyncIterable<Step>,
 ): AsyncGenerator<{ readonly bundle: readonly Step[]; readonly pause: boolean }> {

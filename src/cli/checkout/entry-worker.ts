@@ -1,5 +1,5 @@
-// What checkout and verify do to many small entries at once, in worker threads, where plain synchronous calls are
-// fastest. A directory is named by the path of a `SafeDirectory`, which the main thread must hold open meanwhile.
+// File operations of checkout and verify, run in batches on worker threads, where synchronous calls are fastest.
+// Directories are passed as `SafeDirectory` paths, which the main thread must keep open during the task.
 
 import { closeSync, constants, fstatSync, lstatSync, openSync, readlinkSync, readSync } from 'node:fs';
 import { hashHex } from '../../base/digest.js';
@@ -8,13 +8,11 @@ import { unwritable } from '../terminal/unwritable.js';
 import { type FileAttributes, hasRights, hasTime, placeFile, stampOf } from './place-entry.js';
 import { changeMode, entryPath, errorName, grantOwner } from './safe-directory.js';
 
-/** A name in a directory. */
 export interface Named {
   readonly directory: string;
   readonly name: string;
 }
 
-/** A file as a tree has it. */
 export interface ExpectedFile extends Named, FileAttributes {
   /** 64 hex digits. */
   readonly hash: string;
@@ -25,32 +23,32 @@ export interface ExpectedLink extends Named {
   readonly target: string;
 }
 
-/** How an entry differs from the tree's. The time counts only for files with the right content: others have their own. */
+/** How an entry differs from the tree. `time` is reported only for files with the right content. */
 export type Difference = 'missing' | 'type' | 'content' | 'mode' | 'time';
 
-/** The differences, none if all is as expected; or why they could not be found out. */
+/** The differences (empty for a match), or the reason why the entry could not be read. */
 export type Examined = readonly Difference[] | { readonly failure: string };
 
 export interface IdentifyTask {
   readonly entries: readonly Named[];
-  /** Give the owner the right to read for a moment, if it is missing. */
+  /** Temporarily grant the owner read permission where it is missing. */
   readonly byForce: boolean;
 }
 
-/** What stands under a name. */
+/** The entry that currently has a name. */
 export interface Present {
-  /** As `contentOf` returns it; undefined for what is neither file nor link, or cannot be read. */
+  /** In the format of `contentOf`; undefined if the entry is unreadable, or neither file nor link. */
   readonly content: string | undefined;
   readonly stamp: string;
 }
 
-/** A file to be written. Its bytes are a part of the task's bytes. */
+/** A file to write. Its content is `start` to `end` of the task's bytes. */
 export interface NewFile extends Named, FileAttributes {
   /** For messages. */
   readonly path: string;
   readonly start: number;
   readonly end: number;
-  /** The stamp of what may be replaced; undefined if anything may be. */
+  /** Stamp of the entry that may be replaced; undefined to replace anything. */
   readonly replaces: string | undefined;
 }
 
@@ -59,15 +57,15 @@ export interface PlaceTask {
   readonly bytes: Uint8Array;
 }
 
-/** Undefined for a file that was placed. */
+/** Undefined on success. */
 export type Placed = { readonly code: 'no_space' | 'failed_precondition'; readonly message: string } | undefined;
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants;
-/** Opening a pipe must not wait. */
+/** O_NONBLOCK keeps the open of a FIFO from blocking. */
 const readFlags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK;
 const buffer = new Uint8Array(1024 * 1024);
 
-/** One answer for each entry, in order. Changes nothing. */
+/** Returns one result per entry, in order. Read-only. */
 export function examine(entries: readonly (ExpectedFile | ExpectedLink)[]): Examined[] {
   return entries.map((entry) => {
     try {
@@ -112,7 +110,7 @@ function examineFile(expected: ExpectedFile): Difference[] {
   }
 }
 
-/** One answer for each entry, in order. */
+/** Returns one result per entry, in order. */
 export function identify({ entries, byForce }: IdentifyTask): Present[] {
   return entries.map(({ directory, name }) => {
     const path = entryPath(directory, name);
@@ -123,7 +121,7 @@ export function identify({ entries, byForce }: IdentifyTask): Present[] {
       if (!stats.isFile()) return { content: undefined, stamp };
       const fd = byForce ? openForced(path) : openSync(path, readFlags);
       try {
-        // Giving rights has changed the stamp. Any write from here on changes it again.
+        // A chmod changes the stamp, so take it again. Any later write will change it once more.
         stamp = stampOf(directory, name);
         return { content: `file ${hashOf(fd)}`, stamp };
       } finally {
@@ -172,7 +170,9 @@ function fill(fd: number): number {
   return filled;
 }
 
-/** Writes verified bytes. One answer for each file, in order; once the disk is full, the rest is not tried. */
+/**
+ * Writes verified bytes. Returns one result per file, in order. Once the disk is full, the remaining files fail too.
+ */
 export function place({ files, bytes }: PlaceTask): Placed[] {
   let full: Placed;
   return files.map((file) => {

@@ -1,5 +1,4 @@
-// Runs `entry-worker.ts`: in this thread as long as there is little to do, which takes less time than to start another; then
-// in threads of its own.
+// Runs the tasks of `entry-worker.ts`: inline while the work is too small to justify starting a thread, then on a pool.
 
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
@@ -29,7 +28,7 @@ export class EntryWorkers {
   readonly #little = new LittleWork();
 
   async examine(entries: readonly (ExpectedFile | ExpectedLink)[]): Promise<Examined[]> {
-    // The content of a file of another size is not read.
+    // An upper bound: a file with the wrong size is not read.
     const bytesOf = (entry: ExpectedFile | ExpectedLink) => ('size' in entry ? entry.size : 0);
     if (this.#little.takes(entries, bytesOf)) return examine(entries);
     return (await this.#threadPool()).run(entries, { name: 'examine' }) as Promise<Examined[]>;
@@ -41,14 +40,14 @@ export class EntryWorkers {
     return (await this.#threadPool()).run(task, { name: 'identify' }) as Promise<Present[]>;
   }
 
-  /** Takes over the memory of the task's bytes: the caller must not use them afterwards. */
+  /** Transfers the buffer of `task.bytes`; the caller must not use it afterwards. */
   async place(task: PlaceTask): Promise<Placed[]> {
     if (this.#little.takes(task.files, ({ start, end }) => end - start)) return place(task);
     const transferList = [task.bytes.buffer as ArrayBuffer];
     return (await this.#threadPool()).run(task, { name: 'place', transferList }) as Promise<Placed[]>;
   }
 
-  /** Ends the threads, even in the middle of their work: files under way would then stay under their temporary names. */
+  /** Terminates the threads, even mid-task, which may leave temporary files behind. */
   async close(): Promise<void> {
     await (await this.#pool)?.destroy();
   }

@@ -1,6 +1,6 @@
-// Puts files and symbolic links into a directory: first under a temporary name, then renamed over
-// whatever has the name. So a name never stands for half a file, and a link, a pipe or a hard link in
-// the way is replaced and not written through. `directory` is always the path of a `SafeDirectory`.
+// Creates files and symbolic links atomically: under a temporary name, then renamed into place. A name never refers to
+// a partial file, and an existing link, FIFO or hard link is replaced instead of written through. `directory` is always
+// the path of a `SafeDirectory`.
 
 import {
   closeSync,
@@ -24,7 +24,7 @@ export const newFileFlags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW;
 
 const temporaryPattern = /^\.cairn-[0-9a-f]{32}\.part$/;
 
-/** The beginning of this thread's temporary names; a counter tells them apart. */
+/** Prefix of this thread's temporary names; a counter makes them unique. */
 const ownPrefix = `.cairn-${uniqueName(systemRandom).slice(8)}`;
 let temporaryCount = 0;
 
@@ -32,7 +32,7 @@ export function temporaryName(): string {
   return `${ownPrefix}${(temporaryCount++ % 2 ** 32).toString(16).padStart(8, '0')}.part`;
 }
 
-/** Whether a name can only have been left behind by an interrupted command. */
+/** Whether a name has the form of `temporaryName`, as left behind by an interrupted command. */
 export function isTemporaryName(name: string): boolean {
   return temporaryPattern.test(name);
 }
@@ -43,7 +43,7 @@ export interface FileRights {
 }
 
 export interface FileAttributes extends FileRights {
-  /** Milliseconds of Unix time; undefined if the tree does not say. */
+  /** Unix time in milliseconds; undefined if the tree records no times. */
   readonly modifiedAt?: number | undefined;
 }
 
@@ -52,7 +52,7 @@ export function fileMode({ executable, readonly }: FileRights): number {
   return (executable ? 0o777 : 0o666) & (readonly ? 0o555 : 0o777);
 }
 
-/** Whether a mode agrees in what trees keep of it: whether the owner may execute, and whether the owner may write. */
+/** Compares the two mode bits that trees record: the owner's execute and write bits. */
 export function hasRights(mode: number, { executable, readonly }: FileRights): boolean {
   return ((mode & 0o100) !== 0) === executable && ((mode & 0o200) === 0) === readonly;
 }
@@ -63,7 +63,7 @@ export function stampOf(directory: string, name: string): string {
   return stats === undefined ? '' : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
 }
 
-/** `replaces` is the stamp of what may be replaced; undefined if anything may be. */
+/** `replaces` is the stamp of the entry that may be replaced; undefined to replace anything. */
 export function placeFile(
   directory: string,
   name: string,
@@ -87,7 +87,7 @@ export function placeFile(
   }
 }
 
-/** Gives an open file the tree's time, when all is written. Returns false if that is not allowed: the file is kept anyway. */
+/** Sets the modification time; call it after the last write. Returns false on EPERM, which does not fail the file. */
 export function setTime(fd: number, { modifiedAt }: FileAttributes): boolean {
   try {
     if (modifiedAt !== undefined) setTreeTime(fd, modifiedAt);
@@ -98,7 +98,7 @@ export function setTime(fd: number, { modifiedAt }: FileAttributes): boolean {
   }
 }
 
-/** Whether the file at a path, whose `mtimeMs` is given, has the tree's time. */
+/** Whether the file's `mtimeMs` matches the time in the tree. */
 export function hasTime(path: string, mtimeMs: number, { modifiedAt }: FileAttributes): boolean {
   return modifiedAt === undefined || treeTimeOf(path, mtimeMs) === modifiedAt;
 }
@@ -115,14 +115,14 @@ export function placeSymlink(directory: string, name: string, target: string, re
 }
 
 /**
- * Renames the temporary entry over whatever has the name. A directory there is removed first, with all
- * it holds. Throws `failed_precondition` if what is there does not have the stamp `replaces` any more.
+ * Renames the temporary entry into place, first deleting a directory of that name recursively. Throws
+ * `failed_precondition` if the existing entry no longer has the stamp `replaces`.
  */
 export function moveInto(directory: string, temporary: string, name: string, replaces?: string): void {
   const from = entryPath(directory, temporary);
   const to = entryPath(directory, name);
   if (replaces !== undefined && stampOf(directory, name) !== replaces) {
-    throw new CairnError('failed_precondition', 'somebody has written there meanwhile');
+    throw new CairnError('failed_precondition', 'it was modified during the checkout');
   }
   try {
     renameSync(from, to);
@@ -147,8 +147,8 @@ function removeEntry(directory: string, name: EntryName): void {
 }
 
 /**
- * Gives a file whose content is right its rights and its time. Returns false if that cannot be done in place: it is not a regular
- * file any more, or does not have the stamp `replaces`; or it has other names, which may lie outside and must stay as they are.
+ * Corrects the mode and time of a file in place. Returns false if it is no longer a regular file, no longer has the
+ * stamp `replaces`, or has hard links, which may be outside the directory and must not change.
  */
 export function changeAttributes(
   directory: string,

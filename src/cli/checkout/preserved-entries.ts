@@ -1,11 +1,11 @@
-// The entries of a directory that a checkout neither removes nor replaces: those that match its own exclude patterns, or those of the
-// last sync of the directory.
+// The entries that a checkout must neither delete nor replace: those that match its own exclude patterns or those of
+// the directory's last sync.
 
 import type { Excludes } from '../sync/sync-excludes.js';
 import type { Extra } from './tree-walk.js';
 
 export class SparedEntries {
-  /** Apart from each other, so that a negated pattern in one does not undo the other. */
+  /** Separate lists, so that a negated pattern in one does not override the other. */
   readonly #excludes: readonly Excludes[];
   readonly #isDryRun: boolean;
 
@@ -18,7 +18,7 @@ export class SparedEntries {
     return this.#excludes.some(({ isExcluded }) => isExcluded(path, kind === 'directory'));
   }
 
-  /** Whether the entry is spared, or is a directory with a spared entry below it. Throws the file system's errors. */
+  /** Whether the entry is preserved or has a preserved descendant. Throws file system errors. */
   isAtOrBelow(entry: Extra): boolean {
     if (this.has(entry)) return true;
     if (this.#excludes.length === 0 || entry.kind !== 'directory') return false;

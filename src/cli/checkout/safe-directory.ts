@@ -1,11 +1,11 @@
-// Directories held open, and entries by name inside them: how commands write below a directory without ever leaving it.
+// Confines writes to a directory tree by holding directories open and addressing entries relative to them, like
+// openat(2).
 //
-// A directory below the first is never opened through a symlink. What is done inside goes through the open handle (on Linux by
-// way of /proc/self/fd), so it reaches this very directory, whatever its path has come to mean. So neither symlinks that lie
-// there nor somebody who swaps directories for symlinks meanwhile can lead outside. Names are single components, checked here
-// once more. Where there is no /proc/self/fd, entries are reached by path: symlinks that lie there beforehand still cannot
-// lead outside, but somebody who changes the directories at the same time may. Nothing here protects against mounts inside the
-// directory (removal stops at them), nor against somebody who moves a whole directory elsewhere while it is being written.
+// Subdirectories are opened with O_NOFOLLOW, and names are checked to be single components. On Linux, entries are
+// reached through /proc/self/fd, so neither existing symlinks nor a process that swaps a directory for a symlink can
+// redirect a write. Without /proc/self/fd, entries are reached by path: existing symlinks are still safe, but a
+// concurrent swap is not. There is no protection against mounts inside the directory (deletion stops at them), or
+// against a directory that is moved elsewhere while it is being written.
 
 import { isUtf8 } from 'node:buffer';
 import {
@@ -30,19 +30,19 @@ export type EntryKind = 'file' | 'directory' | 'symlink' | 'other';
 export type EntryName = string | Buffer;
 
 const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW } = constants;
-/** Linux's O_PATH, which Node does not define: a handle on something that may not be read. */
+/** Linux's O_PATH, which Node does not define. It opens an entry without read permission. */
 const pathOnly = 0o10000000;
 const handleFolder = '/proc/self/fd';
 const byHandle = process.platform === 'linux' && existsSync(handleFolder);
 const ownerAll = 0o700;
 
-/** The path of an entry of a directory. Throws `invalid_argument` for what is not exactly one component. */
+/** Throws `invalid_argument` unless `name` is exactly one path component. */
 export function entryPath(directory: string, name: string): string;
 export function entryPath(directory: string, name: EntryName): EntryName;
 export function entryPath(directory: string, name: EntryName): EntryName {
   const text = typeof name === 'string' ? name : name.toString('latin1');
   if (text === '' || text === '.' || text === '..' || text.includes('/') || text.includes('\0')) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no name of an entry`);
+    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not a valid entry name`);
   }
   return typeof name === 'string' ? `${directory}/${name}` : Buffer.concat([Buffer.from(`${directory}/`), name]);
 }
@@ -52,10 +52,10 @@ export class SafeDirectory {
   #users = 1;
   #isNew = false;
   #isWritable = false;
-  /** The directory's mode before it was changed for a while. */
+  /** The mode to restore on close, if it was changed. */
   #modeBefore: number | undefined;
 
-  /** `path` is what the paths of its entries begin with, for as long as the directory is open. */
+  /** `path` is the prefix for entry paths, valid while the directory is open. */
   private constructor(
     readonly path: string,
     readonly fd: number,
@@ -82,13 +82,13 @@ export class SafeDirectory {
     return new SafeDirectory(byHandle ? `${handleFolder}/${fd}` : path, fd);
   }
 
-  /** Opens a directory in this one. Fails with ENOTDIR or ELOOP if it is anything else, also a symlink to a directory. */
+  /** Fails with ENOTDIR or ELOOP unless the child is a real directory. Symlinks are not followed. */
   openChild(name: EntryName): SafeDirectory {
     const path = entryPath(this.path, name);
     return SafeDirectory.#over(openSync(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW), String(path));
   }
 
-  /** Like `openChild`, but gives the owner the rights to read and search the directory if they are missing. */
+  /** Like `openChild`, but grants the owner read and search permission until the child is closed. */
   openChildByForce(name: EntryName): SafeDirectory {
     let child: SafeDirectory;
     try {
@@ -111,7 +111,7 @@ export class SafeDirectory {
     return child;
   }
 
-  /** What lies in the directory, by name; names that are not UTF-8 are in `odd`. */
+  /** Lists the entries. Names that are not UTF-8 are returned in `odd`. */
   list(): { readonly known: Map<string, EntryKind>; readonly odd: Buffer[] } {
     const known = new Map<string, EntryKind>();
     const odd: Buffer[] = [];
@@ -123,7 +123,7 @@ export class SafeDirectory {
     return { known, odd };
   }
 
-  /** Lets the owner change the directory until it is closed. */
+  /** Grants the owner write permission until the directory is closed. */
   makeWritable(): void {
     if (this.#isWritable) return;
     const { mode } = fstatSync(this.fd);
@@ -136,7 +136,7 @@ export class SafeDirectory {
     fchmodSync(this.fd, (mode & 0o7777) | ownerAll);
   }
 
-  /** Adds a user; the directory is closed when all users have released it. */
+  /** Increments the reference count. The last `release` closes the directory. */
   retain(): this {
     this.#users++;
     return this;
@@ -155,7 +155,7 @@ export class SafeDirectory {
     }
   }
 
-  /** Removes whatever has this name, directories with all they hold. Succeeds if there is nothing. */
+  /** Deletes the entry, recursively if it is a directory. Succeeds if it does not exist. */
   remove(name: EntryName): void {
     const path = entryPath(this.path, name);
     try {
@@ -183,12 +183,12 @@ export class SafeDirectory {
   }
 }
 
-/** Gives the owner all rights to a file or directory that cannot be opened without them. Returns the mode it had. */
+/** Grants the owner full permissions. Returns the previous mode. */
 export function grantOwner(path: EntryName): number {
   return changeMode(path, (mode) => mode | ownerAll);
 }
 
-/** Changes the mode of the entry itself, not of what a link leads to that takes its place. Returns the mode it had. */
+/** Changes the mode without following a symlink that replaces the entry concurrently. Returns the previous mode. */
 export function changeMode(path: EntryName, change: (mode: number) => number): number {
   if (!byHandle) {
     const mode = lstatSync(path).mode & 0o7777;
@@ -212,7 +212,7 @@ function kindOf(entry: { isFile(): boolean; isDirectory(): boolean; isSymbolicLi
   return entry.isSymbolicLink() ? 'symlink' : 'other';
 }
 
-/** The system's name of an error, such as `ENOENT`; undefined if it is not an error of the system. */
+/** The code of a system error, such as `ENOENT`. */
 export function errorName(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error ? String(error.code) : undefined;
 }

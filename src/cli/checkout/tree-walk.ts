@@ -1,6 +1,5 @@
-// Goes through a tree and a directory side by side, in the tree's order. Entries below one directory follow
-// each other in that order, so only the directories on the way to the present entry are held open. A directory
-// is listed when it is entered; what lies there and is not in the tree comes when the directory is left.
+// Walks a tree and a directory side by side, in tree order. That order is depth-first, so only the ancestors of the
+// current entry are held open. A directory is listed on entry; its extra entries are yielded on exit.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -8,17 +7,17 @@ import type { TreeItem } from '../../format/tree/tree-item.js';
 import { foldName } from './case-folding.js';
 import { type EntryKind, type EntryName, SafeDirectory } from './safe-directory.js';
 
-/** An entry of the tree, and where it belongs. The receiver must release its directory. */
+/** A tree entry and its location. The receiver must release `directory`. */
 export interface Place {
   readonly item: TreeItem;
   readonly name: string;
-  /** The directory that it lies in, or, for an empty directory, the directory itself; undefined if it could not be entered. */
+  /** The parent directory, or the directory itself for an empty one; undefined if it could not be entered. */
   readonly directory: SafeDirectory | undefined;
-  /** The kind of what has the name there. */
+  /** Type of the existing entry with this name. */
   readonly existing: EntryKind | undefined;
 }
 
-/** Something in the directory that the tree does not have. The receiver must release its directory. */
+/** An existing entry that is not in the tree. The receiver must release `directory`. */
 export interface Extra {
   readonly directory: SafeDirectory;
   readonly name: EntryName;
@@ -29,36 +28,38 @@ export interface Extra {
 export type Step =
   | { readonly place: Place }
   | { readonly extra: Extra }
-  /** Many directories are open: the receiver must finish all earlier steps and release their directories before it goes on. */
+  /**
+   * Too many directories are open: the receiver must finish all earlier steps and release theirs before it continues.
+   */
   | 'pause';
 
 export interface WalkDeps {
-  /** Undefined if there is no directory: then everything is missing. */
+  /** Undefined if the directory does not exist; every entry is then missing. */
   readonly root: SafeDirectory | undefined;
-  /** Whether the file system treats names that differ only in case as one. */
+  /** Whether the file system is case-insensitive. */
   readonly foldsCase: boolean;
-  /** Opens, or makes, a directory of the tree. Returns undefined if that is not possible, and reports it itself. */
+  /** Opens or creates a directory of the tree. On failure, reports the error itself and returns undefined. */
   enter(
     parent: SafeDirectory,
     name: string,
     path: string,
     existing: EntryKind | undefined,
   ): Promise<SafeDirectory | undefined> | SafeDirectory | undefined;
-  /** Called for a name that exists in another spelling, if the file system treats both as one. */
+  /** Called when a case-insensitive file system has the name in another spelling. */
   respell(directory: SafeDirectory, from: string, to: string): void;
-  /** Called for an entry, or a directory with all below it, that this file system cannot tell from another one. */
+  /** Called for an entry whose name collides with an earlier one on this file system. Its subtree is skipped. */
   fail(path: string, error: CairnError): void;
 }
 
-/** A directory that the walk is in; `directory` is undefined if it could not be entered. */
+/** A directory on the walk's stack. `directory` is undefined if it could not be entered. */
 interface Level {
-  /** What all paths below it begin with: empty, or ending in a slash. */
+  /** Prefix of all paths below it: empty, or ending in a slash. */
   readonly prefix: string;
   readonly directory: SafeDirectory | undefined;
-  /** What lies there and has not been met in the tree yet. */
+  /** Existing entries that have not been matched with the tree yet. */
   readonly known: Map<string, EntryKind>;
   readonly odd: readonly Buffer[];
-  /** If case is folded: the names met in the tree, and those that lie there, by folded name. */
+  /** If case is folded: the tree's names seen so far (`met`) and the existing names (`spellings`), by folded name. */
   readonly met: Map<string, string>;
   readonly spellings: ReadonlyMap<string, string>;
 }
@@ -109,13 +110,13 @@ async function enter(
   return { level: openLevel(`${path}/`, directory, deps.foldsCase), existing };
 }
 
-/** The kind of what has the name, which is thereby met. `clash` if an earlier entry has the same name to the file system. */
+/** Marks a name as matched and returns the existing entry's type, or `clash` if it collides with an earlier name. */
 function claim(level: Level, name: string, { foldsCase, respell, fail }: WalkDeps): EntryKind | 'clash' | undefined {
   if (foldsCase && level.directory !== undefined) {
     const folded = foldName(name);
     const other = level.met.get(folded);
     if (other !== undefined) {
-      const message = `differs from ${JSON.stringify(level.prefix + other)} only as this file system does not tell apart`;
+      const message = `collides with ${JSON.stringify(level.prefix + other)} on this case-insensitive file system`;
       fail(level.prefix + name, new CairnError('conflict', `${JSON.stringify(level.prefix + name)} ${message}`));
       return 'clash';
     }

@@ -1,4 +1,4 @@
-// Compares a directory with a tree. Everything is read and hashed again, and nothing is changed.
+// Compares a directory with a tree by hashing every file. Read-only.
 
 import { formatHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
@@ -16,14 +16,14 @@ import { EntryWorkers } from './entry-workers.js';
 import { type EntryKind, SafeDirectory } from './safe-directory.js';
 import { type Place, walkBeside } from './tree-walk.js';
 
-/** Prints every difference. Ends the command with the code for "not the same" if there is one. */
+/** Prints every difference, and sets the exit code `different` if there is one. */
 export async function verifyDirectory(context: CommandContext, tree: string, directory: string): Promise<void> {
   await new Verification(context).run(tree, directory);
 }
 
 class Verification {
   readonly #workers = new EntryWorkers();
-  /** Paths that could not be read: nothing is known of what lies below them. */
+  /** Prefixes of unreadable paths. Entries below them are not reported as missing. */
   readonly #unread: string[] = [];
   #differences = 0;
 
@@ -94,7 +94,7 @@ class Verification {
     directory?.release();
     if (directory === undefined && this.#unread.some((prefix) => item.path.startsWith(prefix))) return;
     if ('failure' in found) this.#fail(item.path, unreadable(formatPath(item.path), found.failure));
-    // If a directory is something else, that was printed when the directory was to be entered.
+    // `#enter` has already printed a directory of the wrong type.
     else if (found.length > 0 && !(item.kind === 'directory' && found[0] === 'type')) this.#print(item.path, found);
   }
 

@@ -1,4 +1,4 @@
-// How a command says that a blob is not there.
+// The error for a missing blob.
 
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';

@@ -1,5 +1,5 @@
-// What every command that talks to a server runs in: the client, a signal that is aborted by Ctrl-C, SIGTERM and
-// a closed output, the output for its lines, and the one place where errors become a message and an exit code.
+// The runtime of every client command: the client, the output, and a signal that Ctrl-C, SIGTERM or a closed output
+// aborts. This is the one place where errors become a message and an exit code.
 
 import type { Command, CommandOptions } from 'commander';
 import { type Clock, systemClock } from '../../base/clock.js';
@@ -17,21 +17,21 @@ import { addCommand, type CommandHelp, globalOptionsHeading } from './help.js';
 
 export interface CommandContext {
   readonly client: CairnClient;
-  /** What the client is connected to, for commands that also reach the server in another way. */
+  /** For commands that open additional clients. */
   readonly connection: Connection;
   readonly signal: AbortSignal;
   readonly json: boolean;
   readonly output: Output;
   readonly clock: Clock;
-  /** The output that `-o` names, or standard output without it. Undefined for an ordinary file, which is written as a whole. */
+  /** Opens the target of `-o`, by default standard output. Undefined for a regular file: use `writeWhole`. */
   outputTo(path: string | undefined): Promise<Output | undefined>;
-  /** Shows how far the command is. `into` is the output, if any, that gets the bytes that are counted. */
+  /** Starts a progress bar. `into` is the output that receives the counted bytes, if any. */
   startProgress(label: string, into?: Output): Progress;
-  /** Writes a line for people to standard error; with --json an object. */
+  /** Writes a message to standard error; with --json, as an object with `fields`. */
   note(message: string, fields?: object): void;
-  /** Reports a failure that the command survives. The first one sets the exit code. */
+  /** Reports a non-fatal error. The first one sets the exit code. */
   fail(error: unknown, fields?: object): void;
-  /** Sets the exit code for the case that nothing fails. */
+  /** Sets the exit code, unless an error has set it. */
   endWith(code: number): void;
 }
 
@@ -49,7 +49,7 @@ export function addClientCommand(parent: Command, name: string, help: CommandHel
   return addSharedOptions(addCommand(parent, name, help, options));
 }
 
-/** Runs a command to its end and ends the process with its exit code. */
+/** Runs a command and exits the process with its exit code. */
 export async function runCommand(
   command: Command,
   work: (context: CommandContext) => Promise<void>,
@@ -89,7 +89,7 @@ export async function runCommand(
   };
   process.on('SIGINT', () => stop(exitCodes.interrupted));
   process.on('SIGTERM', () => stop(exitCodes.terminated));
-  // If standard error cannot be written, the work is done all the same.
+  // A failed write to standard error must not abort the command.
   process.stderr.on('error', () => {});
   try {
     found = await connectionOf(flags);
@@ -137,7 +137,7 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** What a person can do about an error on the command line, which the message itself cannot know. */
+/** Appends advice on credentials, which depends on how they were given. */
 function adviceOn(error: unknown, credentialsAdvice: string | undefined): string {
   const isRefused = error instanceof CairnError && error.code === 'unauthenticated' && error.subject === undefined;
   return isRefused && credentialsAdvice !== undefined ? `; ${credentialsAdvice}` : '';

@@ -1,4 +1,4 @@
-// Which server a command talks to, and with which credentials.
+// Resolves the server and the credentials from flags, environment variables and saved logins.
 
 import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
@@ -18,12 +18,12 @@ export interface ConnectionFlags {
 }
 
 export interface Connection {
-  /** The server that is asked first. */
+  /** The preferred server. */
   readonly url: string;
-  /** All that may be asked, in order of preference. */
+  /** All servers, in order of preference. */
   readonly urls: readonly string[];
   readonly options: ConnectOptions;
-  /** What to do if the server refuses these credentials. */
+  /** Advice to print if the server rejects the credentials. */
   readonly credentialsAdvice?: string;
 }
 
@@ -43,17 +43,17 @@ export function addConnectionOptions(command: Command): Command {
 }
 
 /**
- * Takes the credentials from flags and variables, or else from the login that is saved for the
- * server. Throws `invalid_argument` if the flags do not go together or a file cannot be read.
+ * Flags and environment variables take precedence over the saved login. Throws `invalid_argument` if flags conflict or
+ * a file is unreadable.
  */
 export async function connection(flags: ConnectionFlags): Promise<Connection> {
   const { server, token = process.env.CAIRN_TOKEN, user, cert } = flags;
   if (flags.token !== undefined && user !== undefined) {
-    throw new CairnError('invalid_argument', '--token and --user are two ways to say the same: give one');
+    throw new CairnError('invalid_argument', '--token and --user are mutually exclusive');
   }
   const { options, ...place } = await anonymousConnection(flags);
   const login = `${commandName()} login${server === undefined ? '' : ` --server ${server}`}`;
-  const credentialsAdvice = `log in with "${login}", or present an account with --user, or a token with --token or $CAIRN_TOKEN`;
+  const credentialsAdvice = `log in with "${login}", or pass --user, --token or $CAIRN_TOKEN`;
   if (user !== undefined) {
     const { readOwnPassword } = await import('../terminal/secret-input.js');
     return { ...place, options: { ...options, user, password: await readOwnPassword(user) }, credentialsAdvice };
@@ -61,7 +61,7 @@ export async function connection(flags: ConnectionFlags): Promise<Connection> {
   if (token !== undefined || cert !== undefined) {
     const isFromVariable = token !== undefined && flags.token === undefined;
     const advice = isFromVariable
-      ? `it is that of $CAIRN_TOKEN: unset it, and ${credentialsAdvice}`
+      ? `the token comes from $CAIRN_TOKEN: unset it and ${credentialsAdvice}`
       : credentialsAdvice;
     return { ...place, options: { ...options, token }, credentialsAdvice: advice };
   }

@@ -1,5 +1,5 @@
-// Reads the digest of a blob in an argument: all of it, or as many of its first digits as only this blob
-// begins with. The server lists blobs in order of digest, so that those which begin alike come in one answer.
+// Parses a digest argument, which may be a unique prefix. The server lists blobs in digest order, so one short listing
+// resolves a prefix.
 
 import { type BlobHash, type Digest, emptyDigest, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -9,12 +9,13 @@ import type { CommandContext } from './command-context.js';
 
 const digitsMin = limits.digestDigitsCountMin;
 
-/** Help text for such arguments. */
 export const digestHelp = `digest as blake3:<hex> or <hex>, or a unique prefix of at least ${digitsMin} digits`;
 
 type Client = Pick<CommandContext, 'client' | 'signal'>;
 
-/** Throws `not_found` if no blob begins so, `invalid_argument` if several do. A whole digest is not looked up. */
+/**
+ * Throws `not_found` for an unknown prefix, `invalid_argument` for an ambiguous one. A full digest is not looked up.
+ */
 export async function blobOf(context: Client, text: string): Promise<BlobHash> {
   const wanted = parse(text);
   if (typeof wanted !== 'string') return wanted;
@@ -23,7 +24,9 @@ export async function blobOf(context: Client, text: string): Promise<BlobHash> {
   return found;
 }
 
-/** The same for several. Absent blobs are reported to `onAbsent` and left out. Throws before anything is done with one. */
+/**
+ * Like `blobOf`, but reports unknown prefixes to `onAbsent` and omits them. Resolves all arguments before returning.
+ */
 export async function blobsOf(
   context: Client,
   texts: readonly string[],
@@ -38,7 +41,7 @@ export async function blobsOf(
   return found;
 }
 
-/** The only blob that begins with these digits, if there is any. Throws `invalid_argument` if there are more. */
+/** Returns the blob with this prefix, if any. Throws `invalid_argument` if the prefix is ambiguous. */
 async function findByDigits({ client, signal }: Client, digits: string): Promise<BlobHash | undefined> {
   const found: Digest[] = [];
   const firstCount = limits.digestCandidatesCountMax + 1;
@@ -47,15 +50,15 @@ async function findByDigits({ client, signal }: Client, digits: string): Promise
     found.push(digest);
     if (found.length === firstCount) break;
   }
-  // Every store has the empty blob, and no list contains it.
+  // The empty blob always exists but is never listed.
   if (hashHex(emptyDigest.hash).startsWith(digits)) found.push(emptyDigest);
   if (found.length <= 1) return found[0]?.hash;
   const shown = found.slice(0, limits.digestCandidatesCountMax).map(formatDigest);
   if (found.length > shown.length) shown.push('and more');
-  throw new CairnError('invalid_argument', `several blobs begin with ${digits}:\n  ${shown.join('\n  ')}`);
+  throw new CairnError('invalid_argument', `the prefix ${digits} is ambiguous:\n  ${shown.join('\n  ')}`);
 }
 
-/** Whether the text is a digest, or could be the first digits of one. */
+/** Whether the text is a digest or a valid digest prefix. */
 export function mayBeDigest(text: string): boolean {
   try {
     parse(text);
@@ -65,7 +68,7 @@ export function mayBeDigest(text: string): boolean {
   }
 }
 
-/** The whole digest, or its first digits in lower case. */
+/** Returns the full hash, or the prefix in lower case. */
 function parse(text: string): BlobHash | string {
   const digits = text
     .trim()
@@ -75,16 +78,16 @@ function parse(text: string): BlobHash | string {
   if (digits.length >= digitsMin) return digits;
   throw new CairnError(
     'invalid_argument',
-    `${JSON.stringify(text)} is too short: a digest takes ${digitsMin} digits at least`,
+    `${JSON.stringify(text)} is too short: a digest prefix needs at least ${digitsMin} digits`,
   );
 }
 
-/** The last hash before all that begin with these digits; undefined if there is none. */
+/** The greatest hash below all hashes with this prefix; undefined if there is none. */
 function hashBefore(digits: string): BlobHash | undefined {
   const first = BigInt(`0x${digits.padEnd(64, '0')}`);
   return first === 0n ? undefined : parseHash((first - 1n).toString(16).padStart(64, '0'));
 }
 
 function noneBeginsWith(digits: string): CairnError {
-  return new CairnError('not_found', `there is no blob that begins with ${digits}`);
+  return new CairnError('not_found', `there is no blob with the prefix ${digits}`);
 }

@@ -1,13 +1,13 @@
-// Times as people type them.
+// Parses duration arguments such as 90d or 30m.
 
 import { InvalidArgumentError } from 'commander';
 
 const secondsOf = { s: 1, m: 60, h: 3600, d: 24 * 3600 } as const;
 
-/** Seconds. */
+/** Returns seconds. */
 export function parseDuration(text: string): number {
   const found = /^(\d{1,9})([smhd])$/.exec(text);
   if (found === null || Number(found[1]) === 0)
-    throw new InvalidArgumentError('expected a time as 90d, 12h, 30m or 60s');
+    throw new InvalidArgumentError('expected a duration such as 90d, 12h, 30m or 60s');
   return Number(found[1]) * secondsOf[found[2] as keyof typeof secondsOf];
 }

@@ -1,4 +1,4 @@
-// The options of commands that let old versions go by rule.
+// The --keep options, which define the retention policy of prune and backup.
 
 import type { Command } from 'commander';
 import { checkKeepRule, type KeepRule } from '../../base/keep-rule.js';
@@ -29,7 +29,7 @@ export function addKeepRule(command: Command, noun: string): Command {
     .option('--keep-monthly <number>', periodic('months'));
 }
 
-/** Throws `invalid_argument` for what is no number, and if no option keeps anything. */
+/** Throws `invalid_argument` if a value is not a number or the policy keeps nothing. */
 export function keepRuleOf({ keepLast, keepDaily, keepWeekly, keepMonthly }: KeepFlags): KeepRule {
   const count = (text: string | undefined, what: string) => (text === undefined ? undefined : parseCount(text, what));
   const rule = {

@@ -1,9 +1,9 @@
-// Loads the server's modules, only for the commands that need them: that takes longer than most commands
-// run. The server needs LevelDB, which is machine code, and not every system has a build of it.
+// Loads server modules on demand, because that takes longer than most commands run. They need the native LevelDB
+// module, which is not prebuilt for every platform.
 
 import { CairnError } from '../../base/errors.js';
 
-/** Throws `failed_precondition`, with what to install, if LevelDB does not load. */
+/** Throws `failed_precondition` with installation advice if LevelDB does not load. */
 export async function loadServer<Module>(load: () => Promise<Module>): Promise<Module> {
   await import('level').catch((cause: unknown) => {
     const message =

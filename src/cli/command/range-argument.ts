@@ -1,4 +1,4 @@
-// Reads a range of bytes as `--range` takes it.
+// Parses a START:LENGTH byte range.
 
 import { CairnError } from '../../base/errors.js';
 import { parseCount } from '../terminal/format.js';
@@ -11,10 +11,10 @@ export interface GivenRange {
   readonly length?: number;
 }
 
-/** Throws `invalid_argument` for what is no range. */
+/** Throws `invalid_argument` for a malformed range. */
 export function parseRange(text: string): GivenRange {
   const [from, length = '', ...more] = text.split(':');
-  if (more.length > 0) throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no range: START:LENGTH`);
+  if (more.length > 0) throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not a range: expected START:LENGTH`);
   const start = parseCount(from!, 'the start');
   return length.trim() === '' ? { start } : { start, length: parseCount(length, 'the length') };
 }

@@ -1,5 +1,5 @@
-// Node ends a process with exit code 0 when its event loop runs empty, even if a promise is still pending. For a command that
-// would report success for work that it never finished.
+// Node exits with code 0 when the event loop drains, even if a promise is still pending. This guard keeps a deadlocked
+// command from reporting success.
 
 import { exitCodes } from '../terminal/exit-codes.js';
 

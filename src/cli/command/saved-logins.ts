@@ -1,5 +1,5 @@
-// The logins that `cairn login` saves: for each server a token, in one file that only
-// its owner can read. If two logins are saved at the same moment, one may be lost.
+// The tokens saved by `cairn login`, one per server, in a file that only its owner can read. Concurrent saves are not
+// locked, so one may be lost.
 
 import { type FileHandle, open } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -14,16 +14,16 @@ import { unwritable } from '../terminal/unwritable.js';
 export interface SavedLogin {
   readonly user: string;
   readonly token: string;
-  /** The token can be revoked by this id. */
+  /** The token's ID, for revoking it. */
   readonly id: string;
 }
 
-/** By origin and path of the server. */
+/** Keyed by the server's origin and path prefix. */
 type SavedLogins = Readonly<Record<string, SavedLogin>>;
 
 /**
- * Throws `failed_precondition` if others can read the file. Every command calls this,
- * so users without a home directory, or who may not look into it, have no login.
+ * Throws `failed_precondition` if other users can access the file. Every command calls this, so a missing or
+ * inaccessible home directory means no login rather than an error.
  */
 export async function savedLogin(url: string): Promise<SavedLogin | undefined> {
   const path = loginsPath();
@@ -32,11 +32,11 @@ export async function savedLogin(url: string): Promise<SavedLogin | undefined> {
   return Object.hasOwn(logins, name) ? logins[name] : undefined;
 }
 
-/** If `login` is undefined, the saved login is forgotten. */
+/** An undefined `login` deletes the saved one. */
 export async function saveLogin(url: string, login: SavedLogin | undefined): Promise<void> {
   const path = loginsPath();
   if (path === undefined) {
-    throw new CairnError('failed_precondition', 'there is no home to keep a login in: name one with $HOME');
+    throw new CairnError('failed_precondition', 'cannot save the login without a home directory: set $HOME');
   }
   const { [nameOf(url)]: _, ...others } = await readLogins(path);
   const logins: SavedLogins = login === undefined ? others : { ...others, [nameOf(url)]: login };
@@ -53,7 +53,7 @@ function loginsPath(): string | undefined {
     const config = home !== undefined && isAbsolute(home) ? home : join(homedir(), '.config');
     return join(config, 'cairn', 'logins.json');
   } catch {
-    // The system knows no home directory of this user.
+    // The user has no home directory.
     return undefined;
   }
 }
@@ -74,7 +74,7 @@ async function readLogins(path: string): Promise<SavedLogins> {
   } catch {
     // The error is thrown below.
   }
-  throw new CairnError('failed_precondition', `${path} does not hold logins: delete it, and log in again`);
+  throw new CairnError('failed_precondition', `${path} is not a valid login file: delete it and log in again`);
 }
 
 /** Undefined if there is no such file, or this user may not read it. */
@@ -92,6 +92,6 @@ async function readPrivateFile(path: string): Promise<string | undefined> {
   }
   throw new CairnError(
     'failed_precondition',
-    `others can read or change ${path}, which holds your logins: chmod 600 ${path}, and log in again if somebody may have read it`,
+    `${path} holds your logins but is accessible to other users: run chmod 600 ${path}, and log in again if it may have been read`,
   );
 }

@@ -1,14 +1,13 @@
-// Reads a tree in an argument: its digest, or the name that the server knows it by.
+// Resolves a tree argument: a name, a digest or a digest prefix.
 
 import { type BlobHash, isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { CommandContext } from './command-context.js';
 import { blobOf } from './digest-argument.js';
 
-/** Help text for such arguments. */
 export const treeHelp = 'tree name (docs, docs@3, docs@2026-01-05), digest or digest prefix';
 
-/** Throws `not_found` for a name that no tree has. A name is looked up once, so everything afterwards sees one tree. */
+/** Throws `not_found` for an unknown name. Resolve a name only once, so that the command sees one version. */
 export async function treeOf(context: CommandContext, text: string): Promise<BlobHash> {
   const { client, signal } = context;
   const reference = text.trim();
@@ -16,7 +15,7 @@ export async function treeOf(context: CommandContext, text: string): Promise<Blo
   try {
     return (await (await client.namedTrees()).find(reference, { signal })).tree;
   } catch (error) {
-    // The text may also be the first digits of a digest.
+    // Names take precedence over digest prefixes.
     const isUnknown = error instanceof CairnError && error.code === 'not_found';
     if (!isUnknown || !/^[0-9a-f]+$/i.test(reference)) throw error;
     return blobOf(context, reference);

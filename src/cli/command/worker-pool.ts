@@ -1,14 +1,14 @@
-// Threads for work that would hold up the main thread, which talks to the server and the terminal.
+// Worker thread pools, which keep hashing and file I/O off the main thread.
 
 import { Piscina } from 'piscina';
 
 /**
- * `module` is the URL of the module that a thread loads, and `name` the export that it calls, unless a task
- * names another. The threads stay until the pool is destroyed: starting one takes longer than most tasks.
+ * Each thread loads `module` and calls its export `name`, unless a task names another. Idle threads are kept, because
+ * starting one takes longer than most tasks.
  */
 export function startWorkers<Task, Answer>(module: URL, threads: number, name?: string): Piscina<Task, Answer> {
   const pool = new Piscina<Task, Answer>({
-    // Threads can load only compiled code, so commands that run from the sources use dist/ for them as well.
+    // Threads can load only compiled code, so use dist/ even when the command runs from source.
     filename: module.href.replace('/src/cli/', '/dist/cli/'),
     ...(name !== undefined && { name }),
     minThreads: 1,
@@ -20,8 +20,8 @@ export function startWorkers<Task, Answer>(module: URL, threads: number, name?: 
 }
 
 /**
- * A task that is canceled, or whose pool is being destroyed, may have sent its answer already. Piscina
- * treats an answer that nobody waits for as an error of the pool, which would end the process.
+ * A canceled task, or one whose pool is being destroyed, may already have sent its result. Piscina reports such a
+ * result as a pool error, which would crash the process.
  */
 export function ignoreAbandonedAnswers(pool: Pick<Piscina, 'on'>): void {
   pool.on('error', (error: Error) => {

@@ -1,6 +1,6 @@
-// `npm run cluster`: three masters and five data nodes on this machine, with some files, for people who want to see what becomes of
-// files when a machine dies. With `--engines` there are three servers in front of an object store and etcd instead. They kill any of
-// these and start it again, and read here what the others notice. Nothing remains afterwards.
+// `npm run cluster`: an interactive failure demo. Starts three masters and five data nodes on this machine or, with
+// `--engines`, three servers backed by an object store and etcd. The user kills and restarts processes by name and
+// watches the cluster react. All data is deleted on exit.
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,17 +21,16 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 const cairn = join(root, 'bin/cairn');
 const lookMilliseconds = 1000;
 
-/** Everything that can be killed, by its name. */
+/** The demo's processes, by name. */
 interface Plan {
-  /** What must run before the first node. */
+  /** Started before the first node. */
   readonly engines: ReadonlyMap<string, LocalProcess>;
   readonly nodes: ReadonlyMap<string, LocalProcess>;
   readonly dead: Set<string>;
-  /** How the files are kept. */
+  /** Describes how the files are stored. */
   readonly says: string;
 }
 
-/** Ports that are free now. */
 async function freePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   await Promise.all(servers.map((server) => once(server, 'listening')));
@@ -51,7 +50,7 @@ async function planNodes(directory: string): Promise<Plan> {
     const flags = ['--meta', 'raft', '--role', role, '--peer-listen', peer, ...join];
     return [name, cairnServer(cairn, name, { port: ports[at]!, directory, flags })] as const;
   });
-  return { engines: new Map(), nodes: new Map(nodes), dead: new Set(), says: 'with three copies of each file' };
+  return { engines: new Map(), nodes: new Map(nodes), dead: new Set(), says: 'with three replicas of each file' };
 }
 
 async function planEngines(directory: string): Promise<Plan> {
@@ -79,14 +78,14 @@ async function planEngines(directory: string): Promise<Plan> {
   };
 }
 
-/** Kills what has this name, or starts it again. */
+/** Kills the named process, or restarts it if it is dead. */
 async function turn({ engines, nodes, dead }: Plan, name: string): Promise<void> {
   const one = nodes.get(name) ?? engines.get(name);
   if (one === undefined) {
     return say(`There is no ${JSON.stringify(name)}, only ${[...nodes.keys(), ...engines.keys()].join(', ')}.`);
   }
   if (dead.has(name)) {
-    say(`${name} is being started again.`);
+    say(`Restarting ${name}.`);
     await one.start();
     dead.delete(name);
     say(`${name} serves again.`);
@@ -97,7 +96,7 @@ async function turn({ engines, nodes, dead }: Plan, name: string): Promise<void>
   }
 }
 
-/** Says whatever changes, as a living node tells it. */
+/** Polls a live node and prints changes of node status and replication. */
 async function follow({ nodes, dead }: Plan, signal: AbortSignal): Promise<void> {
   const states = new Map<string, string>();
   let behind = 0;
@@ -111,10 +110,10 @@ async function follow({ nodes, dead }: Plan, signal: AbortSignal): Promise<void>
         if (before !== undefined && before !== status) say(`${nodeId} is ${status}.`);
       }
       const now = await (await client.metadata()).count(prefixRange(textKey('cluster/behind/')));
-      if (now !== behind) say(now === 0 ? 'All copies are there again.' : `${now} groups of blobs lack a copy.`);
+      if (now !== behind) say(now === 0 ? 'All replicas are up to date again.' : `${now} partition replicas are stale.`);
       behind = now;
     } catch {
-      // The node may have been killed a moment ago, or there is no majority of masters.
+      // The node was just killed, or the masters have no quorum.
     } finally {
       client.close();
     }
@@ -134,7 +133,7 @@ async function demo(stopping: AbortSignal): Promise<void> {
     const { engines, nodes, says } = plan;
     all = [...engines.values(), ...nodes.values()];
     const [first, ...others] = [...nodes.values()] as [LocalProcess, ...LocalProcess[]];
-    say(`Starting ${all.length} processes on this machine, which takes a moment.`);
+    say(`Starting ${all.length} processes on this machine. This takes a few seconds.`);
     await Promise.all([...engines.values()].map((engine) => engine.start()));
     await first.start();
     await Promise.all(others.map((node) => node.start()));

@@ -1,4 +1,4 @@
-// The second half of `npm run demo`: a directory as a tree, by the commands a person would type, run as they are shown.
+// The second half of `npm run demo`: syncs and checks out a directory by running the real commands.
 
 import { execFile } from 'node:child_process';
 import { appendFile, cp } from 'node:fs/promises';
@@ -10,11 +10,9 @@ const run = promisify(execFile);
 const cairn = fileURLToPath(new URL('../../../bin/cairn', import.meta.url));
 
 export interface DemoTreesDeps {
-  /** The server's address. */
   readonly url: string;
-  /** Files to play with; only read. */
+  /** Sample files; not modified. */
   readonly source: string;
-  /** A directory to write into. */
   readonly scratch: string;
   readonly say: (line: string) => void;
 }
@@ -22,7 +20,7 @@ export interface DemoTreesDeps {
 export async function demoTrees({ url, source, scratch, say }: DemoTreesDeps): Promise<void> {
   const env = { ...process.env, CAIRN_SERVER: url, XDG_CACHE_HOME: join(scratch, 'cache') };
   const here = (text: string) => text.replaceAll(`${scratch}/`, '');
-  /** Shows a command, runs it, shows what it prints, and returns its standard output. */
+  /** Prints a command, runs it, prints its output, and returns its standard output. */
   const type = async (...args: string[]): Promise<string> => {
     say(`   $ cairn ${here(args.join(' '))}`);
     // `diff` exits with 1 if the trees differ.
@@ -36,9 +34,9 @@ export async function demoTrees({ url, source, scratch, say }: DemoTreesDeps): P
 
   const work = join(scratch, 'work');
   await cp(source, work, { recursive: true });
-  say('9. Sync a directory: one digest names all of it');
+  say('9. Sync a directory: one digest identifies all of it');
   const first = await type('sync', work);
-  say('10. Change one file and sync again: what is new travels, and a few nodes of the tree');
+  say('10. Change one file and sync again: only that file and a few tree nodes are uploaded');
   await appendFile(join(work, 'base', 'clock.ts'), '// later\n');
   const second = await type('sync', work);
   await type('diff', first, second);

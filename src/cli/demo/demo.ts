@@ -1,5 +1,5 @@
-// `npm run demo`: a walk for newcomers, on real files and a throw-away server. It does what a build cache does: ask what is
-// missing, send only that, ask again, read a range; then what people do with directories. Nothing remains afterwards.
+// `npm run demo`: a tour on real files with a temporary server. It first acts like a build cache client (find missing
+// blobs, upload them, read a range), then syncs a directory. All data is deleted on exit.
 
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { startServer } from '../../server/server.js';
 import { demoTrees } from './demo-trees.js';
 
 interface DemoFile {
-  /** From the checkout's root. */
+  /** Relative to the repository root. */
   readonly path: string;
   readonly bytes: Uint8Array;
   readonly digest: Digest;
@@ -36,13 +36,13 @@ async function readFiles(): Promise<DemoFile[]> {
   return files;
 }
 
-/** Stores all files as a build cache would, and prints what that took. */
+/** Uploads the missing files and prints statistics. */
 async function put(client: CairnClient, files: readonly DemoFile[]): Promise<void> {
   const start = systemClock.monotonic();
   const items = files.map(({ digest, bytes }) => ({ digest, open: () => bytes }));
   const { uploadedCount, uploadedBytes, presentCount } = await client.putMany(items);
   const milliseconds = Math.round(systemClock.monotonic() - start);
-  say(`   uploaded ${uploadedCount} blobs (${kib(uploadedBytes)}), ${presentCount} were there, ${milliseconds} ms`);
+  say(`   uploaded ${uploadedCount} blobs (${kib(uploadedBytes)}), ${presentCount} already stored, ${milliseconds} ms`);
 }
 
 async function walkThrough(client: CairnClient): Promise<void> {
@@ -51,7 +51,7 @@ async function walkThrough(client: CairnClient): Promise<void> {
   const size = files.reduce((sum, { bytes }) => sum + bytes.length, 0);
   say(`2. Hash the files in src/ and proto/ of this checkout: ${files.length} files, ${kib(size)}`);
   say(`   ${files[0]!.path} is ${formatHash(files[0]!.digest.hash)}`);
-  say(`   ${digests.size} different contents; equal files have equal names, so they are stored once`);
+  say(`   ${digests.size} distinct blobs; equal files have equal digests, so they are stored once`);
 
   say('3. Negotiate: send the digests and ask which are missing');
   say(`   ${(await client.missing([...digests.values()])).length} of ${digests.size} are missing`);
@@ -92,7 +92,7 @@ async function demo(): Promise<void> {
     const server = await startServer(serverConfig({ listen, data: join(directory, 'data'), logLevel: 'silent' }));
     try {
       const url = server.listeners[0]!.url;
-      say(`1. A server of its own at ${url}, its data in ${directory}`);
+      say(`1. Start a temporary server at ${url}, with its data in ${directory}`);
       const client = connect(url);
       try {
         await walkThrough(client);
@@ -108,7 +108,7 @@ async function demo(): Promise<void> {
   }
   say('12. Stop the server and remove its data');
   say('');
-  say('Next: `npm start` runs a server that stays, and prints what to try.');
+  say('Next: `npm start` runs a persistent server and prints commands to try.');
 }
 
 await demo();

@@ -1,4 +1,4 @@
-// etcd and SeaweedFS on this machine, for servers in front of both. They listen on loopback alone and report to nobody.
+// Local etcd and SeaweedFS processes for demos and tests. They listen only on loopback, with telemetry disabled.
 
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -7,13 +7,13 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { ask, type LocalProcess, localProcess } from './local-process.js';
 
-/** The path of a program, also where Go puts what it builds; undefined where it is not installed. */
+/** Searches PATH and ~/go/bin. Undefined if the program is not installed. */
 export function findEngine(name: 'etcd' | 'weed'): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(':'), join(homedir(), 'go/bin')];
   return folders.map((folder) => join(folder, name)).find(existsSync);
 }
 
-/** Members of one cluster of etcd, each with two of the ports. */
+/** The members of one etcd cluster. Each uses two of the ports. */
 export function etcdMembers(program: string, directory: string, ports: readonly number[]): LocalProcess[] {
   const urls = ports.map((port) => `http://127.0.0.1:${port}`);
   const size = ports.length / 2;
@@ -36,17 +36,18 @@ export function etcdMembers(program: string, directory: string, ports: readonly 
   });
 }
 
-/** How many ports a SeaweedFS needs. */
 export const seaweedPortsCount = 8;
 
-/** What lets a process use the SeaweedFS at this address. */
+/** Environment variables for an S3 client of the SeaweedFS at `url`. */
 export const seaweedVariables = (url: string) => ({
   AWS_ENDPOINT_URL: url,
   AWS_ACCESS_KEY_ID: 'cairn',
   AWS_SECRET_ACCESS_KEY: 'only-on-loopback',
 });
 
-/** One SeaweedFS with the bucket `cairn`, which has written to the disk what it has answered. Its address is that of its S3. */
+/**
+ * A SeaweedFS server with the bucket `cairn`, which syncs writes before acknowledging them. `url` is its S3 endpoint.
+ */
 export async function seaweedServer(
   program: string,
   directory: string,
@@ -65,7 +66,7 @@ export async function seaweedServer(
     'master.telemetry': false,
     'master.port': master,
     'master.port.grpc': masterGrpc,
-    // A single master waits for an election, too.
+    // Even a single master waits for an election.
     'master.electionTimeout': '1s',
     'master.volumeSizeLimitMB': 1024,
     'volume.port': volume,
@@ -91,14 +92,14 @@ export async function seaweedServer(
       const files = `http://127.0.0.1:${filer}`;
       await ask(`${files}/etc/seaweedfs/filer.conf`, 'PUT', JSON.stringify({ version: 1, locations }));
       const folder = `${files}/buckets/cairn/`;
-      // After a restart it is there, and cannot be made again.
+      // After a restart the bucket exists, and creating it would fail.
       await ask(folder).catch(() => ask(folder, 'POST'));
       return (await ask(`http://127.0.0.1:${master}/dir/assign?collection=cairn`)).includes('"fid"');
     },
   });
 }
 
-/** Each version has more services that listen on a fixed port unless they are told not to, and refuses flags that it does not know. */
+/** Disables the services that newer versions start on fixed ports. Older versions reject these flags. */
 function withoutOtherServices(program: string): Record<string, 0> {
   const { stderr: help } = spawnSync(program, ['server', '-h'], { encoding: 'utf8' });
   const known = ['s3.port.iceberg', 's3.port.lance'].filter((flag) => help?.includes(`-${flag} `));

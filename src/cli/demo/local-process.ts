@@ -1,4 +1,4 @@
-// A server on this machine that can be killed and started again, at the same address and with the data it had: for tests and demos.
+// A local server process that tests and demos can kill and restart with the same address and data.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,11 +7,11 @@ import { sleep, systemClock } from '../../base/clock.js';
 
 export interface LocalProcess {
   readonly url: string;
-  /** Resolves when it serves. */
+  /** Resolves once the server is ready. */
   start(): Promise<void>;
-  /** Ends the process at once, without a shutdown. */
+  /** Sends SIGKILL. */
   kill(): Promise<void>;
-  /** Stops the process without ending it, until `thaw`: its connections stay open, but nothing answers. */
+  /** Suspends the process until `thaw`. Its connections stay open but get no response. */
   freeze(): void;
   thaw(): void;
 }
@@ -22,7 +22,7 @@ export interface LocalProcessDeps {
   readonly directory?: string | undefined;
   /** Added to the environment of this process. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
-  /** Asked again and again after a start. Failing means no. */
+  /** Readiness probe, polled after a start. A rejection counts as not ready. */
   isServing(): Promise<boolean>;
 }
 
@@ -46,11 +46,11 @@ export function localProcess({ url, command, directory, variables, isServing }: 
       started.stderr.on('data', (text) => {
         said = `${said}${text}`.slice(-2000);
       });
-      // A process exits before all is read that it has said.
+      // Wait for `close` instead of `exit`, so that all of standard error has been read.
       let failure: Error | undefined;
       once(started, 'close').then(
         ([code, signal]) => {
-          failure = new Error(`${command.join(' ')} has ended with ${signal ?? code}: ${said}`);
+          failure = new Error(`${command.join(' ')} exited with ${signal ?? code}: ${said}`);
         },
         (cause: unknown) => {
           failure = new Error(`${program} cannot be started`, { cause });
@@ -72,7 +72,7 @@ export function localProcess({ url, command, directory, variables, isServing }: 
   };
 }
 
-/** A `cairn serve` with one thread, whose data directory is `directory/name`. */
+/** A single-threaded `cairn serve` with the data directory `directory/name`. */
 export function cairnServer(
   program: string,
   name: string,
@@ -90,9 +90,9 @@ interface CairnServerDeps extends Pick<LocalProcessDeps, 'variables'> {
   readonly flags: readonly string[];
 }
 
-/** The text of a successful answer. */
+/** Returns the response body. Throws unless the status is 2xx. */
 export async function ask(url: string, method = 'GET', body?: string): Promise<string> {
   const answer = await fetch(url, { method, ...(body && { body }), signal: AbortSignal.timeout(2000) });
-  if (!answer.ok) throw new Error(`${url} answers with ${answer.status}`);
+  if (!answer.ok) throw new Error(`${url} responded with ${answer.status}`);
   return answer.text();
 }

@@ -1,5 +1,5 @@
-// Files that others write to while they are read. As with tar, what was read is stored,
-// and the exit code tells that it may be half of one state and half of another.
+// Handles files that are modified while they are read. As with tar, the bytes that were read are stored, and the exit
+// code signals that they may be inconsistent.
 
 import { open, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,8 +17,8 @@ export function tellChanged({ note, endWith }: Pick<CommandContext, 'note' | 'en
 }
 
 /**
- * Copies a file that keeps changing between its hashing and its sending; the copy has the same
- * rights. Throws `failed_precondition` if it cannot be made, or if there is no room for it.
+ * Makes a stable temporary copy, with the same mode, of a file that keeps changing between hashing and upload. Throws
+ * `failed_precondition` if the copy fails, including for lack of space.
  */
 export async function copyFile(path: string, signal: AbortSignal): Promise<TemporaryFile> {
   const directory = await makeScratchDirectory();

@@ -1,5 +1,5 @@
-// Downloads a blob, or a range of it, into an ordinary file: in parts if there
-// are several jobs, and checked as a whole before the file gets its name.
+// Downloads a blob or a range into a regular file. With several jobs, ranges are fetched concurrently, and a whole blob
+// is verified before the file is renamed into place.
 
 import type { FileHandle } from 'node:fs/promises';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
@@ -14,10 +14,10 @@ export interface FileDownload {
   readonly client: CairnClient;
   readonly digest: Digest;
   readonly range: ByteRange;
-  /** The number of parts fetched at once. */
+  /** Number of concurrent range requests. */
   readonly jobs: number;
   readonly path: string;
-  /** Write only bytes that are proven to be the blob's. */
+  /** Verify each piece against the digest before writing it. */
   readonly verify: boolean | undefined;
   readonly signal: AbortSignal;
   onBytes(count: number): void;
@@ -34,7 +34,7 @@ export function downloadToFile(download: FileDownload): Promise<void> {
     }
     const whole = range.start === 0 && range.end === digest.size;
     if (whole && jobs > 1 && !verify && !hashesEqual((await hashFile(temporary)).hash, digest.hash)) {
-      throw new CairnError('corrupt', `the server sent other bytes than ${formatHash(digest.hash)}`);
+      throw new CairnError('corrupt', `the downloaded bytes do not match ${formatHash(digest.hash)}`);
     }
   });
 }

@@ -1,15 +1,15 @@
-// When files were modified, as trees keep it: read and set to the millisecond. Node
-// reports times of files as doubles, which are good for a quarter of a microsecond.
+// Reads and sets modification times with the millisecond precision of trees. Node represents file times as doubles,
+// whose resolution is about a quarter of a microsecond.
 
 import { fstatSync, futimesSync, lstatSync } from 'node:fs';
 import { toTreeTime } from '../../format/tree/tree-item.js';
 
-/** The tree's time for the file at a path, whose `mtimeMs` is given. */
+/** Converts a file's `mtimeMs` to the time that a tree records. */
 export function treeTimeOf(path: string, mtimeMs: number): number {
   return toTreeTime(isJustBelow(path, mtimeMs) ? mtimeMs - 1 : mtimeMs);
 }
 
-/** Whether a time that looks like a whole millisecond is really just below it. */
+/** Whether `mtimeMs` was rounded up to a whole millisecond by the conversion to a double. */
 function isJustBelow(path: string, mtimeMs: number): boolean {
   if (!Number.isInteger(mtimeMs)) return false;
   const stats = lstatSync(path, { bigint: true, throwIfNoEntry: false });
@@ -17,10 +17,10 @@ function isJustBelow(path: string, mtimeMs: number): boolean {
   return missing > 0n && missing < 1000n;
 }
 
-/** Throws the file system's errors: EPERM if only another user may set the time. */
+/** Throws file system errors; EPERM if the file belongs to another user. */
 export function setTreeTime(fd: number, time: number): void {
-  // Node cuts the time off to whole microseconds, so it must not be too low by the rounding
-  // error of a double. It is a text because Node takes a negative number for the present.
+  // Node truncates to microseconds, so compensate for a double that rounds down. Pass a string, because Node treats a
+  // negative number as the current time.
   const seconds = String((time / 1000) * (1 + Number.EPSILON));
   futimesSync(fd, fstatSync(fd).atime, seconds);
 }

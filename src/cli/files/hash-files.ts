@@ -1,5 +1,5 @@
-// Digests of many files, hashed in worker threads and returned in the order of the files.
-// Small files go to a thread in bundles, since the way there costs more than their hashing.
+// Hashes many files on worker threads and returns the digests in input order. Small files are batched, because the
+// round trip to a thread costs more than hashing one.
 
 import type { Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -12,7 +12,7 @@ import { commandName } from '../../base/node/command-name.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import { type HashOutcome, hashPaths } from './hash-worker.js';
 
-/** The name of a file as it is shown, and the path of its bytes. */
+/** A display name, and the path to read. */
 export interface NamedFile {
   readonly name: string;
   readonly path: string;
@@ -40,7 +40,7 @@ export class FileHasher {
   readonly #threads = Math.min(availableParallelism(), limits.hashThreadsCountMax);
   #pool: Promise<Piscina<readonly string[], HashOutcome[]>> | undefined;
 
-  /** One answer for each file, in order. Anything but a readable regular file gets an error instead of a digest. */
+  /** Yields one result per file, in order. Anything but a readable regular file yields an error. */
   async *hash<File extends NamedFile>(
     files: Iterable<File> | AsyncIterable<File>,
     { signal, onFound }: HashOptions = {},
@@ -55,7 +55,7 @@ export class FileHasher {
     for (const hashed of ahead) yield* await hashed;
   }
 
-  /** Ends the threads, even in the middle of their work. */
+  /** Terminates the threads, even mid-task. */
   async close(): Promise<void> {
     await (await this.#pool)?.destroy();
   }
@@ -82,7 +82,7 @@ export class FileHasher {
     });
   }
 
-  /** Hashing a few small files here takes less time than starting a thread. */
+  /** Hashes a few small files inline, which is faster than starting a thread. */
   async #hashPaths(paths: string[], bytes: number, signal: AbortSignal | undefined): Promise<HashOutcome[]> {
     if (this.#pool === undefined && paths.length <= limits.hashHereFilesCountMax && bytes <= limits.hashHereBytesMax) {
       return hashPaths(paths);
@@ -94,7 +94,7 @@ export class FileHasher {
     });
   }
 
-  /** Groups files into bundles that are worth a trip to a thread; a large file goes alone. */
+  /** Batches files to amortize the round trip to a worker. A large file gets its own task. */
   async *#tasks<File extends NamedFile>(
     files: Iterable<File> | AsyncIterable<File>,
     onFound: ((bytes: number) => void) | undefined,
@@ -116,7 +116,7 @@ export class FileHasher {
         task = [];
         bytes = 0;
       }
-      // Files that were found do not wait for names that have yet to come.
+      // Flush, so that these files do not wait for more input.
       if (task.length > 0) yield task;
       task = [];
       bytes = 0;

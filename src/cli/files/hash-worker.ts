@@ -1,12 +1,11 @@
-// Hashes files in a worker thread. Thousands of small files are fastest with
-// plain synchronous calls; large ones with large reads that overlap the hashing.
+// Hashes files on a worker thread. Small files use synchronous calls, which are fastest for thousands of them; large
+// files use big reads that overlap with hashing.
 
 import { closeSync, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import type { Digest } from '../../base/digest.js';
 import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
 import { fileChunks } from '../terminal/file-chunks.js';
 
-/** What a thread sends back. */
 export type HashOutcome = HashedBytes | { readonly failure: string };
 
 interface HashedBytes {
@@ -42,7 +41,7 @@ function isOther(before: Stats, after: Stats): boolean {
   return before.size !== after.size || before.mtimeMs !== after.mtimeMs || before.ino !== after.ino;
 }
 
-/** The digest of a file of any size, up to the length that it has when it is opened. */
+/** Hashes a file of any size, up to the length that it had when it was opened. */
 export async function hashFile(path: string): Promise<Digest> {
   const hasher = createHasher();
   try {

@@ -1,4 +1,5 @@
-// The work that a command does on its main thread, since starting another takes longer than a few small files do.
+// A budget for work that a command does on its main thread, because starting a worker costs more than a few small
+// files.
 
 import { lstatSync } from 'node:fs';
 import { limits } from '../../base/limits.js';
@@ -6,10 +7,10 @@ import { limits } from '../../base/limits.js';
 export class LittleWork {
   #left: number = limits.entriesHereCountMax;
 
-  /** Whether these files still belong to it. Once some do not, threads have to be started, and take all that follows. */
+  /** Whether these files fit the budget. After the first false, it always returns false. */
   takes<File>(files: readonly File[], bytesOf: (file: File) => number): boolean {
     this.#left -= files.length;
-    // Most files of large directories are never looked at here.
+    // Check the count first, to avoid a stat call for each file of a large directory.
     if (this.#left < 0) return false;
     const bytes = files.reduce((sum, file) => sum + bytesOf(file), 0);
     if (bytes > limits.hashHereBytesMax) this.#left = -1;
@@ -17,7 +18,7 @@ export class LittleWork {
   }
 }
 
-/** Zero for what cannot be looked at, and so not read either. */
+/** Returns 0 if the stat fails; reading the file will then fail too. */
 export function sizeOf(path: string): number {
   try {
     return lstatSync(path).size;

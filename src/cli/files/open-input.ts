@@ -1,4 +1,4 @@
-// What a command reads: a file, or standard input.
+// Opens a command's input: a file, or standard input.
 
 import { open } from 'node:fs/promises';
 import { unreadable } from '../terminal/file-chunks.js';

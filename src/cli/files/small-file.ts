@@ -1,5 +1,5 @@
-// Reads a small file that was read a moment ago. It is in the page cache, where a plain
-// synchronous read takes a fraction of the time of a trip through the thread pool.
+// Rereads a small file that was just hashed. It is in the page cache, so a synchronous read is much faster than a round
+// trip through the thread pool.
 
 import { closeSync, openSync, readSync } from 'node:fs';
 

@@ -1,5 +1,5 @@
-// Standard input as a file. Its digest must be known before it can be sent, so it
-// is first written to a temporary file, which the command removes however it ends.
+// Spools standard input to a temporary file, because its digest must be known before the upload. The caller must remove
+// the file.
 
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ export async function spoolStdin(signal: AbortSignal): Promise<TemporaryFile> {
   }
 }
 
-/** Ends the wait for a silent terminal or pipe when the signal is aborted. */
+/** Stops waiting for an idle terminal or pipe when the signal is aborted. */
 async function* abortable(input: NodeJS.ReadStream, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const stop = () => input.destroy();
   signal.addEventListener('abort', stop);

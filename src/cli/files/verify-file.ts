@@ -1,4 +1,4 @@
-// Compares a file with a digest, and opens files that hold slices. Asks no server.
+// Verifies a local file against a digest, and decodes slices. Needs no server.
 
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -16,12 +16,12 @@ import { writePieces } from './write-pieces.js';
 export async function verifyFile({ note }: CommandContext, { name, path }: NamedFile, hash: BlobHash): Promise<void> {
   const digest = await hashFile(path);
   if (!hashesEqual(digest.hash, hash)) {
-    throw new CairnError('corrupt', `${formatPath(name)} is ${formatHash(digest.hash)}, and not ${formatHash(hash)}`);
+    throw new CairnError('corrupt', `${formatPath(name)} has the digest ${formatHash(digest.hash)}, expected ${formatHash(hash)}`);
   }
   note(`${formatPath(name)} is ${formatHash(hash)}`, { ...digestJson(digest), name });
 }
 
-/** Writes the bytes of the range. Throws `corrupt` if the file is no slice of it. */
+/** Writes the verified bytes of the range. Throws `corrupt` if the file is not a valid slice of it. */
 export async function openSlice(
   context: CommandContext,
   { name, path }: NamedFile,

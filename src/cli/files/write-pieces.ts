@@ -1,4 +1,4 @@
-// Writes bytes, as they come, to what `-o` names or to standard output, and shows how far it is.
+// Streams bytes to the target of `-o` or to standard output, with a progress bar.
 
 import { pipeline } from 'node:stream/promises';
 import type { CommandContext } from '../command/command-context.js';
@@ -7,14 +7,14 @@ import { writeWhole } from '../terminal/write-whole.js';
 export interface WrittenPieces {
   /** Undefined for standard output. */
   readonly path: string | undefined;
-  /** Stands before the progress bar. */
+  /** Label of the progress bar. */
   readonly label: string;
-  /** The length of all pieces together, if it is known. */
+  /** Total length, if known. */
   readonly bytes?: number;
   readonly pieces: AsyncIterable<Uint8Array>;
 }
 
-/** An ordinary file appears under its name only when it is complete. */
+/** A regular file is renamed into place only when it is complete. */
 export async function writePieces(
   { outputTo, startProgress }: Pick<CommandContext, 'outputTo' | 'startProgress'>,
   { path, label, bytes, pieces }: WrittenPieces,

@@ -3,7 +3,7 @@
 import type { Argument, Command, Help, Option } from 'commander';
 
 export interface CommandNode {
-  /** As it is typed, for example `cairn user add`. */
+  /** As typed, for example `cairn user add`. */
   readonly path: string;
   readonly command: Command;
   readonly options: readonly Option[];
@@ -20,7 +20,7 @@ export function* allCommands(node: CommandNode): Generator<CommandNode> {
   for (const child of node.children) yield* allCommands(child);
 }
 
-/** The values that an argument or option may have, if they are listed. */
+/** The allowed values of an argument or option; empty if any value is allowed. */
 export function choicesOf({ argChoices }: Argument | Option): readonly string[] {
   return argChoices ?? [];
 }

@@ -1,6 +1,5 @@
-// cairn completion: prints a script by which a shell completes commands, options and the
-// values that are known. All three scripts work in the same way: the words before the cursor
-// lead to a command, an option before the cursor takes a value, and everything else is a file.
+// cairn completion: generates shell completion scripts. All three work alike: the words before the cursor select a
+// command, a preceding option may select its allowed values, and anything else completes as a file name.
 
 import { Argument, type Command, type Option } from 'commander';
 import { addCommand } from '../command/help.js';
@@ -77,7 +76,7 @@ ${nodes.map((node) => `        ${quote(node.path)}) choices=${described(describe
     _files
   fi
 }
-# From a directory of $fpath zsh calls this file itself.
+# When installed in $fpath, zsh calls this file as the function.
 if [[ $funcstack[1] == _cairn ]]; then
   _cairn "$@"
 else
@@ -129,7 +128,7 @@ function commandPattern(nodes: readonly CommandNode[]): string {
     .join('|');
 }
 
-/** For bash and zsh: what to do after an option that takes a value. */
+/** For bash and zsh: the case branches for options that take a value. */
 function valueCases(
   nodes: readonly CommandNode[],
   choose: (choices: readonly string[]) => string,
@@ -149,12 +148,12 @@ function valueCases(
   ].join('\n');
 }
 
-/** Whether an option always takes a value. If the value is optional, another option may follow. */
+/** True only for a required value. After an optional one, another option may follow. */
 function takesValue({ required }: Option): boolean {
   return required;
 }
 
-/** The words that can stand where no option does: subcommands, or the values that an argument may have. */
+/** Completions for a positional word: subcommands, or the allowed values of arguments. */
 function describedWords({ children, command }: CommandNode): (readonly [string, string])[] {
   if (children.length > 0)
     return children.map(({ command: child }) => [child.name(), child.summary() || child.description()]);

@@ -15,7 +15,7 @@ export function addBucketFlags(command: Command): void {
   for (const option of serve.options) if (!known.has(option.long)) command.addOption(option.hideHelp());
 }
 
-/** Undefined if the blobs are in the data directory. */
+/** Undefined if the blobs are stored in the data directory. */
 export function bucketConfigOf(command: Command): ServerConfig | undefined {
   const { store, config } = command.opts<{ readonly store?: string; readonly config?: string }>();
   if (store === undefined && config === undefined) return undefined;

@@ -1,5 +1,5 @@
-// The configuration file of `cairn serve`: TOML whose names are the flags of the command. Each setting is read as the flag that
-// says the same, so a new flag is known here by itself.
+// The TOML configuration file of `cairn serve`. Each key is the name of a flag and is parsed as that flag, so new flags
+// need no change here.
 
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from 'commander';
@@ -8,19 +8,19 @@ import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { expandHome, takesPath } from '../command/expand-home.js';
 
-/** May be given more than once, and has a list of values in the file. */
+/** An option that may be repeated. Its value in the file may be an array. */
 export class RepeatableOption extends Option {}
 
 interface Setting {
   readonly name: string;
   readonly value: unknown;
-  /** Of the file, from 1. */
+  /** Counted from 1. */
   readonly line: number;
 }
 
 /**
- * Gives the command what the file says, as far as the command line has not said otherwise. Throws `invalid_argument` with a line of
- * text for everything that is wrong in the file.
+ * Applies the file's settings, except those given on the command line. Throws `invalid_argument` with one line per
+ * error in the file.
  */
 export function applyConfigFile(command: Command, path: string): void {
   const options = command.options.filter(({ long }) => long !== '--config');
@@ -66,7 +66,7 @@ function readSettings(path: string): Setting[] {
   return settingsOf(text);
 }
 
-/** The parser does not say where a name stands. Since there are no tables, each setting can be parsed by itself. */
+/** The TOML parser reports no line numbers for keys. The file has no tables, so each setting is parsed separately. */
 function settingsOf(text: string): Setting[] {
   const settings: Setting[] = [];
   let begun = '';
@@ -74,7 +74,7 @@ function settingsOf(text: string): Setting[] {
   for (const [index, next] of text.split('\n').entries()) {
     begun += `${next}\n`;
     const table = parsed(begun);
-    // The value goes on in the next line.
+    // The value continues on the next line.
     if (table === undefined) continue;
     for (const [name, value] of Object.entries(table)) settings.push({ name, value, line });
     begun = '';
@@ -91,7 +91,7 @@ function parsed(text: string): object | undefined {
   }
 }
 
-/** The flags that say the same as a setting. Throws `invalid_argument` for a value of the wrong type. */
+/** Converts a setting to command-line flags. Throws `invalid_argument` for a value of the wrong type. */
 function flagsFor(option: Option, name: string, value: unknown): string[] {
   const isSwitch = !option.required;
   if (isSwitch && typeof value === 'boolean') return value ? [`--${name}`] : [];
@@ -102,7 +102,7 @@ function flagsFor(option: Option, name: string, value: unknown): string[] {
   return values.map((each) => {
     if (takesText && typeof each === 'string') return `--${name}=${textFor(option, name, each)}`;
     if (takesNumber && typeof each === 'number') return `--${name}=${each}`;
-    const kinds = [isSwitch && 'true or false', takesNumber && 'a number', takesText && 'a text in quotes'];
+    const kinds = [isSwitch && 'true or false', takesNumber && 'a number', takesText && 'a quoted string'];
     const list = takesList ? ', or a list of them' : '';
     throw new CairnError('invalid_argument', `${name} must be ${kinds.filter(Boolean).join(' or ')}${list}`);
   });
@@ -111,13 +111,13 @@ function flagsFor(option: Option, name: string, value: unknown): string[] {
 /** Throws `invalid_argument` for text that was not valid in the file's encoding. */
 function textFor(option: Option, name: string, text: string): string {
   if (text.includes('\ufffd')) {
-    const advice = 'save the file as UTF-8, or convert it, as by iconv -f WINDOWS-1252 -t UTF-8';
+    const advice = 'save the file as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8';
     throw new CairnError('invalid_argument', `the value of ${name}, ${JSON.stringify(text)}, is not UTF-8: ${advice}`);
   }
   return takesPath(option) ? expandHome(text) : text;
 }
 
-/** Throws `invalid_argument` with the words that the command line would be refused with. */
+/** Throws `invalid_argument` with the message that the command line would produce. */
 function readFlags(options: readonly Option[], flags: readonly string[]): Command {
   const reader = new Command().helpOption(false).exitOverride();
   reader.configureOutput({ writeErr: () => {} });
@@ -131,7 +131,7 @@ function readFlags(options: readonly Option[], flags: readonly string[]): Comman
   }
 }
 
-/** The error says which flag has the most similar name. */
+/** Uses the parser's error, which suggests the most similar flag. */
 function unknownName(options: readonly Option[], name: string): CairnError {
   try {
     readFlags(options, [`--${name}`]);

@@ -1,4 +1,5 @@
-// cairn serve: runs the server until SIGTERM or Ctrl-C; then calls under way may end. A second signal ends it at once.
+// cairn serve: runs the server until SIGTERM or Ctrl-C, then drains requests in flight. A second signal exits
+// immediately.
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
@@ -36,21 +37,20 @@ export function addServeCommand(program: Command): void {
 async function run(config: ServerConfig): Promise<void> {
   const signal = stopSignal();
   let server: RunningServer | undefined;
-  // A node that still waits for the others of its group has no calls to finish.
+  // A node that is still waiting for its Raft peers has nothing to drain.
   void signal.then(() => {
     if (server === undefined) process.exit(exitCodes.ok);
   });
   try {
-    // Loaded here, so that the other commands do not load a server that they do not start.
     const { startServer } = await loadServer(() => import('../../server/server.js'));
     server = await startServer(config);
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     process.stderr.write(`cairn: ${error.message}\n`);
-    // `unavailable` has an exit code for servers that cannot be reached; here the command itself has failed.
+    // The exit code of `unavailable` means an unreachable server, which would mislead here.
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
-  // Without certificates, SIGHUP means what it always means: the terminal is gone.
+  // Without TLS, SIGHUP keeps its default meaning and terminates the process.
   if (config.tls !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
   for (const { url } of server.listeners) process.stdout.write(`listening on ${url}\n`);
   process.stderr.write(hint(server, config));
@@ -69,7 +69,7 @@ async function run(config: ServerConfig): Promise<void> {
   process.exit(code);
 }
 
-/** Resolves with the first signal; the second ends the process at once. */
+/** Resolves on the first signal. The second exits the process immediately. */
 function stopSignal(): Promise<void> {
   return new Promise((resolve) => {
     let stopping = false;
@@ -80,7 +80,7 @@ function stopSignal(): Promise<void> {
     };
     process.on('SIGINT', stop(exitCodes.interrupted));
     process.on('SIGTERM', stop(exitCodes.terminated));
-    // The reader of the first line may be gone; the server goes on.
+    // Keep serving if the reader of standard output exits.
     process.stdout.on('error', () => {});
   });
 }

@@ -1,4 +1,4 @@
-// The flags of `cairn serve`, from which commands for a stopped store learn, too, what its server is told.
+// The flags of `cairn serve`, and their translation to a `ServerConfig`. Offline commands use them too.
 
 import { isIP } from 'node:net';
 import { isatty } from 'node:tty';
@@ -25,7 +25,7 @@ import { applyConfigFile, RepeatableOption } from './config-file.js';
 
 type Settings = { -readonly [Name in keyof ServerConfig]?: ServerConfig[Name] };
 
-/** The flags as commander parses them: settings by the flags' names. */
+/** The options as commander returns them. */
 interface ServeFlags
   extends Omit<
       Settings,
@@ -71,10 +71,9 @@ interface RaftFlags {
 }
 
 const defaultCacheBytes = 10 * 2 ** 30;
-/** Bazel relies on an answer for three hours, and a build that has begun by then does until it ends. */
+/** Bazel relies on a cache hit for three hours, and a build that has started by then relies on it until it ends. */
 const defaultKeep = '4h';
 
-/** All that can be said of a server. */
 export function addServerFlags(command: Command): void {
   const defaults = serverConfig();
   const option = (flags: string, text: string, read: (value: string) => unknown) =>
@@ -247,7 +246,7 @@ export function addServerFlags(command: Command): void {
   ]);
 }
 
-/** What the flags of `addServerFlags` and their file say. Ends the process if that makes no sense. */
+/** Builds the configuration from the flags and the configuration file. Exits the process if they are invalid. */
 export function configOf(command: Command): ServerConfig {
   const { config: file } = command.opts<{ config?: string }>();
   try {
@@ -307,13 +306,13 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if (cacheSize !== undefined && store === undefined) {
     throw new CairnError(
       'invalid_argument',
-      '--cache-size needs --store: without it, all blobs are on this disk (see --max-size)',
+      '--cache-size needs --store: without it, all blobs are on the local disk (see --max-size)',
     );
   }
   return serverConfig({
     workers: store === undefined ? defaultWorkers() : 0,
     openTelemetry: openTelemetryIn(process.env),
-    // On a terminal, lines below say that the server listens, so the log only has to tell what goes wrong.
+    // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),
     ...settings,
     lane: fastPath,
@@ -333,7 +332,6 @@ function readFlags(flags: ServeFlags): ServerConfig {
   });
 }
 
-/** The settings of the raft group, with the defaults for flags that are not given. */
 function raftConfig(flags: { readonly [Name in keyof RaftFlags]: RaftFlags[Name] | undefined }): RaftConfig {
   const { raft } = serverConfig();
   const { peerTlsCert: cert, peerTlsKey: key, peerTlsCa: ca } = flags;
@@ -354,13 +352,13 @@ function raftConfig(flags: { readonly [Name in keyof RaftFlags]: RaftFlags[Name]
   };
 }
 
-/** Checks an address, and returns its text unchanged. */
+/** Validates an address and returns it unchanged. */
 function addressText(text: string): string {
   parsePeerAddress(text);
   return text;
 }
 
-/** Turns the errors of our own parsers into commander's. */
+/** Wraps a parser so that it throws commander's error type. */
 function refusing(read: (value: string) => unknown): (value: string) => unknown {
   return (value) => {
     try {
@@ -372,29 +370,29 @@ function refusing(read: (value: string) => unknown): (value: string) => unknown 
 }
 
 function nonEmpty(text: string): string {
-  if (text === '') throw new CairnError('invalid_argument', 'it is empty');
+  if (text === '') throw new CairnError('it must not be empty', 'it is empty');
   return text;
 }
 
 function drainSeconds(text: string): number {
   const seconds = parseCount(text, 'time');
   if (seconds <= limits.drainSecondsMax) return seconds;
-  throw new CairnError('invalid_argument', `at most ${limits.drainSecondsMax}`);
+  throw new CairnError('invalid_argument', `it must be at most ${limits.drainSecondsMax}`);
 }
 
 function positive(text: string): number {
   const count = parseCount(text, 'the count');
-  if (count === 0) throw new CairnError('invalid_argument', 'one at least');
+  if (count === 0) throw new CairnError('invalid_argument', 'it must be at least 1');
   return count;
 }
 
 function parseEndpoint(text: string): ServerConfig['advertise'] {
   const { host, port } = parseListenAddress(text);
-  if (isIP(host) === 0) throw new CairnError('invalid_argument', `${JSON.stringify(host)} is no IP address`);
+  if (isIP(host) === 0) throw new CairnError('invalid_argument', `${JSON.stringify(host)} is not an IP address`);
   return { ip: host, port };
 }
 
-/** The variables by which all programs of a machine are told where to send traces. */
+/** Selects the standard OpenTelemetry variables. */
 function openTelemetryIn(variables: NodeJS.ProcessEnv): ServerConfig['openTelemetry'] {
   const ours = Object.entries(variables).flatMap(([name, value]) =>
     name.startsWith('OTEL_') && value ? [[name, value] as const] : [],

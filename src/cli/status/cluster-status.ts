@@ -1,4 +1,4 @@
-// cairn cluster status and ok-to-stop: whether the cluster is well, and whether it would stay available without a node.
+// cairn cluster status and ok-to-stop: cluster health, and whether the cluster stays available without a node.
 
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -10,9 +10,9 @@ import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines } from './problems.js';
 
-const silence = 'the server gives no report, as one with accounts and without a quorum does: `cairn status` says why';
+const silence = 'the server did not respond in time, possibly because it has accounts and no quorum: run `cairn status` for the cause';
 
-/** Undefined if the server takes too long. The client's own retries would keep the operator waiting for minutes. */
+/** Returns undefined on timeout. The client's own retries would take minutes. */
 async function inTime<T>(
   { clock, signal }: CommandContext,
   call: (signal: AbortSignal) => Promise<T>,
@@ -47,17 +47,17 @@ function summary(info: ServerClusterInfo): string {
   const state = isHealthy ? 'healthy' : (health?.state ?? 'degraded');
   const head = `${clusterName} is ${state === 'unknown' ? 'in an unknown state' : state}: ${count(totalNodes, 'node', 'nodes')}`;
   const codes = health?.conditions.map(({ code }) => code) ?? [];
-  // The other numbers are then as old as the last contact.
+  // On a partitioned node the other numbers are stale.
   if (codes.includes('cut_off')) return head;
   const online = onlineNodes - codes.filter((code) => code === 'node_unreachable').length;
   const space = `${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)} used${totalNodes > 1 ? ' on all nodes' : ''}`;
-  // A server before 0.3.0 has no condition for them.
+  // Servers before 0.3.0 report no health condition for stale replicas.
   const stale =
     health === undefined && groupsBehind > 0 ? `; ${count(groupsBehind, 'stale replica', 'stale replicas')}` : '';
   return `${head}, ${online} online; ${space}${stale}`;
 }
 
-/** Without `nodeId`, the server that is asked is meant. */
+/** `nodeId` defaults to the node that the client is connected to. */
 export async function okToStop(
   context: CommandContext,
   nodeId: string | undefined,
@@ -70,7 +70,7 @@ export async function okToStop(
   const ask = () =>
     inTime(context, (timeout) => cluster.checkStop(nodeId, timeout)).catch((cause: unknown) => {
       if (errorCode(cause) !== 'unimplemented') throw cause;
-      const message = 'this server is too old to tell: name a node that runs 0.3.0 or later with --server';
+      const message = 'this server does not support ok-to-stop: use --server with a node that runs 0.3.0 or later';
       throw new CairnError('unimplemented', message, { cause });
     });
   let result = await check();

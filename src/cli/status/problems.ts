@@ -1,18 +1,18 @@
-// What `cairn status` reports: the server's health conditions, and the requests for which the server gave no result.
+// The problems that `cairn status` reports: the server's health conditions, plus requests that failed.
 
 import { CairnError } from '../../base/errors.js';
 import type { Condition } from '../../base/health.js';
 import { escapeControls } from '../terminal/escape-controls.js';
 import type { Readiness, ServerState } from './server-state.js';
 
-/** Empty if all is well. The worst problem comes first. */
+/** Ordered by severity, worst first. Empty if the server is healthy. */
 export function problemsOf(state: ServerState, credentialsAdvice: string | undefined): Condition[] {
   const { readiness, health, caller, stored, leader, totals } = state;
-  // Without a report, as for a caller without an account, /healthz still tells the worst.
+  // If the health report is unavailable, as for an unauthenticated caller, /healthz still gives the worst condition.
   const found = health instanceof CairnError ? ofReadiness(readiness) : [...health.conditions];
   const isExplained = found.some(({ state }) => state === 'failing');
   for (const result of [health, caller, leader, stored, totals]) {
-    // A port for HTTP alone has no accounts to ask for.
+    // An HTTP-only port does not serve the account RPCs.
     if (!(result instanceof CairnError) || result.code === 'unimplemented') continue;
     if (isExplained && silent.has(result.code)) continue;
     const problem = ofError(result, credentialsAdvice);
@@ -21,7 +21,7 @@ export function problemsOf(state: ServerState, credentialsAdvice: string | undef
   return found;
 }
 
-/** Two lines for each condition: its cause, and what helps. */
+/** Two lines per condition: the cause and the advice. */
 export function conditionLines(conditions: readonly Condition[], showsNodes: boolean): string[] {
   return conditions.flatMap(({ state, part, node, message, advice }) => [
     escapeControls(`${state.padEnd(8)} ${part}${showsNodes && node !== undefined ? `, ${node}` : ''}: ${message}`),
@@ -36,14 +36,14 @@ function ofReadiness({ status, reason = status, waiting_for: peers = [] }: Readi
   const what = status === 'starting' ? 'the server is starting' : `the server is not ready (${reason})`;
   if (peers.length === 0) {
     const advice =
-      status === 'starting' ? 'wait, or read its log' : `read its log, and see ${reason} in docs/HEALTH.md`;
+      status === 'starting' ? 'wait, or read its log' : `read its log, and see ${reason} in docs/reference/conditions.md`;
     return [{ ...failing, message: what, advice }];
   }
-  const advice = 'start them; if a majority is lost for good, see docs/FAILURES.md';
-  return [{ ...failing, message: `${what}, and waits for ${peers.join(', ')}`, advice }];
+  const advice = 'start them; if a majority is permanently lost, see docs/operating/troubleshooting.md';
+  return [{ ...failing, message: `${what}: waiting for ${peers.join(', ')}`, advice }];
 }
 
-/** The errors that a caller sees if the server is there, but waits for something itself. */
+/** Errors that mean that the server is up but blocked on a dependency. */
 const silent = new Set<CairnError['code']>(['unavailable', 'timeout', 'canceled']);
 
 function ofError({ code, message }: CairnError, credentialsAdvice: string | undefined): Condition {
@@ -51,7 +51,7 @@ function ofError({ code, message }: CairnError, credentialsAdvice: string | unde
   if (silent.has(code)) {
     return {
       ...{ ...unknown, part: 'metadata', code: 'no_metadata' },
-      message: 'the server waits for its metadata, and admits no caller without it',
+      message: 'the metadata is unavailable, and the server cannot authenticate callers without it',
       advice: 'start or reconnect the members of the Raft group or of etcd until a majority runs',
     };
   }

@@ -1,5 +1,5 @@
-// What a server says of itself, put together from what it tells load balancers, Prometheus and the users of its APIs. Single
-// answers may be missing: without an account there is only health, and without a leader some questions would wait in vain.
+// Collects a server's state from /healthz, /metrics and its APIs. Each request may fail separately: an unauthenticated
+// caller gets only /healthz, and some requests block while there is no leader.
 
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -21,7 +21,7 @@ export interface ServerState {
   readonly version: string | undefined;
   readonly caller: Caller | CairnError;
   readonly stored: Stored | CairnError;
-  /** The node that leads where the metadata is kept; empty while there is none. */
+  /** ID of the metadata leader; empty while there is none. */
   readonly leader: string | CairnError;
   /** Undefined while the metadata cannot be read. */
   readonly totals: Totals | CairnError | undefined;
@@ -34,17 +34,18 @@ export interface Readiness {
   readonly status: (typeof readinessStatuses)[number];
   /** Why it is `read_only`: the code of a condition. */
   readonly reason?: string;
-  /** The peers that it waits for, while it knows no leader. */
+  /** The peers that the server is waiting for, while it has no leader. */
   readonly waiting_for?: readonly string[];
 }
 
 interface Stored {
   readonly blobs: number;
   readonly bytes: number;
-  /** Blobs that are damaged, and those that the disk could not read. */
   readonly damaged: number;
   readonly unreadable: number;
-  /** Objects that only an object store knows, or only the metadata. Undefined where blobs are on disks. */
+  /**
+   * Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket.
+   */
   readonly bucket?: { readonly forgotten: number; readonly missing: number } | undefined;
 }
 
@@ -54,7 +55,7 @@ interface Totals {
   readonly nodes: number;
 }
 
-/** Fails like any call if no server answers, or another program does. An answer that does not come in time is `canceled`. */
+/** Throws if the server is unreachable or is not Cairn. A single request that times out is recorded as `canceled`. */
 export async function readServerState({ url, options }: Connection, signal: AbortSignal): Promise<ServerState> {
   const patience = {
     connectTimeoutMilliseconds: limits.clientConnectMilliseconds,
@@ -82,7 +83,7 @@ export async function readServerState({ url, options }: Connection, signal: Abor
       const none = new CairnError('unavailable', 'the server is starting');
       return { readiness, health: none, version: undefined, caller: none, stored: none, leader: none, totals: none };
     }
-    // Without its metadata a server keeps some requests waiting for longer than people wait.
+    // Without its metadata a server blocks some requests for a long time, so use a deadline.
     const isReady = readiness.status === 'serving';
     systemClock.after(isReady ? limits.statusMillisecondsMax : limits.unreadyStatusMillisecondsMax, stopWaiting);
     const [version, health, caller, stored, leader] = await Promise.all([
@@ -119,7 +120,7 @@ function totalsOf(cluster: ClusterStatus): Totals {
   return { files: cluster.file_count, freeBytes: cluster.available_capacity, nodes };
 }
 
-/** Undefined if another program has answered, which may have health checks of its own. */
+/** Undefined if the response is from another program, which may have its own /healthz. */
 function parseReadiness(body: string): Readiness | undefined {
   try {
     const health = JSON.parse(body) as Partial<Readiness> | null;
@@ -135,7 +136,7 @@ function notCairn(httpStatus: number, url: string): CairnError {
   const message =
     httpStatus >= 500
       ? foreignResponse(httpStatus, address)
-      : `${address.host} answers, but not as Cairn does over HTTP: is this its address, and the port that serves HTTP?`;
+      : `${address.host} responded, but is not a Cairn HTTP endpoint: check the address, and that the port serves HTTP`;
   return new CairnError('unavailable', message);
 }
 

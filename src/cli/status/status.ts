@@ -1,4 +1,4 @@
-// cairn status: tells whether there is a server, which account it sees, how much it stores, and whether all is well with it.
+// cairn status: reports a server's version, the caller's account, usage and health.
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
@@ -32,15 +32,15 @@ async function status({ connection, signal, output, json, endWith }: CommandCont
   if (problems.length > 0) endWith(exitCodes.unwell);
 }
 
-/** Gives more advice than other commands do, as far as the address allows. */
+/** Adds advice that depends on the address to a refused connection. */
 function nobodyThere(url: string, cause: unknown): unknown {
   const { origin, host, isTls } = addressOf(url);
-  const advice = (text: string) => new CairnError('unavailable', `nobody listens at ${origin}: ${text}`, { cause });
-  if (!/:\d+$/.test(host)) return advice(`a server's port is 9000 unless it was given another; try ${origin}:9000`);
+  const advice = (text: string) => new CairnError('unavailable', `no server is listening at ${origin}: ${text}`, { cause });
+  if (!/:\d+$/.test(host)) return advice(`the default port is 9000; try ${origin}:9000`);
   if (isTls || !/^(localhost|127\.[\d.]+|\[::1\]):/.test(host)) return cause;
   const start = `${commandName()} serve${url === defaultServer ? '' : ` --listen ${host}`}`;
   return advice(
-    `start a server with "${start}", or name another with --server or $CAIRN_SERVER; one just started may still be opening its store`,
+    `start a server with "${start}", or select another with --server or $CAIRN_SERVER; a server that has just started may still be opening its store`,
   );
 }
 
@@ -52,16 +52,16 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
     const { account, operations } = caller;
     const isOpen = account === undefined;
     lines.push(
-      `you     ${isOpen ? 'anybody: it has no accounts' : `${formatPath(account.name)}: ${operations.join(', ')}`}`,
+      `you     ${isOpen ? 'anonymous: the server has no accounts' : `${formatPath(account.name)}: ${operations.join(', ')}`}`,
     );
   }
   if (!(stored instanceof CairnError)) {
     const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}`];
     if (known !== undefined) {
       parts.push(count(known.files, 'file', 'files'));
-      const room = `room for ${formatBytes(known.freeBytes)}${known.nodes > 1 ? ' of replicas on all nodes' : ''}`;
-      // Nobody knows how much fits into a bucket.
-      parts.push(stored.bucket === undefined ? room : 'in an object store');
+      const free = `${formatBytes(known.freeBytes)} free${known.nodes > 1 ? ' for replicas on all nodes' : ''}`;
+      // The capacity of a bucket is unknown.
+      parts.push(stored.bucket === undefined ? free : 'in an object store');
     }
     lines.push(`stored  ${parts.join(', ')}`);
   }

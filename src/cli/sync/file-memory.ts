@@ -1,9 +1,9 @@
-// What a directory held when it was last looked at, so that files which did not change need not be read again. It is
-// a file in the user's cache, one for each directory; losing it costs only time. It is written whole under another
-// name and then renamed. A file that is damaged, or of another version, byte order or directory, is ignored.
+// The stat cache: a directory's entries as of the last run, so that unchanged files need not be hashed again (like
+// git's index). There is one file per directory in the user's cache directory, replaced atomically. Losing it costs
+// only time. A file that is damaged, or has another version, byte order or directory, is ignored.
 //
-// Bytes: header (see `checksumAt`), then for n entries sizes, mtimes, ctimes, inodes, devices (8 bytes each), hashes (32),
-// flags (1), then text: the directory, paths and link targets, each ended by NUL. Numbers are in the machine's byte order.
+// Layout: a header (see `checksumAt`); columns of sizes, mtimes, ctimes, inodes, devices (8 bytes per entry each),
+// hashes (32) and flags (1); then the directory, paths and link targets as NUL-terminated text. Native byte order.
 
 import { readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -20,18 +20,18 @@ import type { WalkedEntry } from './walk.js';
 
 export interface MemoryEntry {
   readonly item: TreeItem;
-  /** Undefined for what is not a file, and for a file that was written to while it was read. */
+  /** Undefined for a non-file, and for a file that was modified while it was read. */
   readonly stats: FileStats | undefined;
-  /** Whether a file that looks unchanged surely has the same bytes; see reliable-times.ts. */
+  /** Whether unchanged stats guarantee unchanged content; see reliable-times.ts. */
   readonly isReliable: boolean;
 }
 
 export interface NewMemory {
   /** The real path of the directory. */
   readonly directory: string;
-  /** The tree that these entries make; undefined if they are not all of one tree. */
+  /** The tree formed by these entries; undefined if they do not form one. */
   readonly tree: BlobHash | undefined;
-  /** Whether that tree has the files' times. */
+  /** Whether that tree records modification times. */
   readonly hasTimes?: boolean;
   /** In order of path. */
   readonly entries: readonly MemoryEntry[];
@@ -41,7 +41,10 @@ const magic = new TextEncoder().encode('CAIRNMEM');
 const version = 3;
 const byteOrderMark = 0x01020304;
 const headerBytes = 128;
-/** In the header: magic 8, version u32, byte order u32, checksum 32 of all that follows, count f64, a `treeMarks` f64, tree 32. */
+/**
+ * Header: magic (8), version (u32), byte order (u32), checksum of the rest (32), count (f64), `treeMarks` (f64), tree
+ * (32).
+ */
 const checksumAt = 16;
 const bodyAt = checksumAt + 32;
 const countAt = bodyAt;
@@ -51,28 +54,28 @@ const treeAt = bodyAt + 16;
 const treeMarks = { none: 0, plain: 1, withTimes: 2 } as const;
 const flags = { file: 1, symlink: 2, directory: 3, kind: 3, executable: 4, readonly: 8, reliable: 16 } as const;
 
-/** The path of a directory's memory. `directory` is its real path. */
+/** The cache file for a directory, given its real path. */
 export function memoryPath(directory: string, env: NodeJS.ProcessEnv = process.env): string {
   const { XDG_CACHE_HOME: home } = env;
   const cache = home !== undefined && isAbsolute(home) ? home : join(homedir(), '.cache');
   return join(cache, 'cairn', 'sync', `${hashHex(hashBytes(new TextEncoder().encode(directory)))}.memory`);
 }
 
-/** Made when first needed: most runs only compare paths, one after the other. */
+/** Built lazily: most runs only compare paths sequentially. */
 interface Texts {
   /** In order. */
   readonly paths: readonly string[];
-  /** The targets of links, by the links' indexes. */
+  /** Link targets by entry index. */
   readonly targets: ReadonlyMap<number, string>;
 }
 
 /**
- * Entries are known by their index, and objects are made of them only when needed: most runs find
- * everything unchanged, and hundreds of thousands of objects would cost them more than the comparison.
+ * Entries are addressed by index and materialized on demand. Most runs find everything unchanged, and allocating
+ * hundreds of thousands of objects would cost more than the comparison.
  */
 export class FileMemory {
   #made: Texts | undefined;
-  /** The entry that `find` looks at next, and where its path begins in the text. */
+  /** The cursor of `find`: the next entry, and the offset of its path in the text. */
   #next = 0;
   #nextAt: number;
 
@@ -80,9 +83,9 @@ export class FileMemory {
     private readonly columns: Columns,
     /** The directory, paths and targets, each ended by NUL. */
     private readonly text: string,
-    /** The tree that all entries together make, if they do. */
+    /** The tree formed by all entries, if any. */
     readonly tree: BlobHash | undefined,
-    /** Whether that tree has the files' times. */
+    /** Whether that tree records modification times. */
     readonly hasTimes: boolean,
   ) {
     this.#nextAt = text.indexOf('\0') + 1;
@@ -103,13 +106,13 @@ export class FileMemory {
     return { paths: texts.slice(1, count + 1), targets };
   }
 
-  /** Undefined if there is none that can be used. */
+  /** Undefined if the file is missing or unusable. */
   static read(file: string, directory: string): FileMemory | undefined {
     let bytes: Uint8Array;
     try {
       if (statSync(file).size > limits.memoryFileBytesMax) return undefined;
       const read = readFileSync(file);
-      // The columns need an aligned start. A buffer of the usual size has memory of its own, and so need not be copied.
+      // The columns need an aligned start. A buffer that is not pooled has one already, and need not be copied.
       bytes = read.byteOffset === 0 ? new Uint8Array(read.buffer, 0, read.length) : new Uint8Array(read);
     } catch {
       return undefined;
@@ -131,7 +134,7 @@ export class FileMemory {
     return this.columns.count;
   }
 
-  /** The index of a path, if it is known. Paths must be asked for in order; entries that come before are skipped. */
+  /** Returns the index of a path, if cached. Call it with ascending paths: the cursor only moves forward. */
   find(path: string): number | undefined {
     while (this.#next < this.count) {
       const end = this.#nextAt + path.length;
@@ -145,18 +148,18 @@ export class FileMemory {
     return undefined;
   }
 
-  /** The indexes of all entries after the last path asked for. */
+  /** Yields the indexes after the cursor. */
   *rest(): Generator<number> {
     while (this.#next < this.count) yield this.#next++;
   }
 
-  /** Whether an entry of the same path is the remembered one, by its kind and link target. For a file, ask `isSameFile`, too. */
+  /** Compares the type and link target. For a file, also call `isSameFile`. */
   isUnchanged(index: number, walked: WalkedEntry): boolean {
     if ((this.columns.marks[index]! & flags.kind) !== flags[walked.kind]) return false;
     return walked.kind !== 'symlink' || this.#texts.targets.get(index) === walked.target;
   }
 
-  /** Whether a file looks like the remembered one. */
+  /** Whether the stats match the cached ones. */
   isSameFile(index: number, stats: FileStats): boolean {
     const { marks, sizes, mtimes, ctimes, inodes, devices } = this.columns;
     const mark = marks[index]!;
@@ -170,7 +173,7 @@ export class FileMemory {
     );
   }
 
-  /** Whether a file that looks unchanged surely has the same bytes. */
+  /** Whether unchanged stats guarantee unchanged content. */
   isReliable(index: number): boolean {
     return (this.columns.marks[index]! & flags.reliable) !== 0;
   }
@@ -183,7 +186,6 @@ export class FileMemory {
     return (this.columns.marks[index]! & flags.kind) === flags.symlink;
   }
 
-  /** The size of a file. */
   sizeOf(index: number): number {
     return this.columns.sizes[index]!;
   }
@@ -215,7 +217,7 @@ function markOf({ executable, readonly }: { readonly executable: boolean; readon
   return flags.file | (executable ? flags.executable : 0) | (readonly ? flags.readonly : 0);
 }
 
-/** Replaces the memory of a directory. Throws the file system's errors. */
+/** Replaces the cache file atomically. Throws file system errors. */
 export function writeMemory(file: string, { directory, tree, hasTimes = false, entries }: NewMemory): void {
   const treeMark = tree === undefined ? treeMarks.none : hasTimes ? treeMarks.withTimes : treeMarks.plain;
   const texts = [directory, ...entries.map(({ item }) => item.path)];
@@ -272,7 +274,7 @@ function columnsEnd(count: number): number {
 
 function columnsOf({ buffer }: Uint8Array, count: number): Columns {
   const at = (column: number) => headerBytes + 8 * count * column;
-  assert(columnsEnd(count) <= buffer.byteLength, 'a memory has room for its entries');
+  assert(columnsEnd(count) <= buffer.byteLength, 'the buffer is large enough for its entries');
   return {
     count,
     sizes: new Float64Array(buffer, at(0), count),

@@ -1,5 +1,5 @@
-// What tells whether a file is unchanged. Plain numbers, because hundreds of thousands of them are compared, and big
-// integers are objects. They tell 2⁻¹² milliseconds apart, a hundred thousandth of the tick of the clock that stamps files.
+// The stat fields that detect a changed file. They are doubles, because hundreds of thousands are compared and bigints
+// are heap objects. Their resolution of 2⁻¹² ms is far finer than the tick of the clock that stamps files.
 
 import { lstatSync, type Stats } from 'node:fs';
 
@@ -12,18 +12,18 @@ export interface FileStats {
   readonly device: number;
   /** The owner's execute bit is set. */
   readonly executable: boolean;
-  /** The owner may not write. */
+  /** The owner's write bit is clear. */
   readonly readonly: boolean;
 }
 
-/** Throws the file system's errors, and also if it is not a regular file. */
+/** Throws file system errors, and if the entry is not a regular file. */
 export function lookAt(path: string): FileStats {
   return fileStats(lstatSync(path));
 }
 
 /** Throws if it is not a regular file. */
 export function fileStats(stats: Stats): FileStats {
-  if (!stats.isFile()) throw new Error('it is no regular file any more');
+  if (!stats.isFile()) throw new Error('it is no longer a regular file');
   return {
     size: stats.size,
     mtime: stats.mtimeMs,
@@ -35,7 +35,6 @@ export function fileStats(stats: Stats): FileStats {
   };
 }
 
-/** Whether both are of the same file, unchanged as far as can be seen. */
 export function sameStats(a: FileStats, b: FileStats): boolean {
   return (
     a.size === b.size &&

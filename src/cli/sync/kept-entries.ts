@@ -1,5 +1,5 @@
-// What a watch keeps of the tree before: entries that are still there and cannot be read for the
-// moment. If they were left out, programs that make a directory the same as the tree would remove them.
+// A watch carries over entries from the previous tree while they exist but are unreadable. If they were omitted, a
+// `checkout --delete` of the new tree would delete them.
 
 import { lstatSync } from 'node:fs';
 import { type BlobHash, digestKey } from '../../base/digest.js';
@@ -9,7 +9,7 @@ import type { CairnClient } from '../../client/cairn-client.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 
-/** The tree's entries at these paths and below them, without files whose bytes the server lacks. */
+/** Returns the tree's entries at and below these paths, except files whose blobs the server lacks. */
 export async function keptEntries(
   client: CairnClient,
   tree: BlobHash,
@@ -21,7 +21,7 @@ export async function keptEntries(
     const reader = await TreeReader.open(treeSource(client, signal), tree);
     for (const path of paths) for await (const item of reader.items({ path })) items.push(item);
   } catch (error) {
-    // The tree, or a part of it, has been deleted.
+    // The tree, or one of its nodes, was deleted.
     if (errorCode(error) !== 'not_found') throw error;
   }
   const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
@@ -29,7 +29,7 @@ export async function keptEntries(
   return items.filter((item) => item.kind !== 'file' || !missing.has(digestKey(item.digest)));
 }
 
-/** Whether nothing has the path any more. False if something is there that cannot be read. */
+/** Whether the path no longer exists. False if it is merely unreadable. */
 export function isGone(path: string): boolean {
   try {
     return lstatSync(path, { throwIfNoEntry: false }) === undefined;

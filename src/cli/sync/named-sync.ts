@@ -1,6 +1,6 @@
-// A sync whose tree gets a name. Its blobs are stored as parts, which go with the last name that needs them, and are held until the
-// tree has its name. The server names only a tree that it has as a whole. So if a blob is deleted all the same, as may happen
-// when the server starts anew, the sync runs again and sends what is missing.
+// A sync that names its tree. Its blobs are stored as collectable, and a hold protects them until the name references
+// them. The server names only complete trees. If a blob is collected anyway, as after a server restart that drops the
+// hold, the sync runs again and uploads what is missing.
 
 import { hostname } from 'node:os';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
@@ -12,11 +12,11 @@ import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 export interface NamedSync {
   readonly result: SyncResult;
-  /** Undefined if the tree was the last one already. */
+  /** Undefined if the tree equals the last one. */
   readonly named: NamedTree | undefined;
 }
 
-/** The `last` tree is not named again: somebody else may have given the name to another tree by now. */
+/** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
 export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
   const { client, signal } = deps;
   const names = await client.namedTrees();
@@ -43,7 +43,7 @@ async function holdParts(client: CairnClient, signal: AbortSignal): Promise<() =
   try {
     return await (await client.retention()).holdParts({ signal });
   } catch (error) {
-    // An older server, which stores no blobs as parts.
+    // An older server without collectable blobs.
     if (errorCode(error) === 'unimplemented') return () => {};
     throw error;
   }

@@ -1,6 +1,6 @@
-// Reads and hashes files of a directory. A small file that changes while it is read is read again, a few times at most; if it
-// keeps changing, what was read last counts. Small files come back packed, ready to be sent, so that their bytes are read only
-// once. Sizes are looked up here: a task ends early when the pack is full, or before a large file, which has its own task.
+// Reads and hashes files for a sync. A small file that changes while it is read is reread a few times, and the last
+// read is used. Small files are returned packed for upload, so that they are read only once. A task ends early when the
+// pack is full or before a large file, which gets its own task.
 
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { type Digest, hashLength } from '../../base/digest.js';
@@ -13,7 +13,7 @@ import { fileMarks, type ReadAnswer, type ReadTask } from './read-result.js';
 
 const smallBytesMax = limits.hashTaskFileBytesMax;
 const shared = new Uint8Array(smallBytesMax + 1);
-/** A link that took the file's place is not followed, and a pipe is not waited for. */
+/** Do not follow a link, or block on a FIFO, that has replaced the file. */
 const openFlags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 export async function readFiles({ paths: joined, spare }: ReadTask): Promise<ReadAnswer> {
@@ -59,13 +59,13 @@ function columnsOf(files: readonly (ReadFile | undefined)[]): Pick<ReadAnswer, '
 interface ReadFile {
   readonly digest: Digest;
   readonly stats: FileStats;
-  /** Its bytes are in the packer's room. */
+  /** The bytes are in the packer's buffer. */
   readonly isPacked: boolean;
   /** The file was written to while it was read. */
   readonly hasChanged: boolean;
 }
 
-/** Undefined for a file that has no place in this task; the first file always has. */
+/** Undefined if the file must wait for the next task. Never undefined for the first file. */
 async function readFile(path: string, packer: BlobPacker, isFirst: boolean): Promise<ReadFile | undefined> {
   for (let attempt = 1; ; attempt++) {
     const read = readSmall(path, packer);
@@ -84,7 +84,7 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
     const isPacked = size <= limits.batchedBlobBytesMax;
     const target = isPacked ? packer.room(size) : shared;
     if (target === undefined) return 'full';
-    // One byte more than expected, which shows if the file has grown.
+    // Request one extra byte, to detect that the file has grown.
     let filled = readSync(fd, target, 0, size + 1, null);
     for (let count = filled; count > 0 && filled < size; filled += count) {
       count = readSync(fd, target, filled, size + 1 - filled, null);
@@ -92,7 +92,7 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
     const stats = fileStats(fstatSync(fd));
     const hasChanged = filled !== size || !sameStats(before, stats);
     const bytes = target.subarray(0, Math.min(filled, size));
-    // For a shorter blob, the place in the pack may begin earlier.
+    // A shorter blob may start at an earlier offset in the pack.
     if (isPacked && filled < size) packer.room(filled)!.set(bytes);
     return { digest: digestBlob(bytes), stats, isPacked, hasChanged };
   } finally {
@@ -100,7 +100,7 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
   }
 }
 
-/** Like `readSmall`, for a file of any size. Read only once: if it grew, it would mostly have grown the next time, too. */
+/** Like `readSmall`, for any size. Never rereads: a large file that grew would most likely grow again. */
 async function readLarge(path: string): Promise<ReadFile> {
   const before = lookAt(path);
   const digest = await hashFile(path);

@@ -1,6 +1,5 @@
-// Files that are written to whenever a watch reads them, such as logs. Each look would store
-// them as a whole once more, and fill the server with copies. So they rest for a while, and
-// the tree has them as they were; when the writing ends, they are read at the next look.
+// Throttles files that are being written whenever a watch reads them, such as logs. Otherwise each scan would store
+// another full copy. Such a file keeps its previous content in the tree for a while, or until the writing stops.
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -13,7 +12,7 @@ export class RestlessFiles {
 
   constructor(private readonly clock: Pick<Clock, 'now'>) {}
 
-  /** Whether any file was passed over since the last call. */
+  /** Whether any file was skipped since the last call. */
   takeResting(): boolean {
     const areResting = this.#areResting;
     this.#areResting = false;

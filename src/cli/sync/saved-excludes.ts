@@ -1,4 +1,5 @@
-// The exclude patterns of the last sync of a directory, kept in the user's cache, so that a checkout spares what that sync has not stored.
+// Saves the exclude patterns of a directory's last sync in the user's cache, so that checkout preserves the entries
+// that the sync did not store.
 
 import { readFileSync, rmSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
@@ -9,20 +10,20 @@ import { Excludes } from './sync-excludes.js';
 
 const pathOf = (directory: string) => memoryPath(directory).replace(/\.memory$/, '.excludes');
 
-/** `directory` is a real path. Throws the file system's errors. */
+/** `directory` is a real path. Throws file system errors. */
 export function saveExcludes(directory: string, excludes: Excludes | undefined): void {
   if (excludes !== undefined) replacePrivateFile(pathOf(directory), `${JSON.stringify(excludes.patterns)}\n`);
   else if (readIfThere(pathOf(directory)) !== undefined) rmSync(pathOf(directory), { force: true });
 }
 
-/** Undefined if that sync has excluded nothing, or there was none. `failed_precondition` if the patterns cannot be read. */
+/** Undefined if there was no sync or it excluded nothing. Throws `failed_precondition` if the file is unreadable. */
 export function readSavedExcludes(directory: string): Excludes | undefined {
   const path = pathOf(directory);
   try {
     const text = readIfThere(path);
     return text === undefined ? undefined : new Excludes(JSON.parse(text) as string[]);
   } catch (cause) {
-    const message = `${path}, which says what the last sync has excluded, cannot be read: sync again, or give --delete-excluded`;
+    const message = `cannot read the exclude patterns of the last sync from ${path}: sync again, or pass --delete-excluded`;
     throw new CairnError('failed_precondition', message, { cause });
   }
 }

@@ -1,5 +1,5 @@
-// The entries that the tree of a directory will have, in order of path. An unchanged entry
-// is held only as its index in the memory; in most directories that is nearly everything.
+// The entries of the tree being built, in path order. An unchanged entry, which is the common case, is stored only as
+// its index in the stat cache.
 
 import { hashesEqual } from '../../base/digest.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
@@ -8,15 +8,15 @@ import type { FileMemory, MemoryEntry } from './file-memory.js';
 import type { FileStats } from './file-stats.js';
 import type { FileToRead } from './sync-reader.js';
 
-/** An entry's place in the future tree. Without an `item` it is left out. */
+/** An entry of the new tree. It is omitted if `item` is undefined. */
 export interface Slot extends FileToRead {
   /** The path that its bytes are read from. */
   absolute: string;
   item: TreeItem | undefined;
-  /** Undefined until the file has been read, and if it was written to meanwhile. */
+  /** Undefined until the file has been read, or if it was modified during the read. */
   stats: FileStats | undefined;
   isReliable: boolean;
-  /** The index of the remembered entry with this path. */
+  /** Index of the cached entry with this path. */
   readonly before: number | undefined;
 }
 
@@ -43,14 +43,14 @@ export class SyncEntries implements Iterable<MemoryEntry> {
     this.#slots.push(slot);
   }
 
-  /** Inserts entries of another tree in their places. */
+  /** Merges in entries of another tree. */
   insert(items: readonly TreeItem[]): void {
     for (const item of items) this.#slots.push(this.#slotOf(item, undefined));
     const pathOf = (slot: Slot | number) => (typeof slot === 'number' ? this.memory!.entry(slot).item.path : slot.path);
     this.#slots.sort((a, b) => comparePaths(pathOf(a), pathOf(b)));
   }
 
-  /** The remembered files that were not read. Each gets a slot of its own, because it may yet turn out to have changed. */
+  /** Yields the cached files that were not read. Each gets a slot, because it may still turn out to have changed. */
   *rememberedFiles(): Generator<Slot & { readonly item: FileItem }> {
     for (const [i, index] of this.#slots.entries()) {
       if (typeof index !== 'number' || !this.memory!.isFile(index)) continue;
@@ -74,14 +74,14 @@ export class SyncEntries implements Iterable<MemoryEntry> {
     for (const { item, stats } of this) yield item.kind === 'file' ? this.#dated(item, stats) : item;
   }
 
-  /** A file that was read has its time already; one from another tree keeps that tree's. */
+  /** Adds or strips the modification time. A file that was read, or carried over from another tree, keeps its own. */
   #dated(item: FileItem, stats: FileStats | undefined): FileItem {
     if (this.hasTimes === (item.modifiedAt !== undefined)) return item;
     const hasTime = this.hasTimes && stats !== undefined;
     return { ...item, modifiedAt: hasTime ? treeTimeOf(`${this.directory}/${item.path}`, stats.mtime) : undefined };
   }
 
-  /** Whether the tree will be exactly the remembered one. */
+  /** Whether the tree will equal the cached one. */
   areRemembered(): boolean {
     if (this.memory?.hasTimes !== this.hasTimes) return false;
     let count = 0;

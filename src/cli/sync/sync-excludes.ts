@@ -1,4 +1,4 @@
-// Decides which entries of a directory stay out of its tree, by patterns as in a .gitignore at its top.
+// Exclude patterns, with the semantics of a .gitignore file at the root of the directory.
 
 import { createRequire } from 'node:module';
 import type { Command } from 'commander';
@@ -34,7 +34,7 @@ export class Excludes {
   readonly #rules: Ignore.Ignore;
   readonly #ignore: typeof Ignore;
   readonly #idlePatterns: Set<string>;
-  /** Rules of the idle patterns, all made positive, which show when one of them matches. */
+  /** The unmatched patterns with negation removed, to detect when one first matches. */
   #idle: Ignore.Ignore;
 
   constructor(readonly patterns: readonly string[]) {
@@ -72,10 +72,10 @@ export class Excludes {
   }
 }
 
-/** Names may be odd, such as '..x'. They come from a directory, so none leads out of it. */
+/** Allow names such as '..x'. Paths come from a directory walk, so none escapes it. */
 const options = { ignorecase: false, allowRelativePaths: true };
 
-/** Shells complete `./name`, and people mean `/name` by it. To git it is a pattern that never matches. */
+/** Treats `./name`, which shells complete, as `/name`. In git it would never match. */
 function fromTop(pattern: string): string {
   return pattern.replace(/^(!?)\.\/+/, '$1/');
 }

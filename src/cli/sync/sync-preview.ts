@@ -1,4 +1,4 @@
-// cairn sync --dry-run: everything is read and the server is asked what it lacks, but nothing is sent to it.
+// cairn sync --dry-run: hashes the files and queries the server for missing blobs, but uploads nothing.
 
 import { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';
@@ -11,7 +11,7 @@ export async function previewSync(
   deps: Omit<SyncDeps, keyof Progress>,
   { watch = false }: { readonly watch?: boolean },
 ): Promise<void> {
-  if (watch) throw new CairnError('invalid_argument', '--dry-run looks once; leave out --watch');
+  if (watch) throw new CairnError('invalid_argument', '--dry-run and --watch are mutually exclusive');
   let uploads = 0;
   let uploadBytes = 0;
   const { files } = await syncDirectory({

@@ -1,6 +1,6 @@
-// Reads and hashes files in worker threads, in bundles, because the way to a thread costs more than a small file. A few small
-// files are read by this thread, and then no other starts: most runs find no more that changed. A bundle has as many files as the
-// last ones turned out to have room for, so that large files, too, are spread over the threads.
+// Reads and hashes files on worker threads, in batches, because the round trip to a thread costs more than a small
+// file. The first few small files are read inline, which is all that most runs need. The batch size adapts to how many
+// files recent batches could hold, so that large files are also spread over the threads.
 
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
@@ -14,7 +14,7 @@ import { readFiles } from './read-files.js';
 import { fileMarks, type ReadAnswer, type ReadTask } from './read-result.js';
 
 export interface FileToRead {
-  /** The path as it is shown to people. */
+  /** The path shown in messages. */
   readonly path: string;
   readonly absolute: string;
 }
@@ -34,11 +34,11 @@ export type ReadOutcome<File> = { readonly file: File } & (
 /** Files that were read together. */
 export interface ReadRun<File> {
   readonly outcomes: readonly ReadOutcome<File>[];
-  /** The envelope of a pack with those that are packed, which are the small files. */
+  /** The envelope of a pack that contains the small files. */
   readonly envelope: Uint8Array;
 }
 
-/** A run, and the files of its bundle for which there was no room. */
+/** A run, and the files of its batch that did not fit. */
 interface ReadBundle<File> extends ReadRun<File> {
   readonly rest: readonly File[];
 }
@@ -49,10 +49,10 @@ export class SyncReader {
   readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, limits.hashThreadsCountMax));
   readonly #little = new LittleWork();
   #bundleCount: number = limits.syncTaskFilesCountMax;
-  /** Memory of envelopes that have been sent. New memory for each would make the garbage collector run again and again. */
+  /** Pool of envelope buffers. Allocating one per batch would cause frequent garbage collection. */
   readonly #spares: ArrayBuffer[] = [];
 
-  /** Takes runs of files, and yields them in other runs with their outcomes. Throws `canceled` when the signal is aborted. */
+  /** Yields the files with their outcomes, regrouped into new runs. Throws `canceled` when the signal is aborted. */
   async *read<File extends FileToRead>(
     runs: Iterable<readonly File[]> | AsyncIterable<readonly File[]>,
     signal: AbortSignal,
@@ -83,13 +83,13 @@ export class SyncReader {
     }
   }
 
-  /** Takes back a run's envelope when its bytes are not needed any more. */
+  /** Returns an envelope's buffer to the pool. */
   recycle(envelope: Uint8Array): void {
     if (this.#spares.length < this.#threads * limits.hashTasksAheadCountMax)
       this.#spares.push(envelope.buffer as ArrayBuffer);
   }
 
-  /** Ends the threads, even in the middle of their work. */
+  /** Terminates the threads, even mid-task. */
   async close(): Promise<void> {
     await (await this.#pool)?.destroy();
   }

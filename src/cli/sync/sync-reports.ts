@@ -1,4 +1,4 @@
-// What a sync reports about single entries. A watch, which runs again and again, reports it once, until a run was without it.
+// Deduplicates per-entry messages across the runs of a watch. A message is repeated only after a run without it.
 
 import type { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';

@@ -1,9 +1,8 @@
-// One run of a sync: what a directory holds becomes a tree on the server. Files that are
-// known are not read, and blobs that the server has are not sent. Files are sent before the
-// tree's nodes, and the other nodes before the root, so that a tree that is there is whole.
+// One sync run: stores a directory as a tree. Cached files are not read, and blobs that the server has are not
+// uploaded. Files are uploaded before tree nodes, and the root last, so an existing root implies a complete tree.
 //
-// A run that remembers a tree first asks the server whether it has all of it: one call, during the walk. If
-// so, nothing that was remembered and did not change needs to be asked for again; if not, everything is.
+// If the stat cache names a tree, one call checks during the walk that the server still has all of it. If so, unchanged
+// files need no further query; otherwise every file is queried.
 
 import type { BlobSource } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -41,33 +40,33 @@ export interface SyncDeps {
   readonly reader: SyncReader;
   /** The real path of the directory. */
   readonly directory: string;
-  /** The file with the memory of unchanged files; undefined for none. */
+  /** Path of the stat cache; undefined to use none. */
   readonly memory: string | undefined;
-  /** Whether the tree is to have the times of files. */
+  /** Whether the tree records modification times. */
   readonly times?: boolean | undefined;
-  /** For a tree that will get a name: its blobs are parts, and go with it. */
+  /** Store the blobs as collectable, for a tree that will be named. */
   readonly asParts?: boolean | undefined;
-  /** On how many nodes of a cluster all of the tree must be. */
+  /** Minimum number of durable replicas of each blob. */
   readonly copiesMin?: number | undefined;
-  /** How long changes of mapped files may not show in their times; by default, what the system says. */
+  /** How long mmap writes may leave timestamps unchanged; by default derived from the kernel's settings. */
   readonly writeDelay?: ((path: string) => number) | undefined;
   readonly isExcluded: WalkOptions['isExcluded'];
   readonly onDirectory?: WalkOptions['onDirectory'];
-  /** For a watch: what is there and cannot be read stays in the tree as it was before. */
+  /** For a watch: unreadable entries keep their state from the previous tree. */
   readonly keepsUnread?: boolean | undefined;
-  /** The tree before this run; by default the remembered one. */
+  /** The previous tree; by default the cached one. */
   readonly last?: BlobHash | undefined;
-  /** Files that are to stay as they were in the last tree, although they can be read. */
+  /** Selects readable files that keep their state from the previous tree. */
   readonly isResting?: ((path: string, absolute: string) => boolean) | undefined;
   /** Called for an entry that was left out of the tree. */
   onProblem(path: string, error: CairnError): void;
   onWarning(path: string, message: string): void;
   /** Called for a file in the tree that was written to while it was read. */
   onChanged(path: string): void;
-  /** This many more bytes are to be read and perhaps sent (`expect`), or are done (`advance`). */
+  /** Progress: adds bytes to the total (`expect`) or to the completed amount (`advance`). */
   expect(bytes: number): void;
   advance(bytes: number): void;
-  /** If given, nothing is sent or remembered, and this is called for each file whose bytes would be sent. */
+  /** Makes this a dry run, which uploads and caches nothing. Called for each file that would be uploaded. */
   readonly onPreview?: ((path: string, bytes: number) => void) | undefined;
 }
 
@@ -75,9 +74,9 @@ export interface SyncResult extends EntrySum {
   readonly tree: BlobHash;
   /** Entries that were left out. */
   readonly problems: number;
-  /** Files that were read; the digests of all others were remembered. */
+  /** Files that were read; all other digests came from the cache. */
   readonly filesRead: number;
-  /** The different blobs that the server lacked, including nodes of the tree, and what of them was sent. */
+  /** Distinct blobs that the server lacked, including tree nodes. */
   readonly blobsMissing: number;
   readonly blobsUploaded: number;
   readonly bytesUploaded: number;
@@ -95,7 +94,7 @@ interface SlotPack extends PutPack {
   readonly slots: readonly Slot[];
 }
 
-/** How long the walk may run before the connection and a Ctrl-C get their turn. */
+/** How long the walk may block the event loop. */
 const turnMilliseconds = 10;
 const entriesBetweenLooksAtClock = 64;
 
@@ -103,12 +102,12 @@ class SyncRun {
   readonly #memory: FileMemory | undefined;
   readonly #reliableTimes: ReliableTimes;
   readonly #entries: SyncEntries;
-  /** Files that look unchanged, but may have been written to all the same. */
+  /** Files whose stats are unchanged but not reliable. */
   readonly #doubtful: Slot[] = [];
   #doubtfulBytes = 0;
   /** Files that were written to while they were read; what was read is in the tree. */
   readonly #changing = new Set<Slot>();
-  /** Files that changed between their hashing and their sending, so that the server refused them. */
+  /** Files that changed between hashing and upload, and were rejected by the server. */
   #refused: Slot[] = [];
   readonly #unread = new Set<string>();
   readonly #missing = new Set<string>();
@@ -116,7 +115,7 @@ class SyncRun {
   #filesRead = 0;
   #blobsUploaded = 0;
   #bytesUploaded = 0;
-  /** Why the server could not be asked about the remembered tree. Ends the walk, which would be in vain. */
+  /** The error of the check of the cached tree. It aborts the walk early. */
   #failure: { readonly error: unknown } | undefined;
 
   constructor(private readonly deps: SyncDeps) {
@@ -143,28 +142,28 @@ class SyncRun {
       for (const { path, item } of this.#changing) if (item !== undefined) this.deps.onChanged(path);
       return this.#result(tree);
     } catch (error) {
-      // What was read so far need not be read again by the next run.
+      // Cache the progress so far for the next run.
       this.#remember(undefined);
       throw error;
     }
   }
 
-  /** Whether the server has all of the remembered tree. */
+  /** Whether the server has all of the cached tree. */
   async #checkRemembered(): Promise<boolean> {
     const tree = this.#memory?.tree;
     const { client, signal, asParts, copiesMin } = this.deps;
-    // A tree may be whole, and still have too few copies of some of it.
+    // A complete tree may still have too few replicas of some blobs.
     if (tree === undefined || copiesMin !== undefined) return false;
     try {
       return (await client.checkTree(tree, { signal, asParts })).complete;
     } catch (error) {
-      // The root is gone or is not a tree, or the server does not know trees.
+      // The root is missing or not a tree, or the server does not support trees.
       if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error))) return false;
       throw error;
     }
   }
 
-  /** Takes in what the directory holds, and yields the files that must be read, in runs. */
+  /** Records the directory's entries, and yields batches of the files that must be read. */
   async *#walk(): AsyncGenerator<readonly Slot[]> {
     const { directory, clock, signal, isExcluded, onDirectory, onWarning } = this.deps;
     const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
@@ -186,7 +185,7 @@ class SyncRun {
     yield found;
   }
 
-  /** Takes in an entry. Returns its slot if it is a file that must be read now. */
+  /** Records an entry. Returns its slot if it is a file that must be read now. */
   #takeIn(entry: WalkedEntry): Slot | undefined {
     const { path } = entry;
     const before = this.#memory?.find(path);
@@ -291,14 +290,17 @@ class SyncRun {
     if (outcome.status === 'present') this.deps.advance(digest.size);
     if (outcome.status === 'uploaded' && slot !== undefined) this.deps.onPreview?.(slot.path, digest.size);
     if (outcome.status !== 'failed') return;
-    // A tree cannot do without any of its nodes.
+    // A failed tree node fails the sync.
     if (slot === undefined) throw outcome.error;
     const { error } = outcome;
     if (error.code === 'digest_mismatch') this.#refused.push(slot);
     else this.#leaveOut(slot, error);
   }
 
-  /** If there is much to read again, the system first writes its changes to the disk, so that times are reliable next time. */
+  /**
+   * Rereads the files with unreliable stats. If there are many, forces writeback first, so that the next run can trust
+   * them.
+   */
   async #putDoubtful(): Promise<void> {
     const files = this.#doubtful;
     if (files.length > limits.doubtfulFilesCountMax || this.#doubtfulBytes > limits.doubtfulFilesBytesMax) {
@@ -312,10 +314,10 @@ class SyncRun {
       await this.#put(this.#readItems([this.#refused.splice(0)]));
     }
     for (const slot of this.#refused.splice(0)) await this.#putCopy(slot);
-    for (const slot of this.#refused) this.#leaveOut(slot, unreadable(slot.path, 'not even a copy of it holds still'));
+    for (const slot of this.#refused) this.#leaveOut(slot, unreadable(slot.path, 'even its temporary copy changed'));
   }
 
-  /** Sends a copy of a file that keeps changing for as long as its hashing and its sending take. */
+  /** Uploads a temporary copy of a file that keeps changing between hashing and upload. */
   async #putCopy(slot: Slot): Promise<void> {
     const { signal } = this.deps;
     const { absolute } = slot;
@@ -347,7 +349,7 @@ class SyncRun {
   }
 
   async #putTree(): Promise<BlobHash> {
-    // Loaded here, because most runs find the tree that they remember.
+    // Loaded lazily, because most runs find the tree unchanged.
     const { buildTree } = await import('../../format/tree/build-tree.js');
     const nodes: SlotItem[] = [];
     const { digest: root } = await buildTree(this.#entries.items(), (digest, bytes) => {
@@ -367,13 +369,13 @@ class SyncRun {
     const isNews = this.#filesRead > 0 || isOther;
     if (memory === undefined || !isNews) return;
     const entries = [...this.#entries];
-    // A run that was broken off has not reached these entries. A whole run would have seen that they are gone.
+    // A failed run has not reached these entries, so keep them. After a complete run they are known to be deleted.
     if (tree === undefined && this.#memory !== undefined)
       for (const index of this.#memory.rest()) entries.push(this.#memory.entry(index));
     try {
       writeMemory(memory, { directory, tree, hasTimes, entries });
     } catch (error) {
-      onWarning(memory, `cannot remember which files are unchanged: ${String(error)}`);
+      onWarning(memory, `cannot write the sync cache: ${String(error)}`);
     }
   }
 
@@ -395,7 +397,7 @@ class SyncRun {
   }
 
   #problem(path: string, error: CairnError): void {
-    // An error without a cause means that the entry can be read, but cannot stand in a tree.
+    // An error without a cause means that the entry is readable but not allowed in a tree.
     if (this.deps.keepsUnread && error.cause !== undefined) {
       if (isGone(`${this.deps.directory}/${path}`)) return;
       this.#unread.add(path);
@@ -405,7 +407,7 @@ class SyncRun {
   }
 }
 
-/** Only asks what is missing, and counts that as sent. */
+/** Calls for a dry run: they query for missing blobs and only pretend to upload. */
 function askingAlone(client: CairnClient, wishes: Pick<SyncDeps, 'asParts' | 'copiesMin'>): PutCalls {
   return {
     missing: (digests, signal) => client.missing(digests, { signal, ...wishes }),

@@ -1,7 +1,7 @@
-// Keeps a directory in sync: runs again once its changes have come to rest. A watch follows what the paths name now. Each
-// directory is watched from before it is read, so that no change falls between the two. The system watches a directory
-// and not its name, so one that was replaced by another is watched anew. Changes that the system does not report are
-// found by a look at the whole now and then. If the server or the directory goes away, the watch waits for it.
+// cairn sync --watch: reruns the sync after changes, with debouncing. Each directory is watched before it is read, so
+// no change is missed in between. The kernel watches inodes rather than paths, so a replaced directory gets a new
+// watcher. A periodic full scan finds changes that the kernel does not report. If the server or the directory
+// disappears, the watch retries with backoff.
 
 import { type FSWatcher, statSync, watch } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
@@ -13,19 +13,18 @@ import { limits } from '../../base/limits.js';
 export interface KeepInSyncDeps {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** The absolute path by which the user knows the directory; it may lead over links. */
+  /** The absolute path as the user gave it, with symlinks unresolved. */
   readonly name: string;
   readonly isExcluded: ((path: string, isDirectory: boolean) => boolean) | undefined;
-  /** Writes a message for people. */
   note(message: string): void;
   /**
-   * Does one run. It calls `onDirectory` with the path of each directory before it reads it, that of
-   * the whole first. If it has left something for later (`isUnfinished`), the next run comes soon.
+   * Runs one sync, calling `onDirectory` before it reads each directory, the root first. If it deferred some files
+   * (`isUnfinished`), the next run is scheduled soon.
    */
   run(onDirectory: (path: string) => void): Promise<{ readonly isUnfinished: boolean }>;
 }
 
-/** Errors that may be over soon. `failed_precondition` is one: while the directory is being replaced, there is none. */
+/** Transient errors. `failed_precondition` occurs while the directory is being replaced. */
 const passing: ReadonlySet<ErrorCode> = new Set([
   'unavailable',
   'timeout',
@@ -35,7 +34,7 @@ const passing: ReadonlySet<ErrorCode> = new Set([
   'failed_precondition',
 ]);
 
-/** Runs until the signal is aborted, or a run fails for a reason that does not pass. The first run must succeed. */
+/** Runs until the signal is aborted or a run fails permanently. The first run must succeed. */
 export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
   const { clock, signal, note } = deps;
   const watched = new WatchedDirectories(deps);
@@ -54,8 +53,8 @@ export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
         const code = errorCode(error);
         if (!hasRun || !passing.has(code)) throw error;
         const reason = error instanceof CairnError ? error.message : '';
-        const what = code === 'unavailable' || code === 'timeout' ? 'the server is away' : 'not stored';
-        if (reason !== told) note(`${what}, trying again: ${reason}`);
+        const what = code === 'unavailable' || code === 'timeout' ? 'server unavailable' : 'sync failed';
+        if (reason !== told) note(`${what}; retrying: ${reason}`);
         told = reason;
         await sleep(clock, backoff(failures++, limits.watchRetryMilliseconds), signal);
         continue;
@@ -72,15 +71,15 @@ export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
 
 interface Watched {
   readonly watcher: FSWatcher;
-  /** Tells which directory it is, whatever its path has come to mean. */
+  /** Identifies the directory independently of its path. */
   readonly identity: string | undefined;
 }
 
-/** The watchers of all directories that the last look has found, and of the one that the whole directory lies in. */
+/** Watchers for the directories found by the last scan, and for the root's parent. */
 class WatchedDirectories {
   readonly #watched = new Map<string, Watched>();
   #seen = new Set<string>();
-  /** The real path of the whole directory. */
+  /** The real path of the root. */
   #root: string | undefined;
   #hasChanged = false;
   /** Wakes the method that waits for a change. */
@@ -93,9 +92,9 @@ class WatchedDirectories {
     const { name } = this.deps;
     this.#seen = new Set();
     this.#root = undefined;
-    // This look may or may not see changes from here on.
+    // The scan may miss changes from here on, so they must trigger another.
     this.#hasChanged = false;
-    // Notices when the name is given to another directory. `/.` tells this path from those inside, in case a link leads there.
+    // Detects that the root is replaced. The `/.` keeps this key distinct from a scanned directory with the same path.
     this.#watch(`${dirname(name)}/.`, (entry) => entry === null || entry === basename(name));
   }
 
@@ -128,18 +127,18 @@ class WatchedDirectories {
       // The directory may have been replaced just before or after the watch began.
       if (identityOf(path) !== identity) this.#onChange();
     } catch (error) {
-      // The directory is gone or cannot be read: the look itself will report that.
+      // The directory is gone or unreadable; the scan will report that.
       if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return;
       const seconds = limits.watchPollMilliseconds / 1000;
-      this.deps.note(`cannot watch every directory (${String(error)}); looking every ${seconds} s instead`);
+      this.deps.note(`cannot watch every directory (${String(error)}); polling every ${seconds} s instead`);
       this.#mustPoll = true;
       this.close();
     }
   }
 
   /**
-   * Resolves when something has changed and come to rest, when it is time for a look in any
-   * case, or when the signal is aborted. The longer looks take, the less often they come.
+   * Resolves when changes have settled, a periodic scan is due, or the signal is aborted. The interval of periodic
+   * scans grows with their duration.
    */
   async nextChange(lookMilliseconds: number, isSoon: boolean): Promise<void> {
     const { clock, signal } = this.deps;
@@ -174,7 +173,7 @@ class WatchedDirectories {
     this.#wake?.();
   }
 
-  /** Whether a path is excluded both as a file and as a directory: it may be gone already, so that its kind is not known. */
+  /** Requires a match both as a file and as a directory, because the type of a deleted entry is unknown. */
   #isExcluded(path: string): boolean {
     const { isExcluded } = this.deps;
     // A watched directory may report itself, by its own name.
@@ -188,7 +187,7 @@ class WatchedDirectories {
   }
 }
 
-/** Undefined if no directory can be seen. A new one may get the inode number of a removed one, but not its time of creation. */
+/** Undefined if the stat fails. Includes the birth time, because inode numbers are reused. */
 function identityOf(path: string): string | undefined {
   try {
     const { dev, ino, birthtimeMs } = statSync(path);

@@ -1,6 +1,5 @@
-// cairn sync: stores a directory on the server as a tree, and prints the tree's digest.
-// What cannot stand in a tree (a socket, a name that is not UTF-8, a link that leads out,
-// a file that cannot be read) is reported and left out, and the exit code is then 1.
+// cairn sync: stores a directory as a tree and prints its digest. Entries that a tree cannot contain (sockets,
+// non-UTF-8 names, links that escape it) and unreadable files are reported and skipped, with exit code 1.
 
 import { realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -66,7 +65,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const excludes = await readExcludes(flags);
   const reports = new SyncReports(context);
   const reader = new SyncReader();
-  /** For the directory that has the name now. */
+  /** Resolves the path again for each run, because a watched directory may be replaced. */
   const parts = () => {
     const directory = realDirectory(path);
     const { client, clock, signal } = context;
@@ -88,7 +87,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
       warnOfIdle(context, excludes);
       rememberExcludes(context, path, excludes);
     }
-    // A program that waits for the digest gets it although the command goes on.
+    // Flush, so that a consumer gets the digest while the watch continues.
     await context.output.flush();
   };
   try {
@@ -118,7 +117,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   }
 }
 
-/** Runs once. Names the tree and prints the outcome, unless the tree is the one of the last run. */
+/** Runs one sync. Names the tree and prints the result, unless it equals the tree of the last run. */
 async function syncOnce(
   context: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
@@ -173,18 +172,18 @@ function rememberExcludes({ note }: CommandContext, path: string, excludes: Excl
   try {
     saveExcludes(realpathSync(path), excludes);
   } catch (error) {
-    note(`warning: cannot remember what was excluded, so give the same --exclude to checkout: ${error}`);
+    note(`warning: cannot save the exclude patterns, so pass the same --exclude to checkout: ${error}`);
   }
 }
 
-/** Otherwise, a mistyped pattern would go unnoticed, and what it should exclude would be stored. */
+/** Warns of patterns that matched nothing. A typo would otherwise silently upload what it should exclude. */
 function warnOfIdle({ note }: CommandContext, excludes: Excludes | undefined): void {
   const idle = excludes?.idle ?? [];
   if (idle.length === 0) return;
   const shown = idle.slice(0, limits.idlePatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
   const more = idle.length > shown.length ? ` and ${idle.length - shown.length} more` : '';
   const what = `${shown.join(', ')}${more}`;
-  note(`warning: nothing matches ${what}; patterns begin at the directory, as in its .gitignore`, { patterns: idle });
+  note(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, { patterns: idle });
 }
 
 function isFile(path: string): boolean {
@@ -202,5 +201,5 @@ function realDirectory(name: string): string {
   } catch (error) {
     throw unreadable(name, error);
   }
-  throw new CairnError('failed_precondition', `${name} is no directory`);
+  throw new CairnError('failed_precondition', `${name} is not a directory`);
 }

@@ -1,6 +1,6 @@
-// What a directory holds, in the order of a tree: by the bytes of the paths. Links are recorded and never
-// followed, and files are not looked at. What cannot stand in a tree is reported and left out. Uses plain
-// synchronous calls: a trip through the thread pool takes several times as long as reading a directory.
+// Walks a directory in tree order, that is, by the bytes of the paths. Links are recorded but not followed, and files
+// are not opened. Entries that a tree cannot contain are reported and skipped. Uses synchronous calls, because a round
+// trip through the thread pool takes several times as long as reading a directory.
 
 import { isUtf8 } from 'node:buffer';
 import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
@@ -13,26 +13,26 @@ import { unreadable } from '../terminal/file-chunks.js';
 export type WalkedEntry =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'symlink'; readonly path: string; readonly target: string }
-  /** A directory that holds nothing that belongs into a tree. */
+  /** A directory that is empty, apart from skipped entries. */
   | { readonly kind: 'directory'; readonly path: string };
 
 export interface WalkOptions {
-  /** Excluded entries are not looked at, nor is anything below an excluded directory. */
+  /** Excluded directories are not descended into. */
   readonly isExcluded?: ((path: string, isDirectory: boolean) => boolean) | undefined;
   /** Called with the absolute path of each directory before it is read. */
   readonly onDirectory?: ((path: string) => void) | undefined;
   /** Called for an entry that had to be left out. */
   onProblem(path: string, error: CairnError): void;
-  /** Called for something that may be lost on other systems. */
+  /** Called for an entry that may not be portable to other systems. */
   onWarning(path: string, message: string): void;
 }
 
 interface Child {
   readonly path: string;
-  /** What entries are sorted by: the name, followed by a slash for a directory that holds something. */
+  /** Sort key: the name, plus a slash for a non-empty directory. */
   readonly key: string;
   readonly kind: 'file' | 'symlink' | 'directory';
-  /** The entries of a directory that can stand in a tree. */
+  /** For a directory, its entries that a tree can contain. */
   readonly children: readonly Dirent[];
 }
 
@@ -48,7 +48,7 @@ class Walk {
   ) {}
 
   *entries(): Generator<WalkedEntry> {
-    // Not recursive, because there are directories deeper than the stack.
+    // Iterative, because deep directories would overflow the call stack.
     const stack = [this.#children('', this.#list('') ?? [])];
     while (stack.length > 0) {
       const child = stack.at(-1)!.next();
@@ -68,7 +68,10 @@ class Walk {
     }
   }
 
-  /** The entries of a directory, in order. The place of a directory depends on whether it is empty, so all are read first. */
+  /**
+   * Sorts a directory's entries. Subdirectories are listed first, because their sort key depends on whether they are
+   * empty.
+   */
   #children(parent: string, listed: readonly Dirent[]): Iterator<Child> {
     const children: Child[] = [];
     for (const entry of listed) {
@@ -85,7 +88,10 @@ class Walk {
     return children.sort((a, b) => comparePaths(a.key, b.key)).values();
   }
 
-  /** The entries of a directory that can stand in a tree. Undefined if it cannot be read, which does not make it empty. */
+  /**
+   * Lists the entries that a tree can contain. Undefined if the directory is unreadable, which is not the same as
+   * empty.
+   */
   #list(path: string): Dirent[] | undefined {
     const absolute = this.#absolute(path);
     this.options.onDirectory?.(absolute);
@@ -99,10 +105,10 @@ class Walk {
       return undefined;
     }
     const listed = entries.filter((entry) => this.#belongs(path, entry));
-    // Names that are plain cannot clash, and have lost no bytes.
+    // Fast path: lower-case ASCII names cannot collide, and were decoded without loss.
     if (listed.every(({ name }) => isPlain.test(name))) return listed;
     this.#warnOfClashes(path, listed);
-    // Names that are not UTF-8 were decoded to names with this character; but a name may also really have it.
+    // U+FFFD marks invalid UTF-8, but may also be a real character of the name.
     return listed.some(({ name }) => name.includes('\ufffd')) ? this.#utf8Only(path, listed) : listed;
   }
 
@@ -127,7 +133,7 @@ class Walk {
       }
     }
     const seen = new Set<string>();
-    // Two names that are not UTF-8 may be decoded to the same text, also to that of a good name.
+    // Invalid names may decode to the same string as each other or as a valid name.
     return listed.filter(({ name }) => good.has(name) && !seen.has(name) && seen.add(name));
   }
 
@@ -138,7 +144,7 @@ class Walk {
       const other = folded.get(key);
       if (other !== undefined) {
         const path = join(parent, name);
-        const what = `${path} and ${join(parent, other)} are the same name where case does not count`;
+        const what = `${path} and ${join(parent, other)} collide on case-insensitive file systems`;
         this.options.onWarning(path, what);
       }
       folded.set(key, name);
@@ -163,7 +169,7 @@ class Walk {
     if (path.length * 3 <= limits.portablePathBytesMax) return;
     const bytes = Buffer.byteLength(path);
     if (bytes <= limits.portablePathBytesMax) return;
-    this.options.onWarning(path, `${path} has ${bytes} bytes, more than some systems take`);
+    this.options.onWarning(path, `${path} is ${bytes} bytes long, which exceeds the path limit of some systems`);
   }
 
   #absolute(path: string): string {
@@ -184,5 +190,5 @@ function kindOf(entry: Dirent): string {
   if (entry.isFIFO()) return 'a pipe';
   if (entry.isSocket()) return 'a socket';
   if (entry.isBlockDevice() || entry.isCharacterDevice()) return 'a device';
-  return 'neither file, directory nor link';
+  return 'not a file, directory or link';
 }

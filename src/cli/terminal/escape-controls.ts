@@ -1,8 +1,8 @@
-// Names and messages may hold characters that a terminal acts on: they move the cursor, or reverse the text around them.
+// Escapes characters in names and messages that would control a terminal, by moving the cursor or reversing text.
 
 const controls = /(?![\t\n])[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 
-/** Writes control characters, except tab and newline, as `\u009b`. JSON stays valid, and keeps its value. */
+/** Escapes control characters other than tab and newline, as in `\u009b`. JSON input keeps its value. */
 export function escapeControls(text: string): string {
   return text.replace(controls, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

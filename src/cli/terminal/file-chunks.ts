@@ -1,4 +1,4 @@
-// A file's bytes in large reads. Two reads are under way at once, so that the disk works while the caller does.
+// Reads a file in large chunks with double buffering, so that disk reads overlap with the caller's work.
 
 import { type FileHandle, open } from 'node:fs/promises';
 import { CairnError } from '../../base/errors.js';
@@ -6,21 +6,20 @@ import { CairnError } from '../../base/errors.js';
 const chunkBytes = 1024 * 1024;
 
 /**
- * Pieces in order, of the first `size` bytes; without `size`, of those that the file has when it is
- * opened, so that a log that grows faster than it is read has an end. A piece is overwritten once
- * the next has been asked for. Throws `failed_precondition` if the file cannot be opened or read.
+ * Yields the first `size` bytes. `size` defaults to the size at open, so that reading a fast-growing log ends. A chunk
+ * is valid only until the next one is requested. Throws `failed_precondition` if the file is unreadable.
  */
 export async function* fileChunks(path: string, size?: number): AsyncGenerator<Uint8Array> {
   const file = await open(path, 'r').catch((error: unknown) => {
     throw unreadable(path, error);
   });
   try {
-    // Files that the system makes up while they are read, such as those of /proc, report a size of 0.
+    // Synthetic files, such as those in /proc, report a size of 0.
     const end = size ?? ((await file.stat()).size || Number.POSITIVE_INFINITY);
     const buffers = [new Uint8Array(chunkBytes), new Uint8Array(chunkBytes)];
     const startRead = (buffer: Uint8Array, position: number) => {
       const read = readAt(file, path, buffer.subarray(0, Math.max(0, end - position)), position);
-      // If the caller breaks off, the read ahead is never awaited, and its failure does not matter.
+      // If the caller stops early, the read-ahead is never awaited.
       read.catch(() => {});
       return read;
     };

@@ -1,4 +1,5 @@
-// The names of the files that a command stores. Two files must not share a name: the second would be a new version of the first.
+// Derives stored names from local paths. Duplicates are rejected, because the second file would become a version of the
+// first.
 
 import { basename, normalize, resolve } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -10,8 +11,8 @@ export interface NamedPath {
 }
 
 /**
- * Names files by the last part of their paths, or by the whole path with `keepPaths`. A file
- * that is given twice comes once. Throws `invalid_argument` if two files would have one name.
+ * Uses the base name, or the whole path with `keepPaths`. A path given twice is returned once. Throws
+ * `invalid_argument` if two different files would get the same name.
  */
 export function nameFiles(paths: readonly string[], keepPaths: boolean): NamedPath[] {
   const found = new Map<string, NamedPath>();
@@ -23,7 +24,7 @@ export function nameFiles(paths: readonly string[], keepPaths: boolean): NamedPa
       const both = `${formatPath(other.path)} and ${formatPath(path)}`;
       throw new CairnError(
         'invalid_argument',
-        `${both} would both be called ${formatPath(name)}: name them by their paths with --keep-paths`,
+        `${both} would both be named ${formatPath(name)}: use --keep-paths`,
       );
     }
   }

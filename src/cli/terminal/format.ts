@@ -1,4 +1,4 @@
-// Numbers and digests as people read and type them.
+// Formats and parses numbers, digests and paths for the command line.
 
 import { type BlobHash, type Digest, formatHash, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -15,21 +15,21 @@ export function digestJson(digest: Digest): { digest: string; size: number } {
   return { digest: formatHash(digest.hash), size: digest.size };
 }
 
-/** Reads a digest as people copy it: spaces around it and capitals do not matter. `invalid_argument` for anything else. */
+/** Ignores case and surrounding whitespace. Throws `invalid_argument` for anything but a full digest. */
 export function parseDigest(text: string): BlobHash {
   return parseHash(text.trim().replace(/^blake3:/i, 'blake3:'));
 }
 
-/** Reads a whole number that is not negative. Throws `invalid_argument` for anything else. */
+/** Parses a non-negative integer, or throws `invalid_argument`. */
 export function parseCount(text: string, what: string): number {
   const value = /^\s*\d+\s*$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(value)) {
-    throw new CairnError('invalid_argument', `${what} ${JSON.stringify(text)} is no whole number`);
+    throw new CairnError('invalid_argument', `${what} ${JSON.stringify(text)} is not a non-negative integer`);
   }
   return value;
 }
 
-/** Shows a path or other name as it is; as a JSON string if something in it could be mistaken for other output. */
+/** Quotes a name as a JSON string if it contains control characters or starts with a quote. */
 export function formatPath(path: string): string {
   return /^"|[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(path) ? escapeControls(JSON.stringify(path)) : path;
 }

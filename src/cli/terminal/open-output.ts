@@ -1,5 +1,5 @@
-// Where the bytes of a command go: standard output, or what `-o` names if that is a
-// pipe, a device or an open descriptor. Ordinary files are written by write-whole.ts.
+// Opens streaming outputs: standard output, or a pipe, device or descriptor named by `-o`. For regular files, see
+// write-whole.ts.
 
 import { constants, createWriteStream, fstatSync, openSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -11,24 +11,23 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { unwritable } from './unwritable.js';
 
-/** Standard output. Node's own stream is not used for a file, because it takes a partial write for a whole one. */
+/** Avoids `process.stdout` for files, where it treats a short write as complete. */
 export function standardOutput(): Writable {
   return process.stdout instanceof Socket ? process.stdout : streamOf(1);
 }
 
-/** Whether a path means standard output. */
 export function isStandardOutput(path: string): boolean {
   return path === '-' || path === '/dev/stdout' || descriptorOf(path) === 1;
 }
 
-/** Undefined for an ordinary file, also one that is yet to be made. `failed_precondition` for what cannot be written to. */
+/** Undefined for a regular file, existing or new. Throws `failed_precondition` if the target is not writable. */
 export async function openOutput(
   path: string,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<Writable | undefined> {
   const descriptor = descriptorOf(path);
   try {
-    // If it were opened anew by its path, a file would be written from its beginning.
+    // Reopening by path would write a file from offset 0.
     if (descriptor !== undefined) return streamOf(descriptor);
     const stats = await stat(path).catch(() => undefined);
     if (stats === undefined || stats.isFile()) return undefined;
@@ -39,7 +38,7 @@ export async function openOutput(
   }
 }
 
-/** Opening a pipe waits for its reader, and until then the process could not end. So it is tried now and then without waiting. */
+/** Polls with O_NONBLOCK until the FIFO has a reader. A blocking open would keep the process from exiting. */
 async function openPipe(path: string, clock: Clock, signal: AbortSignal): Promise<Writable> {
   while (!signal.aborted) {
     try {
@@ -61,7 +60,7 @@ function streamOf(descriptor: number): Writable {
     : createWriteStream('', { fd: descriptor, autoClose: false });
 }
 
-/** The descriptor that a path names. Shells use such paths for `>(command)`, too. */
+/** The descriptor in a path such as /dev/fd/63, which shells pass for `>(command)`. */
 function descriptorOf(path: string): number | undefined {
   const found = /^\/(?:dev|proc\/self)\/fd\/(\d{1,9})$/.exec(path);
   if (found !== null) return Number(found[1]);

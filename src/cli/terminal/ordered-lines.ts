@@ -1,4 +1,4 @@
-// Prints lines in the order of their indexes, whatever order they become known in.
+// Prints lines in index order, although they complete out of order.
 
 export class OrderedLines {
   readonly #known = new Map<number, string | undefined>();
@@ -6,7 +6,7 @@ export class OrderedLines {
 
   constructor(private readonly print: (line: string) => void) {}
 
-  /** Settles the line of this index, counted from 0; undefined if there is nothing to print for it. */
+  /** `index` counts from 0. An undefined `line` prints nothing. */
   settle(index: number, line: string | undefined): void {
     this.#known.set(index, line);
     while (this.#known.has(this.#next)) {

@@ -1,5 +1,5 @@
-// What a command writes to its output: lines, which are gathered, or bytes as they are. A slow reader makes the command wait, so
-// that memory does not grow. The first write that fails is reported once; calls that wait then or later reject with `canceled`.
+// A command's output: buffered lines or raw bytes. A slow reader applies backpressure, so memory stays bounded. The
+// first failed write is reported once; pending and later waits reject with `canceled`.
 
 import type { Writable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
@@ -10,7 +10,7 @@ export class Output {
   readonly isTerminal: boolean;
   #gathered = '';
   #failed = false;
-  /** Called before anything is written, so that a progress bar on the same terminal can step aside. */
+  /** Called before each write, so that a progress bar on the same terminal can be cleared. */
   beforeWrite: () => void = () => {};
 
   constructor(
@@ -22,19 +22,19 @@ export class Output {
     stream.on('error', () => {});
   }
 
-  /** Adds a line; on a terminal with control characters escaped. Call `room` afterwards wherever waiting is possible. */
+  /** Buffers a line, escaping control characters on a terminal. Await `ready` afterwards where possible. */
   line(text: string): void {
     if (this.#failed) return;
     this.#gathered += `${this.isTerminal ? escapeControls(text) : text}\n`;
     if (this.isTerminal || this.#gathered.length >= limits.outputBytesMax) this.#writeGathered();
   }
 
-  /** Resolves when the reader has kept up. */
+  /** Applies backpressure: resolves when the stream can take more. */
   async room(): Promise<void> {
     if (this.#failed || this.stream.writableNeedDrain) await this.#written('');
   }
 
-  /** Writes bytes as they are. Resolves when the reader has kept up. */
+  /** Writes raw bytes, with backpressure. */
   async bytes(bytes: Uint8Array): Promise<void> {
     this.#writeGathered();
     // The stream may hold the bytes until the callback comes; only then may the caller reuse them.
@@ -73,7 +73,7 @@ export class Output {
   }
 }
 
-/** Whether a write failed because its reader has gone away, which is the reader's own decision. */
+/** Whether a write failed because the reader closed the pipe, which is not an error to report. */
 export function isReaderGone(error: Error): boolean {
   return 'code' in error && (error.code === 'EPIPE' || error.code === 'ECONNRESET');
 }

@@ -1,4 +1,4 @@
-// For commands that end with what they print, such as help.
+// Prints the output of commands that need no client, such as help.
 
 import { exitCodes } from './exit-codes.js';
 import { standardOutput } from './open-output.js';

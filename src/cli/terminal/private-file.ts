@@ -1,10 +1,10 @@
-// Files that only their owner can read. Missing directories are made.
+// Writes files that only their owner can read.
 
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { systemRandom, uniqueName } from '../../base/random.js';
 
-/** Replaces a file as a whole by one that only its owner can read. Throws the file system's errors. */
+/** Replaces the file atomically, creating missing directories. Throws file system errors. */
 export function replacePrivateFile(path: string, content: string | Uint8Array): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const temporary = `${path}.${uniqueName(systemRandom)}`;

@@ -1,5 +1,5 @@
-// A bar with rate and time left, on standard error, if that is a terminal that can erase it.
-// Lines that a command prints meanwhile take its place, and the bar is drawn again below them.
+// A progress bar with throughput and remaining time, on standard error if that is a capable terminal. The bar is
+// redrawn below any lines that the command prints.
 
 import { createRequire } from 'node:module';
 import type CliProgress from 'cli-progress';
@@ -8,9 +8,9 @@ import { formatBytes } from './format.js';
 import type { Output } from './output.js';
 
 export interface Progress {
-  /** Adds to the bytes that there are to do. */
+  /** Adds to the total. */
   expect(bytes: number): void;
-  /** Adds to the bytes that are done. */
+  /** Adds to the completed bytes. */
   advance(bytes: number): void;
   stop(): void;
 }
@@ -21,17 +21,17 @@ export interface ProgressDeps {
   readonly clock: Clock;
   readonly output: Output;
   readonly stream: NodeJS.WriteStream;
-  /** The output that gets the counted bytes, if there is one. On a terminal they would mix with the bar. */
+  /** The output that receives the counted bytes. If it is a terminal, no bar is shown. */
   readonly into?: Output | undefined;
 }
 
 export function startProgress(label: string, { clock, output, stream, into }: ProgressDeps): Progress {
   const { TERM = 'dumb' } = process.env;
   if (!stream.isTTY || TERM === 'dumb' || into?.isTerminal) return silent;
-  // Loaded here: most runs have no terminal, and loading this takes longer than many commands run.
+  // Loaded lazily: most runs have no terminal, and loading it takes longer than many commands run.
   const cliProgress = createRequire(import.meta.url)('cli-progress') as typeof CliProgress;
   const startedAt = clock.monotonic();
-  // At its end, a single bar would go back to where it began, and erase what was printed since. A bar of a `MultiBar` does not.
+  // On stop, a `SingleBar` would move the cursor back to its start and erase later output. A `MultiBar` does not.
   const bars = new cliProgress.MultiBar({
     stream,
     clearOnComplete: true,

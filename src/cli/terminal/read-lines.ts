@@ -1,6 +1,6 @@
-// Text that people give to a command: lists of names, patterns, JSON. It is UTF-8, or UTF-16 with a byte order
-// mark, and its lines may end as those of Windows do. Anything else is refused, with the number of the line and
-// its text: letters that are guessed or replaced would silently make other names, patterns and values of it.
+// Reads text input, such as lists of names, patterns and JSON. Accepts UTF-8, or UTF-16 with a byte order mark (BOM),
+// with any line endings. Anything else is rejected with its line number, because guessing the encoding would silently
+// change names and values.
 
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
@@ -13,7 +13,7 @@ import { formatPath } from './format.js';
 const shownBytesMax = 60;
 
 export interface TextInput {
-  /** The name that errors give it. */
+  /** The name used in errors. */
   readonly name: string;
   readonly bytes: AsyncIterable<Uint8Array>;
 }
@@ -25,7 +25,7 @@ export interface Line {
 }
 
 export interface LineOptions {
-  /** What ends a line; the last line may do without. */
+  /** The line terminator, which is optional after the last line. */
   readonly separator?: '\n' | '\0';
   /** Called for a line that cannot be read, which is then skipped. Without it, the error is thrown. */
   readonly onUnreadable?: (error: CairnError) => void;
@@ -71,25 +71,24 @@ export async function* readLines(
   }
 }
 
-/** All of a text, its lines ended by newlines alone. Throws `too_large` beyond `lengthMax` characters. */
+/** Reads the whole text with line endings normalized to newlines. Throws `too_large` beyond `lengthMax` characters. */
 export async function readText(input: TextInput, lengthMax: number): Promise<string> {
   let whole = '';
   for await (const { text } of readLines(input)) {
     whole += `${text}\n`;
-    if (whole.length > lengthMax) throw new CairnError('too_large', `${input.name} is larger than it may be`);
+    if (whole.length > lengthMax) throw new CairnError('too_large', `${input.name} is too large`);
   }
   return whole;
 }
 
 /**
- * The lines before a newline: usually one, but some programs end lines with carriage returns alone. At the end
- * of the text only one carriage return counts as a line end, as it does to git: there are names that end in one.
+ * Splits on bare carriage returns. As in git, only one trailing carriage return is stripped, because a name may end in
+ * one.
  */
 function withoutReturns(text: string): string[] {
   return text.split(/\r(?=[^\r])/).map((line) => (line.endsWith('\r') ? line.slice(0, -1) : line));
 }
 
-/** An error that says which line is wrong, and why. */
 export function wrongLine(name: string, number: number, problem: string): CairnError {
   return new CairnError('invalid_argument', `line ${number} of ${name} ${problem}`);
 }
@@ -97,22 +96,26 @@ export function wrongLine(name: string, number: number, problem: string): CairnE
 function problemOf(line: Buffer, separator: string): string | undefined {
   if (line.length > limits.textLineBytesMax) return 'is too long';
   if (!isUtf8(line)) {
-    return `is not UTF-8: ${escaped(line)}; save it as UTF-8, or convert it, as by iconv -f WINDOWS-1252 -t UTF-8`;
+    return `is not UTF-8: ${escaped(line)}; save it as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8`;
   }
   if (separator === '\n' && line.includes(0)) {
-    return `has a NUL in it: ${escaped(line)}; if it is UTF-16 without a mark, save it as UTF-8`;
+    return `contains NUL: ${escaped(line)}; if it is UTF-16 without a BOM, save it as UTF-8`;
   }
   return undefined;
 }
 
-/** The beginning of a line, with escapes for bytes that are not printable ASCII. */
+/** Quotes a line, escaping all but printable ASCII. A long line is truncated after a space or slash, if it has one. */
 function escaped(line: Buffer): string {
-  const shown = line.subarray(0, shownBytesMax).toString('latin1');
+  const start = line.subarray(0, shownBytesMax).toString('latin1');
+  const shown = line.length > shownBytesMax ? start.replace(/(?<=.[ /])[\w.-]+$/, '') : start;
   const text = shown.replace(/[^\x20-\x7e]/g, (letter) => `\\x${letter.charCodeAt(0).toString(16).padStart(2, '0')}`);
   return `"${text}${line.length > shownBytesMax ? '…' : ''}"`;
 }
 
-/** The pieces between separators. A piece that is too long ends the input, and has more than `textLineBytesMax` bytes. */
+/**
+ * Splits on the separator. A piece longer than `textLineBytesMax` is yielded truncated, still over the limit, and ends
+ * the input.
+ */
 async function* cut(input: AsyncIterable<Uint8Array>, separator: '\n' | '\0'): AsyncGenerator<Buffer> {
   const end = separator.charCodeAt(0);
   let begun: Uint8Array[] = [];
@@ -138,7 +141,7 @@ const marks = [
   { encoding: 'utf-16be', bytes: [0xfe, 0xff] },
 ] as const;
 
-/** The bytes of a text without its byte order mark, converted to UTF-8 if the mark says that they are UTF-16. */
+/** Strips the BOM, and converts UTF-16 to UTF-8. */
 async function* inUtf8(name: string, input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let head: Buffer | undefined = Buffer.alloc(0);
   let decoder: TextDecoder | undefined;
@@ -146,7 +149,7 @@ async function* inUtf8(name: string, input: AsyncIterable<Uint8Array>): AsyncGen
     try {
       return Buffer.from(decoder!.decode(piece, { stream: piece !== undefined }));
     } catch (cause) {
-      throw new CairnError('invalid_argument', `${name} is marked as UTF-16 and is not: save it as UTF-8`, { cause });
+      throw new CairnError('invalid_argument', `${name} has a UTF-16 BOM but is not valid UTF-16: save it as UTF-8`, { cause });
     }
   };
   for await (const piece of input) {
@@ -155,7 +158,7 @@ async function* inUtf8(name: string, input: AsyncIterable<Uint8Array>): AsyncGen
       const begin: Buffer = Buffer.concat([head, piece]);
       const isBegun = ({ bytes }: (typeof marks)[number]) => bytes.every((byte, i) => (begin[i] ?? byte) === byte);
       const mark = marks.find(isBegun);
-      // Only the beginning of a mark is held back, so that a single typed letter is passed on at once.
+      // Buffer only a partial BOM, so that a single typed character is passed on immediately.
       if (mark !== undefined && begin.length < mark.bytes.length) {
         head = begin;
         continue;

@@ -1,5 +1,5 @@
-// Reads account names and passwords from a terminal. Secrets are not shown while they are typed. They may also
-// come from standard input, but never from the command line, which every process of the machine may read.
+// Prompts for account names and passwords, without echoing secrets. Secrets may also come from standard input, but
+// never from the command line, which other processes can read.
 
 import { StringDecoder } from 'node:string_decoder';
 import { CairnError } from '../../base/errors.js';
@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js';
 import { exitCodes } from './exit-codes.js';
 import { readLines, standardInput, type TextInput } from './read-lines.js';
 
-/** The part of standard input that is used here. */
+/** The subset of standard input that is used here. */
 export interface SecretInput {
   readonly isTTY?: boolean;
   setRawMode?(raw: boolean): unknown;
@@ -20,7 +20,7 @@ export interface SecretInput {
 
 export interface SecretTerminal {
   readonly input: SecretInput;
-  /** Where questions go. */
+  /** Receives the prompts. */
   readonly output: { write(text: string): unknown };
   /** Called for Ctrl-C. */
   interrupt(): void;
@@ -40,11 +40,11 @@ export async function readNewPassword(
 ): Promise<string> {
   if (terminal.input.isTTY !== true) return firstLine(input);
   const password = await readSecret(`New password of ${name}: `, terminal);
-  // Letters that could not be read all became this character, so other letters would give the same password.
+  // Invalid bytes all decode to U+FFFD, so different passwords would be equal.
   if (password.includes('\ufffd')) {
     throw new CairnError(
       'invalid_argument',
-      'what the terminal sends is not UTF-8: set it to UTF-8, or pipe the password',
+      'the terminal input is not UTF-8: set the terminal to UTF-8, or pipe the password',
     );
   }
   const again = await readSecret('Once more: ', terminal);
@@ -60,7 +60,7 @@ async function firstLine(input: TextInput): Promise<string> {
   return '';
 }
 
-/** The caller's own password for a single call: from the environment or a terminal, as standard input may hold other things. */
+/** Reads the caller's password from the environment or a terminal. Standard input may hold the command's data. */
 export async function readOwnPassword(name: string, terminal: SecretTerminal = processTerminal): Promise<string> {
   const { CAIRN_PASSWORD: given } = process.env;
   if (given !== undefined) return given;
@@ -68,7 +68,7 @@ export async function readOwnPassword(name: string, terminal: SecretTerminal = p
   throw new CairnError('invalid_argument', `no terminal to ask for the password of ${name}: set CAIRN_PASSWORD`);
 }
 
-/** The same for a login, which may take it from standard input, because it reads nothing else from there. */
+/** Like `readOwnPassword`, but also accepts standard input, which `login` does not otherwise use. */
 export async function readLoginPassword(
   name: string,
   terminal: SecretTerminal = processTerminal,
@@ -80,10 +80,10 @@ export async function readLoginPassword(
 
 export async function readAccountName(terminal: SecretTerminal = processTerminal): Promise<string> {
   if (terminal.input.isTTY === true) return (await readTyped('Account: ', terminal, { isShown: true })).trim();
-  throw new CairnError('invalid_argument', 'no terminal to ask for the account: name it with --user');
+  throw new CairnError('invalid_argument', 'no terminal to ask for the account: pass --user');
 }
 
-/** Reads what is typed on a terminal up to the end of the line, without showing it. */
+/** Reads one line from the terminal without echo. */
 export function readSecret(question: string, terminal: SecretTerminal): Promise<string> {
   return readTyped(question, terminal, { isShown: false });
 }
@@ -94,7 +94,7 @@ async function readTyped(
   { isShown }: { readonly isShown: boolean },
 ): Promise<string> {
   const show = (text: string) => isShown && output.write(text);
-  // First, so that the terminal shows nothing of an answer that comes at once.
+  // Disable echo before the prompt, in case input arrives immediately.
   input.setRawMode?.(true);
   output.write(question);
   let release = () => {};

@@ -1,16 +1,16 @@
-// Turns the system's error about a failed write into ours.
+// Converts a system error from a write to a `CairnError`.
 
 import { CairnError } from '../../base/errors.js';
 
-/** The code is `no_space` for a full disk, or a file that may not grow. */
+/** The code is `no_space` for a full disk or quota, or a file size limit. */
 export function unwritable(path: string, error: unknown): CairnError {
   if (error instanceof CairnError) return new CairnError(error.code, `${path}: ${error.message}`, { cause: error });
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code === 'ENOSPC' || code === 'EDQUOT') {
     return new CairnError('no_space', `no space left on the disk for ${path}`, { cause: error });
   }
-  if (code === 'EFBIG') return new CairnError('no_space', `${path} may not become as large as this`, { cause: error });
-  // After the comma, Node names the call and the paths of handles, which tell people nothing.
+  if (code === 'EFBIG') return new CairnError('no_space', `${path} exceeds the file size limit`, { cause: error });
+  // After the comma, Node names the system call and /proc/self/fd paths, which would not help the user.
   const reason = error instanceof Error ? error.message.split(', ')[0]! : String(error);
   return new CairnError('failed_precondition', `cannot write ${path}: ${reason}`, { cause: error });
 }

@@ -1,7 +1,6 @@
-// Writes an ordinary file as a whole: under another name beside it first, so that its own name never stands
-// for half a file. An old file stays the same file to everybody: links still lead to it, and it keeps its
-// owner, its mode and its other names. If a new file in its place would change that, the old one is written
-// over once everything is there. If nothing may be made beside it, it is written over from the beginning.
+// Replaces a regular file atomically, by writing a temporary sibling and renaming it. An existing file keeps its owner,
+// mode, symlinks and hard links. If a rename cannot preserve those, the finished temporary file is copied over it. If
+// no sibling can be created, the file is overwritten in place.
 
 import { constants, createReadStream, type Stats } from 'node:fs';
 import { chmod, chown, type FileHandle, open, readlink, rename, rm, stat } from 'node:fs/promises';
@@ -12,17 +11,17 @@ import { limits } from '../../base/limits.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { unwritable } from './unwritable.js';
 
-/** Writes to the file it is given, which has this path meanwhile, and closes it. */
+/** Writes and closes `file`, which is at `path` in the meantime. */
 export type FileWork = (file: FileHandle, path: string) => Promise<void>;
 
-/** An old file stays as it is if the work fails, unless nothing may be made beside it. */
+/** If `work` fails, an existing file is unchanged, unless it had to be overwritten in place. */
 export async function writeWhole(path: string, work: FileWork): Promise<void> {
   try {
     const target = await followLinks(path);
     const old = await stat(target).catch(() => undefined);
     if (old !== undefined) await checkWritable(target);
     const temporary = `${dirname(target)}/${basename(target).slice(0, 50)}.${uniqueName(systemRandom)}.part`;
-    // Users who may not read the old file must not read the new one either.
+    // The temporary file must not be more readable than the existing one.
     const file = await open(temporary, 'wx', old === undefined ? 0o666 : 0o600).catch((error: unknown) => {
       if (old === undefined || !isForbidden(error)) throw error;
       return undefined;
@@ -42,7 +41,7 @@ export async function writeWhole(path: string, work: FileWork): Promise<void> {
   }
 }
 
-/** The path that a link leads to in the end, whether something is there or not. */
+/** Resolves a chain of symlinks. The final target need not exist. */
 async function followLinks(path: string): Promise<string> {
   let target = path;
   for (let links = 0; links <= limits.followedLinksCountMax; links++) {
@@ -53,7 +52,7 @@ async function followLinks(path: string): Promise<string> {
   throw new CairnError('failed_precondition', `${path} leads through too many symbolic links`);
 }
 
-/** A user who may replace a file may not always write to it. */
+/** A rename would bypass the file's own write permission, so check it. */
 async function checkWritable(target: string): Promise<void> {
   try {
     await (await open(target, constants.O_WRONLY)).close();
@@ -74,7 +73,7 @@ function openOver(target: string): Promise<FileHandle> {
 async function moveOver(temporary: string, target: string, old: Stats | undefined): Promise<void> {
   if (old === undefined) return rename(temporary, target);
   if (old.nlink === 1 && (await takeRights(temporary, old))) {
-    // A file that is mounted under this name from another file system cannot be replaced.
+    // A bind-mounted file cannot be replaced by a rename.
     const isMoved = await rename(temporary, target).then(
       () => true,
       () => false,
@@ -84,7 +83,7 @@ async function moveOver(temporary: string, target: string, old: Stats | undefine
   await pipeline(createReadStream(temporary), (await openOver(target)).createWriteStream());
 }
 
-/** Gives the new file the old one's owner and mode. Returns false if this user may not do that. */
+/** Copies the owner and mode to the temporary file. Returns false if that is not permitted. */
 async function takeRights(temporary: string, { uid, gid, mode }: Stats): Promise<boolean> {
   try {
     const made = await stat(temporary);
