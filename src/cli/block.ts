@@ -105,7 +105,10 @@ async function write(
 ): Promise<void> {
   const size = at === undefined ? parseBytes(sizeText) : limits.numberedBlockBytesMax;
   if (size < 1 || size > limits.numberedBlockBytesMax) {
-    throw new CairnError('invalid_argument', `the block size must be between 1 and ${limits.numberedBlockBytesMax} bytes`);
+    throw new CairnError(
+      'invalid_argument',
+      `the block size must be between 1 and ${limits.numberedBlockBytesMax} bytes`,
+    );
   }
   const cut = inBlocks(await openInput(path), size);
   let written: number[];
@@ -185,7 +188,10 @@ async function list(blocks: BlockClient, { output, json, signal }: CommandContex
 function parseIno(text: string): bigint {
   const ino = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n;
   if (ino > 0n && ino < 2n ** 64n) return ino;
-  throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not a valid file number: expected 1 to 2^64 - 1`);
+  throw new CairnError(
+    'invalid_argument',
+    `${JSON.stringify(text)} is not a valid file number: expected 1 to 2^64 - 1`,
+  );
 }
 
 function run(command: Command, work: (blocks: BlockClient, context: CommandContext) => Promise<void>): Promise<never> {

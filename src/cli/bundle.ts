@@ -41,9 +41,9 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
 
 /** Entry points of worker threads. Listed from src/, because dist/ may contain stale files. */
 function threads(): string[] {
-  return ['cli', 'server'].flatMap((room) =>
-    readdirSync(join(project, 'src', room), { encoding: 'utf8', recursive: true }).flatMap((file) =>
-      file.endsWith('-worker.ts') ? join(compiled, room, file.replace(/ts$/, 'js')) : [],
+  return ['cli', 'server'].flatMap((folder) =>
+    readdirSync(join(project, 'src', folder), { encoding: 'utf8', recursive: true }).flatMap((file) =>
+      file.endsWith('-worker.ts') ? join(compiled, folder, file.replace(/ts$/, 'js')) : [],
     ),
   );
 }

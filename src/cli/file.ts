@@ -12,7 +12,7 @@ import { addClientCommand, type CommandContext, runCommand } from './command/com
 import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
-import { tellChanged } from './files/changed-file.js';
+import { warnChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
 import { nameFiles } from './terminal/file-names.js';
@@ -213,7 +213,7 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
       });
       show(context, stored, `${stored.file_id}\t${formatPath(stored.file_name)}`);
       const after = await stat(path).catch(() => undefined);
-      if (after !== undefined && (after.size !== size || after.mtimeMs !== mtimeMs)) tellChanged(context, path);
+      if (after !== undefined && (after.size !== size || after.mtimeMs !== mtimeMs)) warnChanged(context, path);
     } finally {
       progress.stop();
     }

@@ -9,7 +9,7 @@ import { limits } from '../base/limits.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
-import { copyFile, tellChanged } from './files/changed-file.js';
+import { copyFile, warnChanged } from './files/changed-file.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { readSmallFile } from './files/small-file.js';
 import { spoolStdin, type TemporaryFile } from './files/stdin-file.js';
@@ -161,7 +161,7 @@ class PutCommand {
       else this.#fail(file, outcome.error);
       return;
     }
-    if (hasChanged) tellChanged(this.context, file.name);
+    if (hasChanged) warnChanged(this.context, file.name);
     if (outcome.status === 'present') this.#progress.advance(digest.size);
     const { name } = file;
     const { status } = outcome;

@@ -2,13 +2,13 @@
 
 import type { CairnClient } from '../client/cairn-client.js';
 import type { StoreView } from '../store/gc/data-kind.js';
-import { keptBlobs } from './admin/move-blobs.js';
+import { standaloneBlobsOf } from './admin/move-blobs.js';
 
 export async function viewOf(client: CairnClient, signal: AbortSignal): Promise<StoreView> {
   const retention = await client.retention();
   return {
     kv: await client.metadata(),
     keyRecords: () => retention.notes({ signal }),
-    standaloneBlobs: () => keptBlobs(client, signal),
+    standaloneBlobs: () => standaloneBlobsOf(client, signal),
   };
 }

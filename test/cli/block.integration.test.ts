@@ -1,5 +1,3 @@
-// cairn block as people run it.
-
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +23,7 @@ const printed = async (args: readonly string[], input?: string) => {
   return stdout;
 };
 
-it('writes blocks, and reads them as they are and were', async () => {
+it('writes blocks, and reads current and earlier versions', async () => {
   const file = join(work, 'file');
   writeFileSync(file, 'abcdefgh');
   expect(await printed(['write', '7', file, '--size', '3'])).toBe('0\n1\n2\n');
@@ -65,8 +63,8 @@ it('lists files, and deletes one with all its versions', async () => {
 
 it.each([
   { args: ['read', '8'], code: exitCodes.notFound, told: 'there is no file 8' },
-  { args: ['write', 'x'], code: exitCodes.usage, told: '"x" is no number of a file' },
-  { args: ['write', '8', '--size', '4MiB'], code: exitCodes.usage, told: 'a block has from 1 to' },
+  { args: ['write', 'x'], code: exitCodes.usage, told: '"x" is not a valid file number' },
+  { args: ['write', '8', '--size', '4MiB'], code: exitCodes.usage, told: 'the block size must be between 1 and' },
   { args: ['write', '8', join(work, 'none')], code: exitCodes.failed, told: 'none' },
   { args: ['prune', '8'], code: exitCodes.usage, told: 'nothing was removed' },
 ])('refuses $args', async ({ args, code, told }) => {

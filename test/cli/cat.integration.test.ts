@@ -74,7 +74,7 @@ describe('cat', () => {
     { path: 'links/b', code: exitCodes.failed },
     { path: 'hole', code: exitCodes.failed },
     { path: '.', code: exitCodes.failed },
-  ])('has no file at $path', async ({ path, code }) => {
+  ])('fails for $path', async ({ path, code }) => {
     expect(await cat(path)).toMatchObject({ code, stdout: '' });
   });
 });

@@ -26,12 +26,12 @@ afterAll(async () => {
 const run = (args: readonly string[]) => runCairn(['diff', ...args], { server: server.url });
 
 describe('diff', () => {
-  it('says nothing about equal trees', async () => {
+  it('prints nothing for equal trees', async () => {
     const tree = await uploadTree(client, { a: 'a', 'b/c': { link: '../a' } });
     expect(await run([tree, tree])).toMatchObject({ code: exitCodes.ok, stdout: '', stderr: '' });
   });
 
-  it('tells what was added, deleted and modified, and in what', async () => {
+  it('prints added, deleted and modified entries', async () => {
     const before = await uploadTree(client, {
       same: 'same',
       gone: 'gone',
@@ -81,7 +81,7 @@ describe('diff', () => {
     });
   });
 
-  it('is in trouble without one of them', async () => {
+  it('fails if a tree is missing', async () => {
     const tree = await uploadTree(client, { a: 'a' });
     expect((await run([tree, '00'.repeat(32)])).code).toBe(exitCodes.notFound);
     expect((await run([tree, 'blake3:x'])).code).toBe(exitCodes.usage);

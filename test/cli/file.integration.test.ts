@@ -1,5 +1,3 @@
-// cairn file as people run it.
-
 import { once } from 'node:events';
 import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer, get } from 'node:http';
@@ -31,7 +29,7 @@ const cairn = (...args: string[]) => runCairn(['file', ...args], { server: serve
 const path = (name: string) => join(directory, name);
 const digestOf = (bytes: Uint8Array) => formatHash(hashBytes(bytes));
 
-it('puts, lists, gets, tells and removes', async () => {
+it('puts, lists, gets, describes and removes files', async () => {
   await writeFile(path('a.txt'), 'one');
   const put = await cairn('put', path('a.txt'));
   expect(put).toMatchObject({ code: 0, stderr: '' });
@@ -51,7 +49,7 @@ it('puts, lists, gets, tells and removes', async () => {
   expect((await cairn('put', directory)).code).not.toBe(0);
 });
 
-it('removes old versions by rule, and gives their space back', async () => {
+it('prunes old versions and frees their space', async () => {
   const contents = [1, 2, 3].map((seed) => seededRandom(seed).bytes(100_000));
   for (const content of contents) {
     await writeFile(path('old'), content);
@@ -68,7 +66,7 @@ it('removes old versions by rule, and gives their space back', async () => {
   expect(await stored()).toContain(digestOf(contents[1]!));
 });
 
-it('stores nothing when two files would have one name, unless paths are kept', async () => {
+it('rejects two files with the same name, unless paths are kept', async () => {
   for (const folder of ['summer', 'winter']) {
     await mkdir(path(folder));
     await writeFile(join(path(folder), 'page'), folder);
@@ -88,13 +86,13 @@ it('stores standard input under a name', async () => {
   expect(await put()).toMatchObject({ code: 2, stderr: expect.stringMatching(/--name.*cairn put -/) });
 });
 
-it('names the version that is not there', async () => {
+it('reports a missing version', async () => {
   await writeFile(path('once'), 'x');
   await cairn('put', path('once'));
   expect(await cairn('restore', 'once', '7')).toMatchObject({ code: 3, stderr: 'cairn: version 7 not found\n' });
 });
 
-it('shows names that could be more than names in quotes', async () => {
+it('quotes names with control characters', async () => {
   const name = 'odd\n\u001b[31mred';
   const files = new FileClient({ addresses: [server.url] });
   await files.upload(name, Buffer.from('x'));
@@ -112,7 +110,7 @@ it('shows names that could be more than names in quotes', async () => {
   }
 });
 
-it('goes on with an upload that was broken off, unless the file is another', async () => {
+it('resumes an interrupted upload, unless the file has changed', async () => {
   const content = Buffer.alloc(200_000, 'cairn ');
   const files = new FileClient({ addresses: [server.url] });
   try {
@@ -132,7 +130,7 @@ it('goes on with an upload that was broken off, unless the file is another', asy
   }
 });
 
-it('stores of a log that grows what it had when it was looked at, and says so', async () => {
+it('stores the initial length of a growing file, with a warning', async () => {
   const line = 'GET /page 200\n';
   await writeFile(path('log'), line.repeat(500_000));
   const growing = new AbortController();
@@ -148,7 +146,7 @@ it('stores of a log that grows what it had when it was looked at, and says so', 
   expect((await readFile(path('log'), 'utf8')).startsWith(stdout)).toBe(true);
 });
 
-it('gets a file over connections that break, whole or not at all', async () => {
+it('downloads atomically over broken connections', async () => {
   const content = Buffer.from(seededRandom(6).bytes(3_000_000));
   const files = new FileClient({ addresses: [server.url] });
   const { file_id } = await files.upload('large', content);
@@ -160,10 +158,10 @@ it('gets a file over connections that break, whole or not at all', async () => {
     const { headers, method, url } = request;
     const isDownload = !url?.includes('/info');
     if (isDownload) downloads.push(headers.range);
-    get({ host: target.hostname, port: target.port, path: url, method, headers, agent: false }, async (answer) => {
-      response.writeHead(answer.statusCode!, answer.headers);
+    get({ host: target.hostname, port: target.port, path: url, method, headers, agent: false }, async (upstream) => {
+      response.writeHead(upstream.statusCode!, upstream.headers);
       let passed = 0;
-      for await (const piece of answer as AsyncIterable<Buffer>) {
+      for await (const piece of upstream as AsyncIterable<Buffer>) {
         passed += piece.length;
         if (isDownload && passed > leaveAfter) response.destroy();
         if (!response.destroyed) response.write(piece);

@@ -18,7 +18,7 @@ import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.j
 import { flipInSevens } from '../support/flip-in-sevens.js';
 import { seededRandom } from '../support/random.js';
 
-/** More than one part of a download. */
+/** Larger than one range request. */
 const bytes = seededRandom(3).bytes(9_000_000);
 const small = Buffer.from('a small blob');
 const name = formatHash(digestBlob(bytes).hash);
@@ -92,7 +92,7 @@ describe('get', () => {
     expect((await run([manifest, '--file', '--jobs', '2', '-o', 'file'])).code).toBe(exitCodes.usage);
   });
 
-  it.each(['1', '3'])('with --verify and %s jobs refuses what was changed on the way', async (jobs) => {
+  it.each(['1', '3'])('with --verify and %s jobs detects corruption in transit', async (jobs) => {
     const sevens = Buffer.alloc(9_000_000, 7);
     const { stdout } = await runCairn(['put', '-'], { server: server.url, input: sevens });
     const get = [stdout.slice(0, 71), '--range', '10:', '--jobs', jobs, '-o', 'file'];
@@ -106,14 +106,14 @@ describe('get', () => {
     expect((await run(get)).code).toBe(exitCodes.ok);
   });
 
-  it('says what is not there or outside', async () => {
+  it('reports a missing blob and an invalid range', async () => {
     expect((await run([formatHash(digestBlob(Buffer.from('no')).hash)])).code).toBe(exitCodes.notFound);
     expect((await run([name, '--range', '9000001:'])).code).toBe(exitCodes.usage);
     expect((await run([name, '--range', '0:9000001'])).code).toBe(exitCodes.usage);
     expect((await run([name, '-o', 'no-folder/file'])).code).toBe(exitCodes.failed);
   });
 
-  it.each(['1', '4'])('writes a file with %s jobs, over what was there, and leaves nothing beside it', async (jobs) => {
+  it.each(['1', '4'])('overwrites a file with %s jobs, and leaves no temporary file', async (jobs) => {
     await writeFile(join(work, 'file'), 'old');
     const { code, stdout, stderr } = await run([name, '--jobs', jobs, '-o', 'file']);
     expect({ code, stdout, stderr }).toEqual({ code: exitCodes.ok, stdout: '', stderr: '' });
@@ -123,7 +123,7 @@ describe('get', () => {
     expect(JSON.parse(json.stdout)).toMatchObject({ digest: smallName, size: small.length });
   });
 
-  it('writes to what is no file, and to standard output by its names', async () => {
+  it('writes to devices, and to standard output by any of its paths', async () => {
     execFileSync('mkfifo', [join(work, 'pipe')]);
     const reader = spawn('cat', [join(work, 'pipe')]);
     const read = finished(reader);
@@ -135,7 +135,7 @@ describe('get', () => {
     expect(await readdir(work)).toEqual(['pipe']);
   });
 
-  it('says that standard output has no more room, also when a part of the last bytes had', async () => {
+  it('reports a full standard output, even after a short last write', async () => {
     const limited = 'ulimit -f 8; exec "$0" "$@" > file';
     const args = ['-c', limited, process.execPath, bundledCairn, 'get', name, '--range', '0:10000'];
     const child = spawn('sh', args, { cwd: work, env: { ...process.env, CAIRN_SERVER: server.url } });
@@ -145,7 +145,7 @@ describe('get', () => {
     });
   });
 
-  it.each(['1', '3'])('goes on after the connection broke, with %s jobs', async (jobs) => {
+  it.each(['1', '3'])('resumes after a broken connection, with %s jobs', async (jobs) => {
     proxy.cutAfterBytes = 5_000_000;
     const { code, stderr } = await run([name, '--jobs', jobs, '-o', 'file']);
     expect({ code, stderr }).toEqual({ code: exitCodes.ok, stderr: '' });
@@ -153,16 +153,16 @@ describe('get', () => {
     expect(proxy.connectionCount).toBeGreaterThan(1);
   });
 
-  it('goes on to standard output, too', async () => {
+  it('also resumes when writing to standard output', async () => {
     proxy.cutAfterBytes = 5_000_000;
     const { code, bytes: got } = await run([name]);
     expect(code).toBe(exitCodes.ok);
     expect(Buffer.compare(got, bytes)).toBe(0);
   });
 
-  it.each(['1', '3'])('interrupted with %s jobs, keeps the old file and nothing else', async (jobs) => {
+  it.each(['1', '3'])('keeps the old file when interrupted, with %s jobs', async (jobs) => {
     await writeFile(join(work, 'file'), 'old');
-    // The proxy stops passing bytes on, so the command is surely in the middle.
+    // The proxy stalls, so the download is certain to be in progress.
     proxy.bytesUntilStall = 3_000_000;
     const child = spawnCairn(['get', name, '--jobs', jobs, '-o', 'file'], { server: proxy.url, cwd: work });
     const ended = finished(child);

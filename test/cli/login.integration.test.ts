@@ -29,7 +29,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-it('asks for no password where there are no accounts', async () => {
+it('does not prompt if the server has no accounts', async () => {
   const { code, stderr } = await run(['login']);
   expect(code).toBe(exitCodes.failed);
   expect(stderr).toContain('user add NAME --role admin');
@@ -37,14 +37,14 @@ it('asks for no password where there are no accounts', async () => {
   expect((await run(['ls'])).stderr).toMatch(/log in with ".* login"/);
 });
 
-it('lets all commands in that come after it, until the logout', async () => {
+it('authenticates later commands until logout', async () => {
   expect(await logIn('root')).toMatchObject({ code: exitCodes.ok, stderr: '' });
   expect([statSync(file).mode & 0o777, statSync(join(config, 'cairn')).mode & 0o777]).toEqual([0o600, 0o700]);
   expect(readFileSync(file, 'utf8')).not.toContain(password);
   expect((await run(['ls'])).code).toBe(exitCodes.ok);
   expect((await run(['status'])).stdout).toMatch(/^you +root:/m);
 
-  // A second login takes the place of the first.
+  // A second login replaces the first.
   const [first] = await tokensOf('root');
   expect((await logIn('root')).code).toBe(exitCodes.ok);
   const second = await tokensOf('root');
@@ -66,7 +66,7 @@ it('saves nothing for a wrong password', async () => {
   expect((await run(['login'], { input: `${password}\n` })).stderr).toContain('--user');
 });
 
-it('comes behind tokens, variables and flags, and is for its server alone', async () => {
+it('has the lowest precedence, and applies only to its server', async () => {
   await logIn('root');
   expect((await run(['ls', '--token', 'x'])).code).toBe(exitCodes.failed);
   expect((await run(['ls'], { env: { CAIRN_TOKEN: 'x' } })).code).toBe(exitCodes.failed);
@@ -75,14 +75,14 @@ it('comes behind tokens, variables and flags, and is for its server alone', asyn
   expect((await run(['ls', '--server', sameByName])).stderr).toContain(` login --server ${sameByName}`);
 });
 
-it('is missed by nobody who has no home, or may not look into it', async () => {
+it('is skipped if the home directory is missing or inaccessible', async () => {
   for (const home of ['/dev/null', join(work, 'nowhere')]) {
     const { stderr } = await run(['ls'], { env: { XDG_CONFIG_HOME: home } });
     expect(stderr).toMatch(/asks for credentials/);
   }
 });
 
-it('says to log in again when the server does not take it any more', async () => {
+it('advises a new login when the server rejects the token', async () => {
   await logIn('root');
   const [token] = await tokensOf('root');
   await run(['token', 'revoke', JSON.parse(token!).id]);
@@ -92,7 +92,7 @@ it('says to log in again when the server does not take it any more', async () =>
   expect(await run(['logout'])).toMatchObject({ code: exitCodes.ok, stderr: '' });
 });
 
-it('refuses a file that others can read, and one that holds something else', async () => {
+it('rejects a login file that is readable by others or malformed', async () => {
   await logIn('root');
   for (const mode of [0o640, 0o604]) {
     chmodSync(file, mode);
@@ -110,7 +110,7 @@ it('refuses a file that others can read, and one that holds something else', asy
   rmSync(file);
 });
 
-it('forgets a login whose server is gone, and says what is left to do', async () => {
+it('deletes the login even if the server is gone, and explains how to revoke it', async () => {
   await logIn('root');
   const login = readFileSync(file, 'utf8');
   writeFileSync(file, login.replace(server.url, silentUrl));

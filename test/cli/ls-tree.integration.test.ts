@@ -64,7 +64,7 @@ describe('ls of a tree', () => {
     expect((await ls([tree.replace(/^../, '00')])).code).toBe(exitCodes.notFound);
   });
 
-  it('prints times where it is asked for them and the tree has them', async () => {
+  it('prints recorded times with --times', async () => {
     const dated = await uploadTree(client, {
       a: { content: 'a', modifiedAt: -1 },
       b: 'b',
@@ -84,7 +84,7 @@ describe('ls of a tree', () => {
     expect(await ls(['--times'])).toMatchObject({ code: exitCodes.usage, stdout: '' });
   });
 
-  it('prints objects', async () => {
+  it('prints JSON', async () => {
     const { stdout } = await ls([tree, '--json']);
     const items = stdout
       .trimEnd()

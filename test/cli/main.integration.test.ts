@@ -1,4 +1,4 @@
-// The commands as real processes against a real server: what they print, where, and with which exit code.
+// Runs the commands against a real server, and checks their output and exit codes.
 
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -44,7 +44,7 @@ async function putBytes(bytes: Uint8Array): Promise<string> {
 const absent = nameOf(blob(99));
 
 describe('hash', () => {
-  it('prints what missing reads, and asks no server', async () => {
+  it('prints input for missing, without a server', async () => {
     const bytes = blob(2_000_000);
     await writeFile(join(directory, 'to hash'), bytes);
     const hash = (...names: string[]) =>
@@ -60,7 +60,7 @@ describe('hash', () => {
 });
 
 describe('cairn', () => {
-  it('explains itself and its exit codes', async () => {
+  it('prints help with the exit codes', async () => {
     const { code, stdout } = await run(['--help']);
     expect(code).toBe(exitCodes.ok);
     for (const word of ['serve', 'put', 'get', 'missing', 'rebuild', 'Exit codes']) expect(stdout).toContain(word);
@@ -83,20 +83,20 @@ describe('cairn', () => {
     { name: 'no such command', args: ['fly'] },
     { name: 'no such option', args: ['ls', '--fast'] },
     { name: 'no digest', args: ['get'] },
-    { name: 'a digest that is none', args: ['get', 'blake3:12'] },
-    { name: 'a range that is none', args: ['get', absent, '--range', '5-7'] },
+    { name: 'an invalid digest', args: ['get', 'blake3:12'] },
+    { name: 'an invalid range', args: ['get', absent, '--range', '5-7'] },
     { name: 'jobs without a file', args: ['get', absent, '--jobs', '2'] },
-    { name: 'an address that is none', args: ['ls', '--server', 'no address'] },
-    { name: 'an address to listen on that is none', args: ['serve', '--listen', 'nowhere'] },
+    { name: 'an invalid server address', args: ['ls', '--server', 'no address'] },
+    { name: 'an invalid listen address', args: ['serve', '--listen', 'nowhere'] },
     { name: 'nothing to put', args: ['put'] },
     { name: 'standard input twice', args: ['put', '-', '-'] },
-  ])('answers $name with the code for usage', async ({ args }) => {
+  ])('exits with the usage code for $name', async ({ args }) => {
     const { code, stdout, stderr } = await run(args);
     expect({ code, stdout }).toEqual({ code: exitCodes.usage, stdout: '' });
     expect(stderr).not.toBe('');
   });
 
-  it('tells that a server cannot be reached, also for a put of many', async () => {
+  it('reports an unreachable server', async () => {
     await writeFile(join(directory, 'some'), 'some');
     for (const args of [['ls'], ['put', 'some'], ['get', absent], ['stat', absent], ['rm', absent]]) {
       const { code, stderr } = await run([...args, '--server', silentUrl]);
@@ -105,7 +105,7 @@ describe('cairn', () => {
     }
   });
 
-  it('takes the server from the option before the environment', async () => {
+  it('prefers --server to the environment', async () => {
     const { code } = await runCairn(['ls', '--server', server.url], { server: silentUrl });
     expect(code).toBe(exitCodes.ok);
     expect((await runCairn(['--server', server.url, 'ls'], { server: silentUrl })).code).toBe(exitCodes.ok);
@@ -113,7 +113,7 @@ describe('cairn', () => {
 });
 
 describe('stat, ls, rm, path', () => {
-  it('tell and delete blobs', async () => {
+  it('describe and delete blobs', async () => {
     const [a, b] = [blob(100), blob(200_000)];
     const [nameA, nameB] = [await putBytes(a), await putBytes(b)];
     expect([nameA, nameB]).toEqual([nameOf(a), nameOf(b)]);
@@ -138,7 +138,7 @@ describe('stat, ls, rm, path', () => {
     expect(await run(['rm', '--json', nameB])).toMatchObject({ code: 0, stdout: `{"digest":"${nameB}"}\n` });
   });
 
-  it('print the file of a large blob, and say why a small one has none', async () => {
+  it('print the path of a large blob, and explain why a small one has none', async () => {
     const [small, large] = [await putBytes(blob(10)), await putBytes(blob(500_000))];
     const { code, stdout } = await run(['path', large]);
     expect(code).toBe(exitCodes.ok);
@@ -150,7 +150,7 @@ describe('stat, ls, rm, path', () => {
 });
 
 describe('missing', () => {
-  it('passes on the lines of blobs that are not there, names and all', async () => {
+  it('passes through the whole lines of missing blobs', async () => {
     const present = `${await putBytes(blob(300))} 300`;
     const lines = [
       `${absent} 99 some name`,
@@ -187,7 +187,7 @@ describe('missing', () => {
   });
 });
 
-describe('a reader that goes away', () => {
+describe('a closed output pipe', () => {
   async function goesAway(args: readonly string[]): Promise<void> {
     const child = spawnCairn(args, { server: server.url, cwd: directory });
     if (args[0] === '--help') child.stdout.destroy();
@@ -196,12 +196,12 @@ describe('a reader that goes away', () => {
     expect({ code, stderr }).toEqual({ code: exitCodes.outputClosed, stderr: '' });
   }
 
-  it('ends bytes and help without a word', async () => {
+  it('silently ends get and help', async () => {
     await goesAway(['get', await putBytes(blob(2_000_000))]);
     await goesAway(['--help']);
   });
 
-  it('ends lines without a word', async () => {
+  it('silently ends line output', async () => {
     await writeFile(join(directory, 'same'), 'same');
     await goesAway(['put', ...Array.from({ length: 10_000 }, () => 'same')]);
   });

@@ -1,5 +1,3 @@
-// cairn pin as people run it.
-
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +23,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-it('keeps what is pinned, and lists it', async () => {
+it('protects and lists pinned blobs', async () => {
   const film = join(work, 'film');
   writeFileSync(film, 'a film');
   const [blob] = (await printed('put', film)).split(' ');
@@ -50,7 +48,7 @@ it('keeps what is pinned, and lists it', async () => {
   expect((await run('pin', 'rm', 'release')).code).toBe(exitCodes.notFound);
 });
 
-it('pins what it can, and says what it cannot', async () => {
+it('reports each failure and pins the rest', async () => {
   writeFileSync(join(work, 'other'), 'other');
   const [blob] = (await printed('put', join(work, 'other'))).split(' ');
   const { code, stdout, stderr } = await run('pin', 'add', 'some', 'f'.repeat(64), blob!);

@@ -36,7 +36,7 @@ function lineOf(name: string, bytes: Uint8Array): string {
   return `${formatHash(digestBlob(bytes).hash)} ${bytes.length} ${name}`;
 }
 
-/** Files of many sizes, new ones for each seed; the lines put should print for them, in order. */
+/** Writes files of many sizes for a seed, and returns the lines that put should print. */
 async function makeFiles(count: number, seed: number): Promise<{ names: string[]; lines: string[] }> {
   const random = seededRandom(seed);
   const names: string[] = [];
@@ -65,7 +65,7 @@ describe('put', () => {
     expect(second.stderr).toMatch(/^put 300 files: 0 uploaded \(0 B\), 300 already there/);
   });
 
-  it('speaks JSON', async () => {
+  it('prints JSON', async () => {
     const bytes = Buffer.from('json');
     await writeFile(join(work, 'a'), bytes);
     const objectOf = async () => JSON.parse((await run(['put', '--json', 'a'])).stdout);
@@ -73,12 +73,12 @@ describe('put', () => {
     expect(await objectOf()).toEqual({ digest, size: 4, name: 'a', status: 'uploaded' });
     expect(await objectOf()).toEqual({ digest, size: 4, name: 'a', status: 'present' });
     const { stderr } = await run(['put', '--json', 'gone']);
-    const notes = stderr
+    const messages = stderr
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line));
-    expect(notes[0]).toMatchObject({ name: 'gone', error: { code: 'failed_precondition' } });
-    expect(notes[1]).toMatchObject({ uploaded: 0, present: 0 });
+    expect(messages[0]).toMatchObject({ name: 'gone', error: { code: 'failed_precondition' } });
+    expect(messages[1]).toMatchObject({ uploaded: 0, present: 0 });
   });
 
   it('takes standard input of any size, among files', async () => {
@@ -93,7 +93,7 @@ describe('put', () => {
     expect(await temporaryLeft()).toEqual([]);
   });
 
-  it('refuses directories and what is gone, with a message each, and stores the rest', async () => {
+  it('reports directories and missing files, and stores the rest', async () => {
     await mkdir(join(work, 'folder'));
     await writeFile(join(work, 'good'), 'good');
     await symlink('good', join(work, 'link'));
@@ -106,7 +106,7 @@ describe('put', () => {
     expect(stderr).toMatch(/\/dev\/null is no regular file/);
   });
 
-  it('stores nothing that is wanted on more nodes than there are', async () => {
+  it('stores nothing if more replicas are requested than exist', async () => {
     await writeFile(join(work, 'good'), 'on one node');
     for (const { copies, code, says } of [
       { copies: '2', code: exitCodes.failed, says: /one copy of each blob is kept here, and 2 were asked for/ },
@@ -144,7 +144,7 @@ describe('put', () => {
     expect(stdout.length).toBe(30_000 * `${lineOf('x', Buffer.from('same'))}\n`.length);
   });
 
-  it('stores what it read of files that others write to, and says so', async () => {
+  it('stores files that change during the read, with a warning', async () => {
     const names = ['grows', 'grows, large', 'is overwritten, large'];
     const sizes = [1000, 200_000, 3_000_000];
     for (const [i, name] of names.entries()) await writeFile(join(work, name), seededRandom(900 + i).bytes(sizes[i]!));
@@ -173,7 +173,7 @@ describe('put', () => {
 });
 
 describe('put, interrupted', () => {
-  it('ends with its code and leaves nothing half-written on either side', async () => {
+  it('exits with 130 and leaves no partial data on either side', async () => {
     const bytes = seededRandom(77).bytes(20_000_000);
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       const child = spawnCairn(['put', '-'], { server: server.url, temporary });
@@ -191,7 +191,7 @@ describe('put, interrupted', () => {
     }
     await writeFile(join(work, 'large'), bytes);
     const proxy = await startCuttingProxy(server.url);
-    // Enough for the questions before; then the server's leave to send more no longer arrives, and the upload stands.
+    // Enough for the initial queries. Then flow-control updates stop arriving, and the upload stalls.
     proxy.bytesUntilStall = 3000;
     const child = spawnCairn(['put', 'large'], { server: proxy.url, cwd: work });
     const ended = finished(child);

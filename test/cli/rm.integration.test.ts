@@ -19,7 +19,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-it('says with --dry-run what it would delete, and deletes nothing', async () => {
+it('prints the blobs with --dry-run, without deleting them', async () => {
   const folder = join(work, 'folder');
   mkdirSync(folder);
   writeFileSync(join(folder, 'a'), 'needed');

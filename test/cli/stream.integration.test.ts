@@ -1,5 +1,3 @@
-// cairn stream as people run it.
-
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,15 +37,19 @@ it('publishes, follows, ends and removes a stream', async () => {
   expect(await printed(['ls'])).toBe('');
 });
 
-it('asks the next server where one does not answer', async () => {
+it('fails over to the next server', async () => {
   const result = await runCairn(['stream', 'ls'], { server: `${silentUrl}, ${server.url}` });
   expect(result).toMatchObject({ code: exitCodes.ok, stderr: '' });
 });
 
 it.each([
   { args: ['follow', 'none'], code: exitCodes.notFound, told: 'there is no stream "none"' },
-  { args: ['follow', 'none', '--from', 'x'], code: exitCodes.usage, told: '--from "x" is no whole number' },
-  { args: ['follow', 'none', '--from', '1', '--now'], code: exitCodes.usage, told: 'either --from or --now' },
+  { args: ['follow', 'none', '--from', 'x'], code: exitCodes.usage, told: '--from "x" is not a non-negative integer' },
+  {
+    args: ['follow', 'none', '--from', '1', '--now'],
+    code: exitCodes.usage,
+    told: '--from and --now are mutually exclusive',
+  },
   { args: ['stop', 'none'], code: exitCodes.notFound, told: 'there is no stream' },
   { args: ['publish', 'new', '/no/such/file'], code: exitCodes.failed, told: 'cannot read /no/such/file' },
   { args: ['publish', ''], code: exitCodes.usage, told: 'the key of a stream is text' },

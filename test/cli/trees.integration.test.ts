@@ -1,4 +1,4 @@
-// Names of trees on the command line: given by sync and by `cairn trees`, and taken by every command that takes a tree.
+// Named trees: created by sync and `cairn trees`, and accepted by every command that takes a tree.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
@@ -48,7 +48,7 @@ it('lists names and versions', async () => {
   expect((await run('trees', 'other')).code).toBe(exitCodes.notFound);
 });
 
-it('takes a name wherever a tree is taken', async () => {
+it('accepts a name wherever a tree is expected', async () => {
   const today = new Date().toISOString().slice(0, 10);
   const copy = join(directory, 'copy');
   expect(await printed('cat', 'docs@1', 'file')).toBe('first');
@@ -61,7 +61,7 @@ it('takes a name wherever a tree is taken', async () => {
   expect((await run('ls', 'no/name')).code).toBe(exitCodes.usage);
 });
 
-it('keeps what a named tree needs from rm, and deletes the others', async () => {
+it('refuses to rm blobs of a named tree, and deletes the others', async () => {
   const loose = join(directory, 'loose');
   writeFileSync(loose, 'loose');
   const [digest] = (await printed('put', loose)).split(' ');
@@ -71,13 +71,13 @@ it('keeps what a named tree needs from rm, and deletes the others', async () => 
   expect(stderr).toBe(`cairn: ${needed} is needed by "file" of the tree "docs@1": only force deletes it\n`);
 });
 
-it('refuses a name that is none before anything is read', async () => {
+it('rejects an invalid name before reading anything', async () => {
   const { code, stdout, stderr } = await run('sync', work, '--name', 'docs@3');
   expect({ code, stdout }).toEqual({ code: exitCodes.usage, stdout: '' });
   expect(stderr).not.toContain('uploaded');
 });
 
-it('prunes by rule, and says what goes and why nothing does', async () => {
+it('prunes by policy, and prints the versions or the reason for keeping them', async () => {
   for (const tree of ['docs@1', 'docs@2', 'docs@1']) await printed('trees', 'set', 'old', tree);
   const unruled = await run('trees', 'prune', 'old');
   expect(unruled).toMatchObject({ code: exitCodes.usage, stdout: '' });
@@ -90,7 +90,7 @@ it('prunes by rule, and says what goes and why nothing does', async () => {
   await printed('trees', 'rm', 'old');
 });
 
-it('names trees that are there, removes names, and brings them along with the metadata', async () => {
+it('sets and removes names, and includes them in a metadata export', async () => {
   await printed('trees', 'set', 'kept', 'docs@1', '--if-version', '0');
   expect((await run('trees', 'set', 'kept', 'docs', '--if-version', '0')).code).toBe(exitCodes.failed);
   const listed = await printed('trees');

@@ -17,7 +17,7 @@ const other = formatHash(digestBlob(new Uint8Array(1)).hash);
 
 let work: string;
 let server: CairnServerProcess;
-/** Commands that should ask no server are given this one, which counts who comes. */
+/** Counts connections, for commands that must not contact a server. */
 let unasked: CuttingProxy;
 
 beforeAll(async () => {
@@ -39,7 +39,7 @@ afterAll(async () => {
 const run = (args: readonly string[], { asks = false, input }: { asks?: boolean; input?: Uint8Array } = {}) =>
   runCairn(args, { server: asks ? server.url : unasked.url, cwd: work, ...(input && { input }) });
 
-it('tells whether a file has a digest', async () => {
+it('checks a file against a digest', async () => {
   expect(await run(['verify', 'file', name])).toMatchObject({
     code: exitCodes.ok,
     stdout: '',
@@ -54,7 +54,7 @@ it('tells whether a file has a digest', async () => {
   expect((await run(['verify', 'no-file', name])).code).toBe(exitCodes.failed);
 });
 
-it('still compares with a directory that is called like a digest', async () => {
+it('still treats a directory named like a digest as a directory', async () => {
   const directory = hashHex(digestBlob(bytes).hash);
   await mkdir(join(work, directory));
   const synced = await run(['sync', directory], { asks: true });
@@ -66,7 +66,7 @@ it.each([
   { range: '1000000:77', want: [1_000_000, 1_000_077] },
   { range: '2499999', want: [2_499_999, 2_500_000] },
   { range: undefined, want: [0, 2_500_000] },
-])('opens a slice of $range without a server', async ({ range, want }) => {
+])('decodes a slice of $range without a server', async ({ range, want }) => {
   const options = range === undefined ? [] : ['--range', range];
   expect(await run(['slice', name, ...options, '-o', 'slice'], { asks: true })).toMatchObject({ code: 0, stderr: '' });
   const opened = await run(['verify', 'slice', name, '--slice', range ?? '0']);
@@ -76,7 +76,7 @@ it.each([
   expect(printed.equals(await readFile(join(work, 'slice')))).toBe(true);
 });
 
-it('refuses a slice that was changed, of another range, or of another blob, and writes no file', async () => {
+it('rejects a slice that is modified, or of another range or blob, and writes no file', async () => {
   const { bytes: slice } = await run(['slice', name, '--range', '500000:100000'], { asks: true });
   const changed = Buffer.from(slice);
   changed[changed.length - 1]! ^= 1;

@@ -53,21 +53,21 @@ export function addBackupCommand(program: Command): void {
       if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
         throw new CairnError(
           'invalid_argument',
-          'give one of --list, --contents and --check, and --at only with --contents',
+          '--list, --contents and --check are mutually exclusive, and --at requires --contents',
         );
       }
       const keepsAll = [keepLast, keepDaily, keepWeekly, keepMonthly].every((kept) => kept === undefined);
       const rule = keepsAll ? undefined : keepRuleOf(flags);
-      if (check) await checkPlace(context, place);
-      else if (contents) await withPlace(place, false, (opened) => showContents(context, opened, at));
+      if (check) await checkRepository(context, place);
+      else if (contents) await withRepository(place, false, (opened) => showContents(context, opened, at));
       else if (list) {
-        await withPlace(place, false, async (opened) => {
+        await withRepository(place, false, async (opened) => {
           for await (const each of opened.list()) show(context, each);
         });
       } else {
         const isTrusted = rule === undefined || (await mayPrune(context));
         const isCurrent = isTrusted && (await isServerCurrent(context, place, flags.acceptRollback === true));
-        await backUpWithRoom(context, place, isCurrent ? rule : undefined);
+        await backUpMakingSpace(context, place, isCurrent ? rule : undefined);
       }
     }),
   );
@@ -82,7 +82,11 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
     const code = errorCode(cause);
     if (code === 'unimplemented') return true;
     if (code !== 'failed_precondition' && code !== 'corrupt') throw cause;
-    fail(new CairnError(code, `no backup is pruned because of a problem on the server: ${(cause as Error).message}`, { cause }));
+    fail(
+      new CairnError(code, `no backup is pruned because of a problem on the server: ${(cause as Error).message}`, {
+        cause,
+      }),
+    );
     return false;
   }
 }
@@ -94,7 +98,7 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
 async function isServerCurrent({ client, fail }: CommandContext, place: string, isAccepted: boolean): Promise<boolean> {
   const { countBackup } = await import('../../backup/backup-count.js');
   const server = await client.metadata();
-  const newer = await withPlace(place, true, async (opened) => {
+  const newer = await withRepository(place, true, async (opened) => {
     const [found, marked] = [await countBackup(server, opened), await opened.newerBackup()];
     const version = isAccepted ? undefined : (marked ?? found);
     if (version !== marked) await opened.markNewer(version);
@@ -109,18 +113,21 @@ async function isServerCurrent({ client, fail }: CommandContext, place: string, 
 }
 
 /** If the repository is full, deletes orphans of failed runs and retries, then prunes ahead of time and retries. */
-async function backUpWithRoom(context: CommandContext, place: string, rule: KeepRule | undefined): Promise<void> {
+async function backUpMakingSpace(context: CommandContext, place: string, rule: KeepRule | undefined): Promise<void> {
   const remedies = [
-    { note: 'deleted the orphaned data of failed backups', apply: (opened: BackupRepository) => opened.deleteOrphans() },
     {
-      note: 'pruned old backups before taking the new one',
+      message: 'deleted the orphaned data of failed backups',
+      apply: (opened: BackupRepository) => opened.deleteOrphans(),
+    },
+    {
+      message: 'pruned old backups before taking the new one',
       apply: async (opened: BackupRepository) => (rule === undefined ? 0 : opened.makeSpace(rule)),
     },
   ];
   let applied: string | undefined;
   for (;;) {
     try {
-      await withPlace(place, true, async (opened) => {
+      await withRepository(place, true, async (opened) => {
         show(context, await backUp(context, opened));
         if (rule !== undefined) await opened.prune(rule);
         await opened.finish();
@@ -129,10 +136,10 @@ async function backUpWithRoom(context: CommandContext, place: string, rule: Keep
       return;
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
-      const hasSpace = await withPlace(place, true, async (opened) => {
+      const hasSpace = await withRepository(place, true, async (opened) => {
         for (let remedy = remedies.shift(); remedy !== undefined; remedy = remedies.shift()) {
           if ((await remedy.apply(opened)) === 0) continue;
-          applied = remedy.note;
+          applied = remedy.message;
           return true;
         }
         await opened.deleteOrphans();
@@ -145,9 +152,12 @@ async function backUpWithRoom(context: CommandContext, place: string, rule: Keep
   }
 }
 
-async function checkPlace({ signal, startProgress, fail, output, json }: CommandContext, place: string): Promise<void> {
+async function checkRepository(
+  { signal, startProgress, fail, output, json }: CommandContext,
+  place: string,
+): Promise<void> {
   const progress = startProgress('checking');
-  const { damaged, errors, usage } = await withPlace(place, false, async (opened) => {
+  const { damaged, errors, usage } = await withRepository(place, false, async (opened) => {
     await opened.find();
     return { usage: await opened.store.usage(), ...(await opened.check(signal, progress)) };
   }).finally(() => progress.stop());
@@ -158,7 +168,7 @@ async function checkPlace({ signal, startProgress, fail, output, json }: Command
   if (damaged.length === 0 || !place.startsWith('s3://')) return;
   // A bucket opened read-only cannot record damage, so reopen it for writing: the next backup repairs what is recorded.
   const { verifyBlobs } = await import('../../backup/verify-blobs.js');
-  await withPlace(place, true, ({ store }) => verifyBlobs({ store, signal }, damaged));
+  await withRepository(place, true, ({ store }) => verifyBlobs({ store, signal }, damaged));
 }
 
 async function showContents(
@@ -178,7 +188,7 @@ async function showContents(
 }
 
 /** `isWritten`: see `openRepository`. */
-export async function withPlace<T>(
+export async function withRepository<T>(
   place: string,
   isWritten: boolean,
   work: (opened: BackupRepository) => Promise<T>,
@@ -210,7 +220,8 @@ async function backUp({ client, clock, signal, startProgress, fail, note }: Comm
     // Blobs missing from the new backup were already reported as losses. These exist but are unreadable.
     const stats = await place.store.stat(left.map(({ hash }) => hash));
     const unreadable = left.filter((_, index) => stats[index] !== undefined).map(({ hash }) => formatHash(hash));
-    if (unreadable.length > 0) fail(new CairnError('corrupt', `cannot read from the repository: ${someOf(unreadable)}`));
+    if (unreadable.length > 0)
+      fail(new CairnError('corrupt', `cannot read from the repository: ${someOf(unreadable)}`));
     else if (left.length > 0)
       note(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
     return taken;

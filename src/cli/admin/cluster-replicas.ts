@@ -24,14 +24,17 @@ import type { CommandContext } from '../command/command-context.js';
 import { blobsOf } from '../command/digest-argument.js';
 import { count, formatBytes } from '../terminal/format.js';
 
-interface Copies {
+interface PlacementView {
   readonly kv: KvStore;
   readonly deps: LostPartitionsDeps;
   readonly nodes: Nodes;
   readonly rows: FollowedRows;
 }
 
-async function withCopies({ client, clock }: CommandContext, work: (copies: Copies) => Promise<void>): Promise<void> {
+async function withPlacement(
+  { client, clock }: CommandContext,
+  work: (view: PlacementView) => Promise<void>,
+): Promise<void> {
   const kv = await client.metadata();
   const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: () => {} });
   const nodes = new Nodes({ kv, rows, clock, random: systemRandom });
@@ -48,7 +51,7 @@ async function withCopies({ client, clock }: CommandContext, work: (copies: Copi
 /** Reports the progress of a drain. With `wait`, returns once the node is empty and fails if the drain is blocked. */
 export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
   const { clock, signal, note } = context;
-  await withCopies(context, async ({ deps: { map }, nodes, rows }) => {
+  await withPlacement(context, async ({ deps: { map }, nodes, rows }) => {
     for (let told: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
       refuseWhenCanceled(signal);
       const node = nodes.find(nodeId);
@@ -77,8 +80,8 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
 
 /** Throws `failed_precondition` if the node is online or may hold the last replica of a blob. */
 export async function forgetNode(context: CommandContext, nodeId: string): Promise<void> {
-  await withCopies(context, async (copies) => {
-    const { deps, nodes } = copies;
+  await withPlacement(context, async (view) => {
+    const { deps, nodes } = view;
     refuseOnline(nodes, nodeId);
     const isKnown = (name: string) => nodes.find(name) !== undefined;
     const lostWithout = lostGroups(deps, (name) => name !== nodeId && isKnown(name));
@@ -89,7 +92,7 @@ export async function forgetNode(context: CommandContext, nodeId: string): Promi
       );
     }
     await (await context.client.cluster()).forget(nodeId);
-    warnOfFewerReplicas(context, copies, nodeId);
+    warnOfFewerReplicas(context, view, nodeId);
   });
 }
 
@@ -101,7 +104,11 @@ function refuseOnline(nodes: Nodes, nodeId: string): void {
 }
 
 /** Warns if too few nodes are left to take over the replicas of the one that was removed. */
-function warnOfFewerReplicas({ clock, note }: CommandContext, { deps, nodes, rows }: Copies, removed: string): void {
+function warnOfFewerReplicas(
+  { clock, note }: CommandContext,
+  { deps, nodes, rows }: PlacementView,
+  removed: string,
+): void {
   const wanted = settingsIn(rows)?.replicas;
   if (wanted === undefined || deps.map.placementRevision === 0) return;
   const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
@@ -112,8 +119,8 @@ function warnOfFewerReplicas({ clock, note }: CommandContext, { deps, nodes, row
 
 /** Idempotent. Throws `failed_precondition` if the node is online. */
 export async function replaceNode(context: CommandContext, nodeId: string): Promise<void> {
-  await withCopies(context, async (copies) => {
-    const { kv, deps, nodes } = copies;
+  await withPlacement(context, async (view) => {
+    const { kv, deps, nodes } = view;
     refuseOnline(nodes, nodeId);
     const members = await context.client.members();
     await untilCommitted(deps, async () => {
@@ -130,12 +137,12 @@ export async function replaceNode(context: CommandContext, nodeId: string): Prom
     });
     await loseStore(kv, nodeId);
     await nodes.remove(nodeId);
-    warnOfFewerReplicas(context, copies, nodeId);
+    warnOfFewerReplicas(context, view, nodeId);
   });
 }
 
 /** Reports each blob without an intact replica as a failure. */
-export async function mendBlobs(context: CommandContext, digests: readonly string[]): Promise<void> {
+export async function repairBlobs(context: CommandContext, digests: readonly string[]): Promise<void> {
   const { connection, signal, output, json } = context;
   const blobs = await blobsOf(context, digests, (error, fields) => context.fail(error, fields));
   const client = new FileClient({ addresses: connection.urls, ...connection.options });
@@ -161,11 +168,11 @@ export async function mendBlobs(context: CommandContext, digests: readonly strin
 /** Without `yes`, changes nothing and throws an error that estimates the loss. */
 export async function acceptLosses(context: CommandContext, yes: boolean): Promise<void> {
   const { output, json, clock } = context;
-  await withCopies(context, async ({ deps, nodes }) => {
+  await withPlacement(context, async ({ deps, nodes }) => {
     const isKnown = (nodeId: string) => nodes.find(nodeId) !== undefined;
     const lost = lostGroups(deps, isKnown).length;
     const { groups } = deps.map.placement;
-    const each = await meanGroup(context, deps);
+    const each = await meanPartition(context, deps);
     const [blobs, bytes] = [Math.round(lost * each.blobs), Math.round(lost * each.bytes)];
     const loss = `${lost} of ${groups.length} partitions, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
     if (lost > 0 && !yes) {
@@ -174,12 +181,15 @@ export async function acceptLosses(context: CommandContext, yes: boolean): Promi
     }
     await acceptLoss(deps, isKnown, dataNodes(nodes.list(), clock.now()));
     if (json) output.line(JSON.stringify({ groups: groups.length, lostGroups: lost, blobs, bytes }));
-    else output.line(lost === 0 ? 'no data is permanently lost' : `accepted the loss of blobs without a replica in ${loss}`);
+    else
+      output.line(
+        lost === 0 ? 'no data is permanently lost' : `accepted the loss of blobs without a replica in ${loss}`,
+      );
   });
 }
 
 /** Estimates the mean size of a partition from the usage of the online nodes. */
-async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostPartitionsDeps, 'map'>) {
+async function meanPartition({ client, signal }: CommandContext, { map }: Pick<LostPartitionsDeps, 'map'>) {
   const nodes = (await (await client.cluster()).nodes({}, signal)).filter(({ isOnline }) => isOnline);
   const names = new Set(nodes.map(({ nodeId }) => nodeId));
   const kept = map.placement.groups.flatMap(({ replicas }) => replicas).filter((nodeId) => names.has(nodeId)).length;

@@ -72,7 +72,7 @@ export function addClusterCommand(program: Command): void {
         if (wait && state === 'off') throw new CairnError('invalid_argument', '--wait requires the state "on"');
         const cluster = await context.client.cluster();
         showNode(context, await cluster.order(node, state === 'on' ? 'draining' : 'online'));
-        if (state === 'on') await (await copies()).reportDrain(context, node, wait);
+        if (state === 'on') await (await replicaCommands()).reportDrain(context, node, wait);
       }),
     );
   add('forget', {
@@ -82,7 +82,7 @@ export function addClusterCommand(program: Command): void {
   })
     .argument('<node>', nodeHelp)
     .action((node: string, _: object, command: Command) =>
-      runCommand(command, async (context) => (await copies()).forgetNode(context, node)),
+      runCommand(command, async (context) => (await replicaCommands()).forgetNode(context, node)),
     );
   add('replace', {
     summary: 'declare a node or its disk permanently lost',
@@ -93,7 +93,7 @@ export function addClusterCommand(program: Command): void {
   })
     .argument('<node>', nodeHelp)
     .action((node: string, _: object, command: Command) =>
-      runCommand(command, async (context) => (await copies()).replaceNode(context, node)),
+      runCommand(command, async (context) => (await replicaCommands()).replaceNode(context, node)),
     );
   cluster.commandsGroup('Replica commands:');
   add('accept-loss', {
@@ -105,7 +105,7 @@ export function addClusterCommand(program: Command): void {
   })
     .option('--yes', 'confirm that none of the lost nodes will return')
     .action(({ yes = false }: { yes?: boolean }, command: Command) =>
-      runCommand(command, async (context) => (await copies()).acceptLosses(context, yes)),
+      runCommand(command, async (context) => (await replicaCommands()).acceptLosses(context, yes)),
     );
   add('repair', {
     summary: 'recreate missing and damaged replicas of blobs',
@@ -114,7 +114,7 @@ export function addClusterCommand(program: Command): void {
     .alias('mend')
     .argument('<digest...>', digestHelp)
     .action((digests: string[], _: object, command: Command) =>
-      runCommand(command, async (context) => (await copies()).mendBlobs(context, digests)),
+      runCommand(command, async (context) => (await replicaCommands()).repairBlobs(context, digests)),
     );
   add('locate', {
     summary: 'show which nodes hold the replicas of blobs',
@@ -197,7 +197,7 @@ export function addClusterCommand(program: Command): void {
 }
 
 /** Loaded lazily, because it pulls in the server's placement code. */
-const copies = () => import('./cluster-replicas.js');
+const replicaCommands = () => import('./cluster-replicas.js');
 
 function showNode({ output, json }: CommandContext, node: ServerNode): void {
   const { nodeId, status, address, roles, zone, isOnline, heartbeat } = node;

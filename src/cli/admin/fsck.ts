@@ -42,13 +42,13 @@ async function runFsck(flags: FsckFlags, config: ServerConfig | undefined): Prom
   const { data, repair = false, cutMetadata = false, json = false } = flags;
   const output = new Output(standardOutput(), () => process.exit(exitCodes.outputClosed));
   const progress = startProgress('checking', { clock: systemClock, output, stream: process.stderr });
-  let [wrong, mended] = [0, 0];
+  let [wrong, repaired] = [0, 0];
   const onFinding = ({ isDerived, ...finding }: Finding) => {
-    const isMended = repair && isDerived === true;
+    const isRepaired = repair && isDerived === true;
     wrong++;
-    if (isMended) mended++;
+    if (isRepaired) repaired++;
     const { where, what, advice } = finding;
-    output.line(json ? JSON.stringify(finding) : `${where}: ${what}; ${isMended ? 'rebuilt' : advice}`);
+    output.line(json ? JSON.stringify(finding) : `${where}: ${what}; ${isRepaired ? 'rebuilt' : advice}`);
   };
   try {
     const { fsck } = await loadServer(() => import('../../server/offline/fsck/fsck.js'));
@@ -57,14 +57,14 @@ async function runFsck(flags: FsckFlags, config: ServerConfig | undefined): Prom
     const { blobs, bytes } = await (config === undefined ? fsck(options) : fsckBucket(config, options));
     progress.stop();
     const found = wrong === 0 ? 'all is well' : `${count(wrong, 'problem', 'problems')} found`;
-    const left = mended === 0 ? '' : `, of which ${mended} ${mended === 1 ? 'was' : 'were'} repaired`;
+    const left = repaired === 0 ? '' : `, of which ${repaired} ${repaired === 1 ? 'was' : 'were'} repaired`;
     output.line(
       json
-        ? JSON.stringify({ blobs, bytes, wrong, mended })
+        ? JSON.stringify({ blobs, bytes, wrong, mended: repaired })
         : `${count(blobs, 'blob', 'blobs')}, ${formatBytes(bytes)}: ${found}${left}`,
     );
     await output.flush();
-    process.exitCode = wrong > mended ? exitCodes.unwell : exitCodes.ok;
+    process.exitCode = wrong > repaired ? exitCodes.unwell : exitCodes.ok;
   } catch (error) {
     progress.stop();
     if (!(error instanceof CairnError)) throw error;

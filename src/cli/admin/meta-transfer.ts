@@ -50,7 +50,11 @@ export interface ImportSummary {
  * validates the whole file (`invalid_argument`) before anything is written.
  */
 export async function importFile(kv: KvStore, path: string, signal: AbortSignal): Promise<ImportSummary> {
-  if (path === '-') throw new CairnError('invalid_argument', 'cannot import from standard input, because the export is read twice: pass a file name');
+  if (path === '-')
+    throw new CairnError(
+      'invalid_argument',
+      'cannot import from standard input, because the export is read twice: pass a file name',
+    );
   for await (const _pair of readPairs(path)) refuseWhenAborted(signal);
   await refuseInnerCluster(kv);
   const summary: ImportSummary = { put: 0, deleted: 0 };
@@ -146,8 +150,7 @@ async function* readPairs(path: string): AsyncGenerator<Pair> {
     }
     count += 1;
   }
-  if (!isWhole)
-    throw new CairnError('invalid_argument', `${input.name} is truncated: the end marker is missing`);
+  if (!isWhole) throw new CairnError('invalid_argument', `${input.name} is truncated: the end marker is missing`);
 }
 
 /** Yields the keys in order. Pages are read at different revisions, so concurrent changes may be missed. */

@@ -201,18 +201,18 @@ async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from:
   const { signal, clock, note } = context;
   const present = (await kv.status()).revision;
   let next = from === undefined ? present + 1 : parseCount(from, 'the revision');
-  for (let isHeard = true; ; await sleep(clock, limits.kvRetryMilliseconds.most, signal)) {
+  for (let isConnected = true; ; await sleep(clock, limits.kvRetryMilliseconds.most, signal)) {
     try {
       const options = { from: next, signal, endsWhenCutOff: true, tellsProgress: true };
       for await (const batch of kv.watch(keys, options)) {
-        isHeard = true;
+        isConnected = true;
         if (batch.events.length > 0) await showBatch(batch, context);
         next = batch.revision + 1;
       }
     } catch (error) {
       if (signal.aborted || !['unavailable', 'timeout'].includes(errorCode(error))) throw error;
-      if (isHeard) note(`watch interrupted; changes will be printed once it resumes: ${(error as Error).message}`);
-      isHeard = false;
+      if (isConnected) note(`watch interrupted; changes will be printed once it resumes: ${(error as Error).message}`);
+      isConnected = false;
     }
   }
 }
@@ -271,7 +271,8 @@ async function readAll(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   let bytes = 0;
   for await (const piece of input) {
     bytes += piece.length;
-    if (bytes > limits.kvInputBytesMax) throw new CairnError('too_large', 'the value exceeds the transaction size limit');
+    if (bytes > limits.kvInputBytesMax)
+      throw new CairnError('too_large', 'the value exceeds the transaction size limit');
     pieces.push(piece);
   }
   return Buffer.concat(pieces);

@@ -29,12 +29,12 @@ export async function moveBlobs(
       if (error !== undefined) throw error;
     },
   };
-  const kept = await copyBlobs({ ...copy, collectable: undefined }, keptBlobs(from, signal));
+  const kept = await copyBlobs({ ...copy, collectable: undefined }, standaloneBlobsOf(from, signal));
   const collectable = await copyBlobs({ ...copy, collectable: true }, from.list({ partsOnly: true, signal }));
   return { blobs: kept.blobs + collectable.blobs, bytes: kept.bytes + collectable.bytes };
 }
 
-export async function* keptBlobs(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {
+export async function* standaloneBlobsOf(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {
   for await (const page of pagesOf(client.list({ signal }))) {
     const stats = await client.stat(page.map(hashOf), { withoutParts: true, signal });
     yield* page.filter((_, index) => stats[index] !== undefined);
@@ -42,7 +42,7 @@ export async function* keptBlobs(client: CairnClient, signal: AbortSignal): Asyn
 }
 
 /** Copies the key records: cache keys of build tools and SHA-256 aliases. */
-export async function moveNotes(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
+export async function moveKeyRecords(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
   const [source, target] = await Promise.all([from.retention(), to.retention()]);
   for await (const page of pagesOf(source.notes({ signal }))) {
     await target.writeNotes(page, { signal }).catch((cause: unknown) => {
@@ -64,13 +64,16 @@ export async function findUnmoved(from: CairnClient, to: CairnClient, signal: Ab
 }
 
 /** Returns the number of blobs checked. Throws `failed_precondition` if the destination lacks one. */
-export async function checkCopies(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<number> {
+export async function checkCopied(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<number> {
   let count = 0;
   for await (const page of pagesOf(from.list({ signal }))) {
     const there = await to.stat(page.map(hashOf), { signal });
     const lacking = page.find(({ size }, index) => there[index]?.size !== size);
     if (lacking !== undefined) {
-      throw new CairnError('failed_precondition', `${formatHash(lacking.hash)} is missing on the destination: run the move again`);
+      throw new CairnError(
+        'failed_precondition',
+        `${formatHash(lacking.hash)} is missing on the destination: run the move again`,
+      );
     }
     count += page.length;
   }

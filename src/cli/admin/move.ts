@@ -15,7 +15,7 @@ import { connection } from '../command/connection.js';
 import { viewOf } from '../server-view.js';
 import { count, formatBytes } from '../terminal/format.js';
 import { copyNames, hasOwnNames } from './meta-transfer.js';
-import { checkCopies, findUnmoved, moveBlobs, moveNotes } from './move-blobs.js';
+import { checkCopied, findUnmoved, moveBlobs, moveKeyRecords } from './move-blobs.js';
 
 interface MoveFlags {
   readonly toToken?: string;
@@ -60,16 +60,16 @@ async function move(context: CommandContext, server: string, flags: MoveFlags): 
     const release = await (await to.retention()).holdParts({ signal });
     // The second pass copies only what was written during the first.
     let copied = sum(await copy(context, to), await copy(context, to));
-    await moveNotes(client, to, signal);
+    await moveKeyRecords(client, to, signal);
     // A client may have written to the destination in the meantime.
     await refuseOwnNames();
     await withoutWrites(context, async () => {
       copied = sum(copied, await copy(context, to));
-      await moveNotes(client, to, signal);
+      await moveKeyRecords(client, to, signal);
       let changed = 0;
       // Names can still change in maintenance mode, so repeat until a pass finds no difference.
       for (let more = 1; more > 0; changed += more) more = await copyNames(names, newNames, signal);
-      const checked = await checkCopies(client, to, signal);
+      const checked = await checkCopied(client, to, signal);
       const leftOut = await findMissing(context, to, withoutAccounts);
       release();
       for (const error of leftOut) context.fail(error);
@@ -92,7 +92,8 @@ async function findMissing({ client, signal }: CommandContext, to: CairnClient, 
     ? []
     : await findLeftOut(dataKinds, await viewOf(client, signal), await viewOf(to, signal));
   const damaged = (await findUnmoved(client, to, signal)).map(({ hash }) => formatHash(hash));
-  if (damaged.length > 0) errors.push(new CairnError('corrupt', `not moved, because damaged on the source: ${someOf(damaged)}`));
+  if (damaged.length > 0)
+    errors.push(new CairnError('corrupt', `not moved, because damaged on the source: ${someOf(damaged)}`));
   return errors;
 }
 

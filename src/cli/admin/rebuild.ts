@@ -75,9 +75,7 @@ function describe({ blobs, bytes, found, foundBytes, lost, isTrusted }: RebuiltB
   ];
   if (lost > 0) lines.push(`${count(lost, 'blob', 'blobs')} listed in the metadata no longer in the bucket`);
   if (!isTrusted) {
-    lines.push(
-      'garbage collection is paused: check that no names are missing, then run "cairn gc --trust-metadata"',
-    );
+    lines.push('garbage collection is paused: check that no names are missing, then run "cairn gc --trust-metadata"');
   }
   return `${lines.join('\n')}\n`;
 }

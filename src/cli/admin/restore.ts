@@ -13,7 +13,7 @@ import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
 import { viewOf } from '../server-view.js';
 import { formatPath } from '../terminal/format.js';
-import { atHelp, repositoryHelp, withPlace } from './backup.js';
+import { atHelp, repositoryHelp, withRepository } from './backup.js';
 
 interface RestoreFlags {
   readonly data?: string;
@@ -43,7 +43,7 @@ export function addRestoreCommand(program: Command): void {
           throw new CairnError('invalid_argument', 'single items are restored into a running server: omit --data');
         }
         const { BackupSnapshot } = await import('../../backup/snapshot.js');
-        await withPlace(place, false, async (opened) => {
+        await withRepository(place, false, async (opened) => {
           const moment = await BackupSnapshot.open(opened.store, await opened.find(at));
           if (names.length > 0) await restoreNames(context, opened, moment, names);
           else if (data !== undefined)
@@ -98,14 +98,14 @@ async function intoServer<T>(
 ): Promise<T> {
   const { RemoteStore } = await import('../../client/remote-store.js');
   const retention = await client.retention();
-  let takesNotes = true;
+  let takesKeyRecords = true;
   const write = async (keyRecords: readonly KeyRecord[]) => {
     const named = keyRecords.map(({ key, bytes }) => ({ key, value: bytes }));
     try {
-      if (takesNotes) await retention.writeNotes(named, { signal });
+      if (takesKeyRecords) await retention.writeNotes(named, { signal });
     } catch (cause) {
       if (errorCode(cause) !== 'unimplemented') throw cause;
-      takesNotes = false;
+      takesKeyRecords = false;
       const message = 'git-lfs objects and cache keys were skipped: upgrade the server and restore again';
       fail(new CairnError('unimplemented', message, { cause }));
     }
@@ -195,10 +195,7 @@ async function restoreOther(
     selection !== undefined &&
     intoServer(context, (to) => restoreItem({ moment, kinds, from, to, signal, progress, isNeeded }, selection));
   if (!(await restore().finally(() => progress.stop()))) {
-    throw new CairnError(
-      'not_found',
-      'not found in the backup: \`cairn backup REPOSITORY --contents\` lists its items',
-    );
+    throw new CairnError('not_found', 'not found in the backup: `cairn backup REPOSITORY --contents` lists its items');
   }
   output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
 }

@@ -52,7 +52,9 @@ export function addTokenCommand(program: Command): void {
           note(`token ${made.id}`);
           if (made.parentId !== undefined) {
             const latest = made.expiresAt === undefined ? '' : `, at the latest on ${formatTime(made.expiresAt)}`;
-            note(`it expires with the login or token that created it${latest}; pass --user to create an independent token`);
+            note(
+              `it expires with the login or token that created it${latest}; pass --user to create an independent token`,
+            );
           }
         }
       }),

@@ -78,14 +78,14 @@ export function addUserCommand(program: Command): void {
     .action((name: string | undefined, _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { client }) => {
         const { user, data, cert } = command.optsWithGlobals<AccountFlags & ConnectionFlags>();
-        const asksServer = user === undefined && data === undefined && cert === undefined;
-        const own = asksServer ? (await (await client.accounts()).self()).account?.name || undefined : user;
+        const usesSavedLogin = user === undefined && data === undefined && cert === undefined;
+        const own = usesSavedLogin ? (await (await client.accounts()).self()).account?.name || undefined : user;
         const isOwn = name === undefined || name === own;
         const oldPassword = isOwn && own !== undefined ? await readOwnPassword(own) : undefined;
         const password = await readNewPassword(name ?? own ?? 'your account');
         await admin.setPassword(name, password, oldPassword).catch((cause: unknown) => {
           // The saved login was just accepted, so the old password must be what was rejected.
-          if (!asksServer || oldPassword === undefined || errorCode(cause) !== 'unauthenticated') throw cause;
+          if (!usesSavedLogin || oldPassword === undefined || errorCode(cause) !== 'unauthenticated') throw cause;
           const subject = { kind: 'parameter', id: 'old_password' } as const;
           throw new CairnError('unauthenticated', 'the old password is wrong', { cause, subject });
         });

@@ -23,7 +23,7 @@ import { type Compared, compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';
 import { EntryWorkers } from './entry-workers.js';
 import { changeAttributes, isTemporaryName, placeSymlink, removeTemporary, temporaryName } from './place-entry.js';
-import { SparedEntries } from './preserved-entries.js';
+import { PreservedEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
 
@@ -61,7 +61,7 @@ export async function checkoutInto(
   const root = openRoot(path, flags);
   const directory = root === undefined ? resolve(path) : realpathSync(path);
   const onWarning = (message: string) => context.note(`warning: ${message}`);
-  const spared = new SparedEntries(
+  const preserved = new PreservedEntries(
     [excludes, flags.deleteExcluded ? undefined : readSavedExcludes(directory)],
     flags.dryRun === true,
   );
@@ -73,7 +73,7 @@ export async function checkoutInto(
   }
   const items = excludes === undefined ? () => reader.items() : filtered;
   const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
-  const checkout = new Checkout({ context, root, concurrency, flags, reader, items, spared, record });
+  const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record });
   try {
     await checkout.run();
     return checkout.sum;
@@ -92,7 +92,7 @@ interface CheckoutDeps {
   readonly reader: TreeReader;
   /** The items of the tree that are not excluded. */
   readonly items: (onExcluded: (item: TreeItem) => void) => AsyncIterable<TreeItem>;
-  readonly spared: SparedEntries;
+  readonly preserved: PreservedEntries;
   readonly record: CheckoutRecord;
 }
 
@@ -153,9 +153,9 @@ class Checkout {
       },
       fail: (path, error) => context.fail(error, { path }),
     });
-    for await (const bundle of compare(steps, this.#workers, context.signal)) {
-      const verdicts = await this.#judge(bundle);
-      for (const step of bundle) {
+    for await (const batch of compare(steps, this.#workers, context.signal)) {
+      const verdicts = await this.#judge(batch);
+      for (const step of batch) {
         if (step === 'pause') await this.#writer.flush();
         else if ('extra' in step) await this.#settleExtra(step.extra);
         else await this.#settle(step.place, step.found, verdicts.get(step.place));
@@ -163,12 +163,12 @@ class Checkout {
     }
     await this.#writer.flush();
     if (!flags.dryRun) await record.finish(this.#kept);
-    this.#tellKept();
+    this.#reportKept();
   }
 
   /** Decides for each conflicting entry whether it may be replaced. */
-  async #judge(bundle: readonly Compared[]): Promise<ReadonlyMap<Place, Verdict>> {
-    const places = bundle.flatMap((step) => {
+  async #judge(batch: readonly Compared[]): Promise<ReadonlyMap<Place, Verdict>> {
+    const places = batch.flatMap((step) => {
       if (step === 'pause' || 'extra' in step || step.place.item.kind === 'directory') return [];
       const { place, found } = step;
       const isSame = !('failure' in found) && found.every((difference) => difference === 'mode');
@@ -179,16 +179,16 @@ class Checkout {
       return { item, found: { directory: directory!, name, path: item.path, kind: existing! } };
     });
     const verdicts = await this.#guard.judge(entries);
-    return new Map(places.map((place, i) => [place, this.#unlessSpared(entries[i]!.found, verdicts[i]!)]));
+    return new Map(places.map((place, i) => [place, this.#unlessPreserved(entries[i]!.found, verdicts[i]!)]));
   }
 
-  #unlessSpared(found: Extra, verdict: Verdict): Verdict {
+  #unlessPreserved(found: Extra, verdict: Verdict): Verdict {
     try {
-      if (!this.deps.spared.isAtOrBelow(found)) return verdict;
+      if (!this.deps.preserved.isAtOrBelow(found)) return verdict;
     } catch {
       // An unreadable directory may contain excluded entries.
     }
-    return { mayGo: false, stamp: undefined, isExcluded: true };
+    return { mayReplace: false, stamp: undefined, isExcluded: true };
   }
 
   /** Waits for writes in flight, so that no temporary file is left behind. */
@@ -209,12 +209,12 @@ class Checkout {
       if (existing === 'directory') return dryRun ? parent.openChild(name) : parent.openChildByForce(name);
       if (existing !== undefined) {
         const found = { directory: parent, name, path, kind: existing };
-        const verdict = this.#unlessSpared(found, (await this.#guard.judge([{ found, item: undefined }]))[0]!);
-        if (!verdict.mayGo) {
+        const verdict = this.#unlessPreserved(found, (await this.#guard.judge([{ found, item: undefined }]))[0]!);
+        if (!verdict.mayReplace) {
           this.#keep(path, verdict);
           return undefined;
         }
-        if (dryRun) this.#tell('replace', path);
+        if (dryRun) this.#printAction('replace', path);
       }
       if (dryRun) return undefined;
       await this.deps.record.begin();
@@ -242,12 +242,12 @@ class Checkout {
     } else if (differences.length === 0) {
       this.sum.unchanged++;
       if (item.kind === 'file') this.#progress.advance(item.digest.size);
-    } else if (verdict?.mayGo === false) {
+    } else if (verdict?.mayReplace === false) {
       this.#keep(item.path, verdict);
     } else if (dryRun) {
       // `#enter` has already printed a directory that replaces another entry.
       if (item.kind !== 'directory' || existing === undefined) {
-        this.#tell(attribute ?? (existing === undefined ? 'write' : 'replace'), item.path);
+        this.#printAction(attribute ?? (existing === undefined ? 'write' : 'replace'), item.path);
       }
       if (attribute === undefined) this.#wrote(item);
       else this.sum[`${attribute}sChanged`]++;
@@ -283,29 +283,29 @@ class Checkout {
 
   async #settleExtra(extra: Extra): Promise<void> {
     const { directory, name, path, kind } = extra;
-    const { spared } = this.deps;
+    const { preserved } = this.deps;
     const { dryRun, delete: removes = false } = this.deps.flags;
-    const isLeftover = typeof name === 'string' && isTemporaryName(name) && kind !== 'directory';
+    const isStaleTemporary = typeof name === 'string' && isTemporaryName(name) && kind !== 'directory';
     try {
-      if (removes && !isLeftover && spared.isAtOrBelow(extra)) {
+      if (removes && !isStaleTemporary && preserved.isAtOrBelow(extra)) {
         this.#kept.add(path);
-        if (spared.has(extra)) this.sum.excluded++;
+        if (preserved.has(extra)) this.sum.excluded++;
         else
-          for (const child of spared.childrenOf(extra))
+          for (const child of preserved.childrenOf(extra))
             await this.#settleExtra({ ...child, directory: child.directory.retain() });
         return;
       }
       if (dryRun) {
-        if (removes && !isLeftover) this.#tell('remove', path);
-      } else if (isLeftover || removes) {
+        if (removes && !isStaleTemporary) this.#printAction('remove', path);
+      } else if (isStaleTemporary || removes) {
         await this.deps.record.begin();
         directory.makeWritable();
         directory.remove(name);
       }
-      if (!isLeftover) this.sum[removes ? 'removed' : 'extra']++;
+      if (!isStaleTemporary) this.sum[removes ? 'removed' : 'extra']++;
       if (!removes) this.#kept.add(path);
     } catch (error) {
-      if (!isLeftover) this.sum.extra++;
+      if (!isStaleTemporary) this.sum.extra++;
       this.#reject(path, error);
     } finally {
       directory.release();
@@ -330,12 +330,12 @@ class Checkout {
     this.deps.context.fail(new CairnError('failed_precondition', message), { path });
   }
 
-  #tellKept(): void {
+  #reportKept(): void {
     const more = this.sum.kept - limits.keptPathsShownCountMax;
     if (more > 0) this.deps.context.note(`${count(more, 'more entry was', 'more entries were')} not replaced`);
   }
 
-  #tell(action: 'write' | 'replace' | 'mode' | 'time' | 'remove', path: string): void {
+  #printAction(action: 'write' | 'replace' | 'mode' | 'time' | 'remove', path: string): void {
     const { json, output } = this.deps.context;
     output.line(json ? JSON.stringify({ action, path }) : `${action} ${formatPath(path)}`);
   }

@@ -21,7 +21,7 @@ export interface CheckoutFlags extends ExcludeFlags {
 }
 
 /** An existing entry at a path where the tree has a different one. */
-export interface InTheWay {
+export interface ConflictingEntry {
   readonly directory: SafeDirectory;
   readonly name: string;
   readonly path: string;
@@ -40,10 +40,10 @@ export class CheckoutGuard {
    * where the tree has a non-empty directory.
    */
   async judge(
-    entries: readonly { readonly found: InTheWay; readonly item: TreeItem | undefined }[],
+    entries: readonly { readonly found: ConflictingEntry; readonly item: TreeItem | undefined }[],
   ): Promise<Verdict[]> {
     const { force = false, delete: removes = false } = this.flags;
-    if (force) return entries.map(() => ({ mayGo: true, stamp: undefined }));
+    if (force) return entries.map(() => ({ mayReplace: true, stamp: undefined }));
     const present = await this.#identify(
       entries.map(({ found: { directory, name } }) => ({ directory: directory.path, name })),
     );
@@ -51,13 +51,13 @@ export class CheckoutGuard {
     for (const [i, { found, item }] of entries.entries()) {
       const { content, stamp } = present[i]!;
       const isEdited = item?.kind === 'file' && found.kind === 'file';
-      const mayGo =
+      const mayReplace =
         (removes && !isEdited) ||
         (found.kind === 'directory'
           ? await this.#isOurs(found)
           : content !== undefined &&
             ((item !== undefined && content === contentOf(item)) || (await this.record.has(found.path, content))));
-      verdicts.push({ mayGo, stamp: found.kind === 'directory' ? undefined : stamp });
+      verdicts.push({ mayReplace, stamp: found.kind === 'directory' ? undefined : stamp });
     }
     return verdicts;
   }
@@ -67,7 +67,7 @@ export class CheckoutGuard {
   }
 
   /** Whether Cairn wrote everything in a directory. True for an empty directory. */
-  async #isOurs({ directory, name, path }: InTheWay): Promise<boolean> {
+  async #isOurs({ directory, name, path }: ConflictingEntry): Promise<boolean> {
     let inside: SafeDirectory;
     try {
       inside = this.flags.dryRun ? directory.openChild(name) : directory.openChildByForce(name);
@@ -95,7 +95,7 @@ export class CheckoutGuard {
 }
 
 export interface Verdict {
-  readonly mayGo: boolean;
+  readonly mayReplace: boolean;
   readonly stamp: string | undefined;
   /** The entry is kept because of an exclude pattern. */
   readonly isExcluded?: true;

@@ -8,7 +8,7 @@ import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
-import { FileMemory, type MemoryEntry, memoryPath, writeMemory } from '../sync/file-memory.js';
+import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../sync/file-memory.js';
 
 export interface CheckoutRecordDeps {
   readonly client: CairnClient;
@@ -29,16 +29,16 @@ export function contentOf(item: TreeItem): string {
 
 export class CheckoutRecord {
   readonly #file: string;
-  readonly #before: FileMemory | undefined;
-  #earlier: readonly MemoryEntry[] = [];
+  readonly #before: StatCache | undefined;
+  #earlier: readonly StatCacheEntry[] = [];
   #known: Promise<ReadonlySet<string>> | undefined;
-  #tree: readonly MemoryEntry[] = [];
+  #tree: readonly StatCacheEntry[] = [];
   #hasBegun = false;
 
   constructor(private readonly deps: CheckoutRecordDeps) {
-    const synced = memoryPath(deps.directory);
+    const synced = statCachePath(deps.directory);
     this.#file = join(dirname(synced), '../checkout', basename(synced));
-    this.#before = FileMemory.read(this.#file, deps.directory);
+    this.#before = StatCache.read(this.#file, deps.directory);
   }
 
   async has(path: string, content: string): Promise<boolean> {
@@ -52,7 +52,7 @@ export class CheckoutRecord {
   async begin(): Promise<void> {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    const tree: MemoryEntry[] = [];
+    const tree: StatCacheEntry[] = [];
     for await (const item of this.deps.items()) tree.push({ item, stats: undefined, isReliable: false });
     this.#tree = tree;
     const now = new Set(tree.map(({ item }) => keyOf(item)));
@@ -74,9 +74,9 @@ export class CheckoutRecord {
     return new Set(entries.map(({ item }) => keyOf(item)));
   }
 
-  async #synced(): Promise<readonly MemoryEntry[]> {
+  async #synced(): Promise<readonly StatCacheEntry[]> {
     const { client, signal, directory } = this.deps;
-    const memory = FileMemory.read(memoryPath(directory), directory);
+    const memory = StatCache.read(statCachePath(directory), directory);
     if (memory?.tree === undefined) return [];
     try {
       return (await client.checkTree(memory.tree, { signal, asParts: true })).complete ? entriesOf(memory) : [];
@@ -86,9 +86,9 @@ export class CheckoutRecord {
     }
   }
 
-  #write(entries: readonly MemoryEntry[]): void {
+  #write(entries: readonly StatCacheEntry[]): void {
     try {
-      writeMemory(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
+      writeStatCache(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
     } catch (error) {
       this.deps.onWarning(`cannot record the files written here, so the next checkout may need --force: ${error}`);
     }
@@ -99,7 +99,7 @@ function keyOf(item: TreeItem): string {
   return `${item.path}\0${contentOf(item)}`;
 }
 
-function entriesOf(memory: FileMemory | undefined): readonly MemoryEntry[] {
+function entriesOf(memory: StatCache | undefined): readonly StatCacheEntry[] {
   return Array.from({ length: memory?.count ?? 0 }, (_, i) => memory!.entry(i));
 }
 

@@ -20,7 +20,7 @@ import { fileMode, moveInto, newFileFlags, removeTemporary, setTime, temporaryNa
 import { entryPath, type SafeDirectory } from './safe-directory.js';
 
 /** A file to be written. The writer releases its directory when that is done. */
-export interface Wanted {
+export interface PendingFile {
   readonly item: FileItem;
   readonly directory: SafeDirectory;
   readonly name: string;
@@ -41,11 +41,16 @@ export interface CheckoutWriterDeps {
 /** Files with the same content. */
 interface Equals {
   readonly digest: Digest;
-  readonly files: Wanted[];
+  readonly files: PendingFile[];
 }
 
 /** Errors that fail only one file. */
-const failsAlone: ReadonlySet<ErrorCode> = new Set(['not_found', 'corrupt', 'failed_precondition', 'invalid_argument']);
+const perFileErrors: ReadonlySet<ErrorCode> = new Set([
+  'not_found',
+  'corrupt',
+  'failed_precondition',
+  'invalid_argument',
+]);
 
 export class CheckoutWriter {
   readonly #transfers: TaskGroup;
@@ -61,7 +66,7 @@ export class CheckoutWriter {
   }
 
   /** Applies backpressure. Rejects with the error that aborted the checkout. */
-  async add(wanted: Wanted): Promise<void> {
+  async add(wanted: PendingFile): Promise<void> {
     const { digest } = wanted.item;
     if (digest.size > limits.batchedBlobBytesMax) {
       await this.#transfers.start(() => this.#stream(wanted));
@@ -107,7 +112,7 @@ export class CheckoutWriter {
     const found = batch.filter((_, i) => blobs[i] !== undefined);
     const bytes = new Uint8Array(found.reduce((sum, { digest }) => sum + digest.size, 0));
     const files: NewFile[] = [];
-    const wanted: Wanted[] = [];
+    const wanted: PendingFile[] = [];
     let at = 0;
     for (const [i, equals] of batch.entries()) {
       const blob = blobs[i];
@@ -141,7 +146,7 @@ export class CheckoutWriter {
         if (blob === undefined) this.#failEquals(batch[i]!, absent(batch[i]!.digest.hash)[0]);
       return blobs;
     } catch (error) {
-      if (!(error instanceof CairnError) || !failsAlone.has(error.code)) throw error;
+      if (!(error instanceof CairnError) || !perFileErrors.has(error.code)) throw error;
       if (batch.length === 1) {
         this.#failEquals(batch[0]!, error);
         return [undefined];
@@ -153,7 +158,7 @@ export class CheckoutWriter {
     }
   }
 
-  async #stream(wanted: Wanted): Promise<void> {
+  async #stream(wanted: PendingFile): Promise<void> {
     const { item, directory, name, replaces } = wanted;
     if (!this.#makeWritable(wanted)) return;
     const temporary = temporaryName();
@@ -181,7 +186,7 @@ export class CheckoutWriter {
     this.#placed(wanted);
   }
 
-  #makeWritable(wanted: Wanted): boolean {
+  #makeWritable(wanted: PendingFile): boolean {
     try {
       wanted.directory.makeWritable();
       return true;
@@ -191,7 +196,7 @@ export class CheckoutWriter {
     }
   }
 
-  #placed({ item, directory }: Wanted): void {
+  #placed({ item, directory }: PendingFile): void {
     directory.release();
     this.deps.onPlaced(item);
   }
@@ -201,9 +206,9 @@ export class CheckoutWriter {
   }
 
   /** Reports a per-file error, and throws any other. */
-  #fail({ item, directory }: Wanted, error: CairnError): void {
+  #fail({ item, directory }: PendingFile, error: CairnError): void {
     directory.release();
-    if (!failsAlone.has(error.code)) throw error;
+    if (!perFileErrors.has(error.code)) throw error;
     this.deps.onFailed(item, error);
   }
 }

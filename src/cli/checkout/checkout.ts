@@ -43,7 +43,7 @@ async function checkout(context: CommandContext, text: string, directory: string
   const { client, signal, clock } = context;
   const startedAt = clock.monotonic();
   const tree = await treeOf(context, text);
-  const reader = await TreeReader.open(remembering(treeSource(client, signal)), tree);
+  const reader = await TreeReader.open(withNodeCache(treeSource(client, signal)), tree);
   // Validate the whole tree first.
   for await (const _ of reader.items());
   const sum = await checkoutInto(context, { tree, reader }, directory, flags);
@@ -53,7 +53,7 @@ async function checkout(context: CommandContext, text: string, directory: string
 }
 
 /** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */
-function remembering(source: NodeSource): NodeSource {
+function withNodeCache(source: NodeSource): NodeSource {
   const nodes = new Map<string, Uint8Array>();
   let bytes = 0;
   return async (hash) => {

@@ -18,9 +18,9 @@ export async function* compare(
   signal: AbortSignal,
 ): AsyncGenerator<readonly Compared[]> {
   const ahead: Promise<Compared[]>[] = [];
-  for await (const { bundle, pause } of inBundles(steps)) {
+  for await (const { batch, pause } of inBatches(steps)) {
     if (signal.aborted) throw new CairnError('canceled', 'canceled');
-    const compared = examineBundle(bundle, workers);
+    const compared = examineBatch(batch, workers);
     compared.catch(() => {});
     ahead.push(compared);
     while (ahead.length > (pause ? 0 : workers.threads * limits.hashTasksAheadCountMax)) yield await ahead.shift()!;
@@ -28,19 +28,19 @@ export async function* compare(
   for (const compared of ahead) yield await compared;
 }
 
-async function examineBundle(bundle: readonly Step[], workers: EntryWorkers): Promise<Compared[]> {
-  const wanted = bundle.flatMap((step) => {
-    return step !== 'pause' && 'place' in step && atAGlance(step.place) === undefined ? expected(step.place) : [];
+async function examineBatch(batch: readonly Step[], workers: EntryWorkers): Promise<Compared[]> {
+  const wanted = batch.flatMap((step) => {
+    return step !== 'pause' && 'place' in step && compareByType(step.place) === undefined ? expected(step.place) : [];
   });
-  const answers = (wanted.length > 0 ? await workers.examine(wanted) : []).values();
-  return bundle.map((step) => {
+  const results = (wanted.length > 0 ? await workers.examine(wanted) : []).values();
+  return batch.map((step) => {
     if (step === 'pause' || 'extra' in step) return step;
-    return { place: step.place, found: atAGlance(step.place) ?? answers.next().value! };
+    return { place: step.place, found: compareByType(step.place) ?? results.next().value! };
   });
 }
 
 /** The result if the entry's type decides it; undefined if the entry must be read. */
-function atAGlance({ item, existing }: Place): Examined | undefined {
+function compareByType({ item, existing }: Place): Examined | undefined {
   if (existing === undefined) return ['missing'];
   if (existing !== item.kind) return ['type'];
   return item.kind === 'directory' ? [] : undefined;
@@ -55,21 +55,21 @@ function expected({ item, name, directory }: Place): (ExpectedFile | ExpectedLin
 }
 
 /** Batches steps to amortize the round trip to a worker. A pause ends a batch. */
-async function* inBundles(
+async function* inBatches(
   steps: AsyncIterable<Step>,
-): AsyncGenerator<{ readonly bundle: readonly Step[]; readonly pause: boolean }> {
-  let bundle: Step[] = [];
+): AsyncGenerator<{ readonly batch: readonly Step[]; readonly pause: boolean }> {
+  let batch: Step[] = [];
   let bytes = 0;
   for await (const step of steps) {
-    bundle.push(step);
+    batch.push(step);
     const pause = step === 'pause';
     if (!pause && 'place' in step && step.place.item.kind === 'file' && step.place.existing === 'file') {
       bytes += step.place.item.digest.size;
     }
-    if (!pause && bundle.length < limits.hashTaskFilesCountMax && bytes < limits.hashTaskBytesMax) continue;
-    yield { bundle, pause };
-    bundle = [];
+    if (!pause && batch.length < limits.hashTaskFilesCountMax && bytes < limits.hashTaskBytesMax) continue;
+    yield { batch, pause };
+    batch = [];
     bytes = 0;
   }
-  if (bundle.length > 0) yield { bundle, pause: false };
+  if (batch.length > 0) yield { batch, pause: false };
 }

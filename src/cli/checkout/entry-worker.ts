@@ -5,7 +5,7 @@ import { closeSync, constants, fstatSync, lstatSync, openSync, readlinkSync, rea
 import { hashHex } from '../../base/digest.js';
 import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
 import { unwritable } from '../terminal/unwritable.js';
-import { type FileAttributes, hasRights, hasTime, placeFile, stampOf } from './place-entry.js';
+import { type FileAttributes, hasPermissions, hasTime, placeFile, stampOf } from './place-entry.js';
 import { changeMode, entryPath, errorName, grantOwner } from './safe-directory.js';
 
 export interface Named {
@@ -102,7 +102,7 @@ function examineFile(expected: ExpectedFile): Difference[] {
     if (!stats.isFile()) return ['type'];
     const differences: Difference[] = [];
     if (stats.size !== expected.size || hashOf(fd) !== expected.hash) differences.push('content');
-    if (!hasRights(stats.mode, expected)) differences.push('mode');
+    if (!hasPermissions(stats.mode, expected)) differences.push('mode');
     if (differences[0] !== 'content' && !hasTime(path, stats.mtimeMs, expected)) differences.push('time');
     return differences;
   } finally {

@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
 import { limits } from '../../base/limits.js';
-import { LittleWork, sizeOf } from '../files/little-work.js';
+import { InlineBudget, sizeOf } from '../files/little-work.js';
 import {
   type Examined,
   type ExpectedFile,
@@ -25,24 +25,24 @@ type Pool = Piscina<Task, Examined[] | Present[] | Placed[]>;
 export class EntryWorkers {
   readonly threads = Math.min(availableParallelism(), limits.hashThreadsCountMax);
   #pool: Promise<Pool> | undefined;
-  readonly #little = new LittleWork();
+  readonly #inline = new InlineBudget();
 
   async examine(entries: readonly (ExpectedFile | ExpectedLink)[]): Promise<Examined[]> {
     // An upper bound: a file with the wrong size is not read.
     const bytesOf = (entry: ExpectedFile | ExpectedLink) => ('size' in entry ? entry.size : 0);
-    if (this.#little.takes(entries, bytesOf)) return examine(entries);
+    if (this.#inline.takes(entries, bytesOf)) return examine(entries);
     return (await this.#threadPool()).run(entries, { name: 'examine' }) as Promise<Examined[]>;
   }
 
   async identify(task: IdentifyTask): Promise<Present[]> {
     const bytesOf = ({ directory, name }: Named) => sizeOf(entryPath(directory, name));
-    if (this.#little.takes(task.entries, bytesOf)) return identify(task);
+    if (this.#inline.takes(task.entries, bytesOf)) return identify(task);
     return (await this.#threadPool()).run(task, { name: 'identify' }) as Promise<Present[]>;
   }
 
   /** Transfers the buffer of `task.bytes`; the caller must not use it afterwards. */
   async place(task: PlaceTask): Promise<Placed[]> {
-    if (this.#little.takes(task.files, ({ start, end }) => end - start)) return place(task);
+    if (this.#inline.takes(task.files, ({ start, end }) => end - start)) return place(task);
     const transferList = [task.bytes.buffer as ArrayBuffer];
     return (await this.#threadPool()).run(task, { name: 'place', transferList }) as Promise<Placed[]>;
   }

@@ -37,23 +37,23 @@ export function isTemporaryName(name: string): boolean {
   return temporaryPattern.test(name);
 }
 
-export interface FileRights {
+export interface FilePermissions {
   readonly executable: boolean;
   readonly readonly: boolean;
 }
 
-export interface FileAttributes extends FileRights {
+export interface FileAttributes extends FilePermissions {
   /** Unix time in milliseconds; undefined if the tree records no times. */
   readonly modifiedAt?: number | undefined;
 }
 
 /** The mode of a new file, before the umask. */
-export function fileMode({ executable, readonly }: FileRights): number {
+export function fileMode({ executable, readonly }: FilePermissions): number {
   return (executable ? 0o777 : 0o666) & (readonly ? 0o555 : 0o777);
 }
 
 /** Compares the two mode bits that trees record: the owner's execute and write bits. */
-export function hasRights(mode: number, { executable, readonly }: FileRights): boolean {
+export function hasPermissions(mode: number, { executable, readonly }: FilePermissions): boolean {
   return ((mode & 0o100) !== 0) === executable && ((mode & 0o200) === 0) === readonly;
 }
 
@@ -167,7 +167,7 @@ export function changeAttributes(
     const stats = fstatSync(fd);
     if (!stats.isFile() || stats.nlink !== 1) return false;
     if (replaces !== undefined && stampOf(directory, name) !== replaces) return false;
-    if (!hasRights(stats.mode, attributes)) fchmodSync(fd, fileMode(attributes) & ~process.umask());
+    if (!hasPermissions(stats.mode, attributes)) fchmodSync(fd, fileMode(attributes) & ~process.umask());
     return hasTime(path, stats.mtimeMs, attributes) || setTime(fd, attributes);
   } finally {
     closeSync(fd);

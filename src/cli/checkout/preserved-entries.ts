@@ -4,7 +4,7 @@
 import type { Excludes } from '../sync/sync-excludes.js';
 import type { Extra } from './tree-walk.js';
 
-export class SparedEntries {
+export class PreservedEntries {
   /** Separate lists, so that a negated pattern in one does not override the other. */
   readonly #excludes: readonly Excludes[];
   readonly #isDryRun: boolean;

@@ -57,8 +57,8 @@ class Verification {
       respell: () => {},
       fail: (path, error) => this.#fail(path, error),
     });
-    for await (const bundle of compare(steps, this.#workers, signal)) {
-      for (const step of bundle) {
+    for await (const batch of compare(steps, this.#workers, signal)) {
+      for (const step of batch) {
         if (step === 'pause') continue;
         if ('place' in step) this.#report(step.place, step.found);
         else {

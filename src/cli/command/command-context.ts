@@ -9,7 +9,7 @@ import { connect } from '../../client/connect.js';
 import { escapeControls } from '../terminal/escape-controls.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { isStandardOutput, openOutput, standardOutput } from '../terminal/open-output.js';
-import { isReaderGone, Output } from '../terminal/output.js';
+import { isBrokenPipe, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
@@ -63,7 +63,7 @@ export async function runCommand(
   let firstError: unknown;
   const onFailure = (name: string) => (error: Error) => {
     if (stopping.signal.aborted) return;
-    if (isReaderGone(error)) return stop(exitCodes.outputClosed);
+    if (isBrokenPipe(error)) return stop(exitCodes.outputClosed);
     fail(unwritable(name, error));
     stopping.abort();
   };

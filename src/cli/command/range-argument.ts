@@ -14,7 +14,8 @@ export interface GivenRange {
 /** Throws `invalid_argument` for a malformed range. */
 export function parseRange(text: string): GivenRange {
   const [from, length = '', ...more] = text.split(':');
-  if (more.length > 0) throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not a range: expected START:LENGTH`);
+  if (more.length > 0)
+    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not a range: expected START:LENGTH`);
   const start = parseCount(from!, 'the start');
   return length.trim() === '' ? { start } : { start, length: parseCount(length, 'the length') };
 }

@@ -15,7 +15,7 @@ export function startWorkers<Task, Answer>(module: URL, threads: number, name?: 
     maxThreads: threads,
     idleTimeout: Number.POSITIVE_INFINITY,
   });
-  ignoreAbandonedAnswers(pool);
+  ignoreAbandonedResults(pool);
   return pool;
 }
 
@@ -23,7 +23,7 @@ export function startWorkers<Task, Answer>(module: URL, threads: number, name?: 
  * A canceled task, or one whose pool is being destroyed, may already have sent its result. Piscina reports such a
  * result as a pool error, which would crash the process.
  */
-export function ignoreAbandonedAnswers(pool: Pick<Piscina, 'on'>): void {
+export function ignoreAbandonedResults(pool: Pick<Piscina, 'on'>): void {
   pool.on('error', (error: Error) => {
     if (!error.message.startsWith('Unexpected message from Worker')) throw error;
   });

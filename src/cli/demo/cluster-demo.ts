@@ -19,7 +19,7 @@ import { cairnServer, type LocalProcess } from './local-process.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const cairn = join(root, 'bin/cairn');
-const lookMilliseconds = 1000;
+const pollMilliseconds = 1000;
 
 /** The demo's processes, by name. */
 interface Plan {
@@ -79,7 +79,7 @@ async function planEngines(directory: string): Promise<Plan> {
 }
 
 /** Kills the named process, or restarts it if it is dead. */
-async function turn({ engines, nodes, dead }: Plan, name: string): Promise<void> {
+async function toggle({ engines, nodes, dead }: Plan, name: string): Promise<void> {
   const one = nodes.get(name) ?? engines.get(name);
   if (one === undefined) {
     return say(`There is no ${JSON.stringify(name)}, only ${[...nodes.keys(), ...engines.keys()].join(', ')}.`);
@@ -101,8 +101,8 @@ async function follow({ nodes, dead }: Plan, signal: AbortSignal): Promise<void>
   const states = new Map<string, string>();
   let behind = 0;
   while (!signal.aborted) {
-    const [, asked] = [...nodes].find(([name]) => !dead.has(name)) ?? [...nodes][0]!;
-    const client = connect(asked.url);
+    const [, polled] = [...nodes].find(([name]) => !dead.has(name)) ?? [...nodes][0]!;
+    const client = connect(polled.url);
     try {
       for (const { nodeId, status } of await (await client.cluster()).nodes({}, signal)) {
         const before = states.get(nodeId);
@@ -110,14 +110,15 @@ async function follow({ nodes, dead }: Plan, signal: AbortSignal): Promise<void>
         if (before !== undefined && before !== status) say(`${nodeId} is ${status}.`);
       }
       const now = await (await client.metadata()).count(prefixRange(textKey('cluster/behind/')));
-      if (now !== behind) say(now === 0 ? 'All replicas are up to date again.' : `${now} partition replicas are stale.`);
+      if (now !== behind)
+        say(now === 0 ? 'All replicas are up to date again.' : `${now} partition replicas are stale.`);
       behind = now;
     } catch {
       // The node was just killed, or the masters have no quorum.
     } finally {
       client.close();
     }
-    await sleep(systemClock, lookMilliseconds, signal);
+    await sleep(systemClock, pollMilliseconds, signal);
   }
 }
 
@@ -152,7 +153,7 @@ Ctrl-C ends everything and removes its data.
 `);
     const lines = createInterface({ input: process.stdin });
     lines.on('line', (line) => {
-      if (line.trim() !== '') turn(plan, line.trim()).catch((error) => say(String(error)));
+      if (line.trim() !== '') toggle(plan, line.trim()).catch((error) => say(String(error)));
     });
     await follow(plan, stopping);
     lines.close();

@@ -42,15 +42,15 @@ export function localProcess({ url, command, directory, variables, isServing }: 
       child = started;
       running.add(started);
       started.once('exit', () => running.delete(started));
-      let said = '';
+      let stderr = '';
       started.stderr.on('data', (text) => {
-        said = `${said}${text}`.slice(-2000);
+        stderr = `${stderr}${text}`.slice(-2000);
       });
       // Wait for `close` instead of `exit`, so that all of standard error has been read.
       let failure: Error | undefined;
       once(started, 'close').then(
         ([code, signal]) => {
-          failure = new Error(`${command.join(' ')} exited with ${signal ?? code}: ${said}`);
+          failure = new Error(`${command.join(' ')} exited with ${signal ?? code}: ${stderr}`);
         },
         (cause: unknown) => {
           failure = new Error(`${program} cannot be started`, { cause });
@@ -92,7 +92,7 @@ interface CairnServerDeps extends Pick<LocalProcessDeps, 'variables'> {
 
 /** Returns the response body. Throws unless the status is 2xx. */
 export async function ask(url: string, method = 'GET', body?: string): Promise<string> {
-  const answer = await fetch(url, { method, ...(body && { body }), signal: AbortSignal.timeout(2000) });
-  if (!answer.ok) throw new Error(`${url} responded with ${answer.status}`);
-  return answer.text();
+  const response = await fetch(url, { method, ...(body && { body }), signal: AbortSignal.timeout(2000) });
+  if (!response.ok) throw new Error(`${url} responded with ${response.status}`);
+  return response.text();
 }

@@ -11,7 +11,7 @@ import { fileChunks, unreadable } from '../terminal/file-chunks.js';
 import { formatPath } from '../terminal/format.js';
 import type { TemporaryFile } from './stdin-file.js';
 
-export function tellChanged({ note, endWith }: Pick<CommandContext, 'note' | 'endWith'>, name: string): void {
+export function warnChanged({ note, endWith }: Pick<CommandContext, 'note' | 'endWith'>, name: string): void {
   note(`warning: ${formatPath(name)} changed while it was read; what was read is stored`, { name });
   endWith(exitCodes.failed);
 }

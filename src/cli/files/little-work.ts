@@ -4,7 +4,7 @@
 import { lstatSync } from 'node:fs';
 import { limits } from '../../base/limits.js';
 
-export class LittleWork {
+export class InlineBudget {
   #left: number = limits.entriesHereCountMax;
 
   /** Whether these files fit the budget. After the first false, it always returns false. */

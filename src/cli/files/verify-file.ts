@@ -16,7 +16,10 @@ import { writePieces } from './write-pieces.js';
 export async function verifyFile({ note }: CommandContext, { name, path }: NamedFile, hash: BlobHash): Promise<void> {
   const digest = await hashFile(path);
   if (!hashesEqual(digest.hash, hash)) {
-    throw new CairnError('corrupt', `${formatPath(name)} has the digest ${formatHash(digest.hash)}, expected ${formatHash(hash)}`);
+    throw new CairnError(
+      'corrupt',
+      `${formatPath(name)} has the digest ${formatHash(digest.hash)}, expected ${formatHash(hash)}`,
+    );
   }
   note(`${formatPath(name)} is ${formatHash(hash)}`, { ...digestJson(digest), name });
 }

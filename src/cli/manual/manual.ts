@@ -30,7 +30,7 @@ function manualPage(tree: CommandNode): string {
     ...['.SH OPTIONS', 'Most commands take these.', ...options.flatMap(describedOption)],
     '.SH COMMANDS',
     ...leaves.flatMap((node) => section(node, shared)),
-    ...['.SH NOTES', ...verbatim(`${environmentHelp}\n\n${exitCodesHelp}`)],
+    ...['.SH ENVIRONMENT AND EXIT STATUS', ...verbatim(`${environmentHelp}\n\n${exitCodesHelp}`)],
   ];
   return `${lines.join('\n')}\n`;
 }

@@ -31,8 +31,8 @@ export function applyConfigFile(command: Command, path: string): void {
       if (option === undefined) throw unknownName(options, name);
       const read = readFlags([option], flagsFor(option, name, value));
       const key = option.attributeName();
-      const isSaid = read.getOptionValueSource(key) === 'cli';
-      if (isSaid && command.getOptionValueSource(key) !== 'cli') {
+      const isGiven = read.getOptionValueSource(key) === 'cli';
+      if (isGiven && command.getOptionValueSource(key) !== 'cli') {
         command.setOptionValueWithSource(key, read.getOptionValue(key), 'config');
       }
     } catch (error) {

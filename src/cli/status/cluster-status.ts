@@ -10,7 +10,8 @@ import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines } from './problems.js';
 
-const silence = 'the server did not respond in time, possibly because it has accounts and no quorum: run `cairn status` for the cause';
+const silence =
+  'the server did not respond in time, possibly because it has accounts and no quorum: run `cairn status` for the cause';
 
 /** Returns undefined on timeout. The client's own retries would take minutes. */
 async function inTime<T>(

@@ -36,7 +36,9 @@ function ofReadiness({ status, reason = status, waiting_for: peers = [] }: Readi
   const what = status === 'starting' ? 'the server is starting' : `the server is not ready (${reason})`;
   if (peers.length === 0) {
     const advice =
-      status === 'starting' ? 'wait, or read its log' : `read its log, and see ${reason} in docs/reference/conditions.md`;
+      status === 'starting'
+        ? 'wait, or read its log'
+        : `read its log, and see ${reason} in docs/reference/conditions.md`;
     return [{ ...failing, message: what, advice }];
   }
   const advice = 'start them; if a majority is permanently lost, see docs/operating/troubleshooting.md';

@@ -57,18 +57,18 @@ interface Totals {
 
 /** Throws if the server is unreachable or is not Cairn. A single request that times out is recorded as `canceled`. */
 export async function readServerState({ url, options }: Connection, signal: AbortSignal): Promise<ServerState> {
-  const patience = {
+  const timeouts = {
     connectTimeoutMilliseconds: limits.clientConnectMilliseconds,
     timeoutMilliseconds: limits.statusMillisecondsMax,
     retryCount: 0,
     retryIntervalMilliseconds: 0,
   };
   const http = new HttpCaller(
-    { ...options, ...patience, addresses: [url], maxConnections: limits.fileConnectionsCount },
+    { ...options, ...timeouts, addresses: [url], maxConnections: limits.fileConnectionsCount },
     systemClock,
     systemRandom,
   );
-  const rpc = connect(url, { ...options, ...patience });
+  const rpc = connect(url, { ...options, ...timeouts });
   const waiting = new AbortController();
   const stopWaiting = () => waiting.abort();
   signal.addEventListener('abort', stopWaiting);
@@ -76,9 +76,9 @@ export async function readServerState({ url, options }: Connection, signal: Abor
   const text = async (path: string) => textOf((await http.call(get(path))).body);
   const data = <T>(path: string) => http.data<T>(get(path));
   try {
-    const healthAnswer = await http.call({ ...get('/healthz'), takesAnyStatus: true });
-    const readiness = parseReadiness(await textOf(healthAnswer.body));
-    if (readiness === undefined) throw notCairn(healthAnswer.status, url);
+    const healthResponse = await http.call({ ...get('/healthz'), takesAnyStatus: true });
+    const readiness = parseReadiness(await textOf(healthResponse.body));
+    if (readiness === undefined) throw notCairn(healthResponse.status, url);
     if (readiness.status === 'starting') {
       const none = new CairnError('unavailable', 'the server is starting');
       return { readiness, health: none, version: undefined, caller: none, stored: none, leader: none, totals: none };
@@ -154,9 +154,9 @@ function parseStored(metrics: string): Stored {
   };
 }
 
-async function orError<T>(answer: Promise<T>): Promise<T | CairnError> {
+async function orError<T>(result: Promise<T>): Promise<T | CairnError> {
   try {
-    return await answer;
+    return await result;
   } catch (error) {
     if (error instanceof CairnError) return error;
     throw error;

@@ -24,7 +24,7 @@ export function addStatusCommand(program: Command): void {
 async function status({ connection, signal, output, json, endWith }: CommandContext): Promise<void> {
   const { url } = connection;
   const state = await readServerState(connection, signal).catch((error: unknown) => {
-    throw failedToConnect(error) ? nobodyThere(url, error) : error;
+    throw failedToConnect(error) ? connectionRefused(url, error) : error;
   });
   const problems = problemsOf(state, connection.credentialsAdvice);
   if (json) output.line(JSON.stringify(toJson(state, url, problems)));
@@ -33,9 +33,10 @@ async function status({ connection, signal, output, json, endWith }: CommandCont
 }
 
 /** Adds advice that depends on the address to a refused connection. */
-function nobodyThere(url: string, cause: unknown): unknown {
+function connectionRefused(url: string, cause: unknown): unknown {
   const { origin, host, isTls } = addressOf(url);
-  const advice = (text: string) => new CairnError('unavailable', `no server is listening at ${origin}: ${text}`, { cause });
+  const advice = (text: string) =>
+    new CairnError('unavailable', `no server is listening at ${origin}: ${text}`, { cause });
   if (!/:\d+$/.test(host)) return advice(`the default port is 9000; try ${origin}:9000`);
   if (isTls || !/^(localhost|127\.[\d.]+|\[::1\]):/.test(host)) return cause;
   const start = `${commandName()} serve${url === defaultServer ? '' : ` --listen ${host}`}`;

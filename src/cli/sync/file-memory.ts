@@ -18,7 +18,7 @@ import { replacePrivateFile } from '../terminal/private-file.js';
 import type { FileStats } from './file-stats.js';
 import type { WalkedEntry } from './walk.js';
 
-export interface MemoryEntry {
+export interface StatCacheEntry {
   readonly item: TreeItem;
   /** Undefined for a non-file, and for a file that was modified while it was read. */
   readonly stats: FileStats | undefined;
@@ -26,7 +26,7 @@ export interface MemoryEntry {
   readonly isReliable: boolean;
 }
 
-export interface NewMemory {
+export interface StatCacheContents {
   /** The real path of the directory. */
   readonly directory: string;
   /** The tree formed by these entries; undefined if they do not form one. */
@@ -34,7 +34,7 @@ export interface NewMemory {
   /** Whether that tree records modification times. */
   readonly hasTimes?: boolean;
   /** In order of path. */
-  readonly entries: readonly MemoryEntry[];
+  readonly entries: readonly StatCacheEntry[];
 }
 
 const magic = new TextEncoder().encode('CAIRNMEM');
@@ -55,7 +55,7 @@ const treeMarks = { none: 0, plain: 1, withTimes: 2 } as const;
 const flags = { file: 1, symlink: 2, directory: 3, kind: 3, executable: 4, readonly: 8, reliable: 16 } as const;
 
 /** The cache file for a directory, given its real path. */
-export function memoryPath(directory: string, env: NodeJS.ProcessEnv = process.env): string {
+export function statCachePath(directory: string, env: NodeJS.ProcessEnv = process.env): string {
   const { XDG_CACHE_HOME: home } = env;
   const cache = home !== undefined && isAbsolute(home) ? home : join(homedir(), '.cache');
   return join(cache, 'cairn', 'sync', `${hashHex(hashBytes(new TextEncoder().encode(directory)))}.memory`);
@@ -73,7 +73,7 @@ interface Texts {
  * Entries are addressed by index and materialized on demand. Most runs find everything unchanged, and allocating
  * hundreds of thousands of objects would cost more than the comparison.
  */
-export class FileMemory {
+export class StatCache {
   #made: Texts | undefined;
   /** The cursor of `find`: the next entry, and the offset of its path in the text. */
   #next = 0;
@@ -107,7 +107,7 @@ export class FileMemory {
   }
 
   /** Undefined if the file is missing or unusable. */
-  static read(file: string, directory: string): FileMemory | undefined {
+  static read(file: string, directory: string): StatCache | undefined {
     let bytes: Uint8Array;
     try {
       if (statSync(file).size > limits.memoryFileBytesMax) return undefined;
@@ -127,7 +127,7 @@ export class FileMemory {
     if (!text.startsWith(`${directory}\0`)) return undefined;
     const hasTimes = treeMark === treeMarks.withTimes;
     const tree = hasTimes || treeMark === treeMarks.plain ? toHash(bytes.slice(treeAt, treeAt + 32)) : undefined;
-    return new FileMemory(columns, text, tree, hasTimes);
+    return new StatCache(columns, text, tree, hasTimes);
   }
 
   get count(): number {
@@ -190,7 +190,7 @@ export class FileMemory {
     return this.columns.sizes[index]!;
   }
 
-  entry(index: number): MemoryEntry {
+  entry(index: number): StatCacheEntry {
     const { sizes, mtimes, ctimes, inodes, devices, hashes, marks } = this.columns;
     const { paths, targets } = this.#texts;
     const path = paths[index]!;
@@ -218,7 +218,7 @@ function markOf({ executable, readonly }: { readonly executable: boolean; readon
 }
 
 /** Replaces the cache file atomically. Throws file system errors. */
-export function writeMemory(file: string, { directory, tree, hasTimes = false, entries }: NewMemory): void {
+export function writeStatCache(file: string, { directory, tree, hasTimes = false, entries }: StatCacheContents): void {
   const treeMark = tree === undefined ? treeMarks.none : hasTimes ? treeMarks.withTimes : treeMarks.plain;
   const texts = [directory, ...entries.map(({ item }) => item.path)];
   for (const { item } of entries) if (item.kind === 'symlink') texts.push(item.target);
@@ -235,7 +235,7 @@ export function writeMemory(file: string, { directory, tree, hasTimes = false, e
   replacePrivateFile(file, bytes);
 }
 
-function setEntry(columns: Columns, i: number, { item, stats, isReliable }: MemoryEntry): void {
+function setEntry(columns: Columns, i: number, { item, stats, isReliable }: StatCacheEntry): void {
   let mark: number = flags[item.kind];
   if (item.kind === 'file') {
     mark = markOf(item);

@@ -17,7 +17,7 @@ export interface FileStats {
 }
 
 /** Throws file system errors, and if the entry is not a regular file. */
-export function lookAt(path: string): FileStats {
+export function statFile(path: string): FileStats {
   return fileStats(lstatSync(path));
 }
 

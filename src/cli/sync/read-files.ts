@@ -8,19 +8,19 @@ import { limits } from '../../base/limits.js';
 import { BlobPacker } from '../../client/blobs/blob-pack.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { hashFile } from '../files/hash-worker.js';
-import { type FileStats, fileStats, lookAt, sameStats } from './file-stats.js';
-import { fileMarks, type ReadAnswer, type ReadTask } from './read-result.js';
+import { type FileStats, fileStats, sameStats, statFile } from './file-stats.js';
+import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
 
 const smallBytesMax = limits.hashTaskFileBytesMax;
 const shared = new Uint8Array(smallBytesMax + 1);
 /** Do not follow a link, or block on a FIFO, that has replaced the file. */
 const openFlags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
-export async function readFiles({ paths: joined, spare }: ReadTask): Promise<ReadAnswer> {
+export async function readFiles({ paths: joined, buffer }: ReadTask): Promise<ReadResult> {
   const paths = joined.split('\0');
   const failures = new Map<number, string>();
   const files: (ReadFile | undefined)[] = [];
-  const packer = new BlobPacker(limits.syncTaskFilesCountMax, limits.batchWriteBytesMax, spare);
+  const packer = new BlobPacker(limits.syncTaskFilesCountMax, limits.batchWriteBytesMax, buffer);
   for (const [i, path] of paths.entries()) {
     try {
       const file = await readFile(path, packer, i === 0);
@@ -35,7 +35,7 @@ export async function readFiles({ paths: joined, spare }: ReadTask): Promise<Rea
   return { count: files.length, failures, ...columnsOf(files), envelope: packer.finish() };
 }
 
-function columnsOf(files: readonly (ReadFile | undefined)[]): Pick<ReadAnswer, 'hashes' | 'numbers' | 'marks'> {
+function columnsOf(files: readonly (ReadFile | undefined)[]): Pick<ReadResult, 'hashes' | 'numbers' | 'marks'> {
   const count = files.length;
   const hashes = new Uint8Array(hashLength * count);
   const numbers = new Float64Array(5 * count);
@@ -102,8 +102,8 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
 
 /** Like `readSmall`, for any size. Never rereads: a large file that grew would most likely grow again. */
 async function readLarge(path: string): Promise<ReadFile> {
-  const before = lookAt(path);
+  const before = statFile(path);
   const digest = await hashFile(path);
-  const stats = lookAt(path);
+  const stats = statFile(path);
   return { digest, stats, isPacked: false, hasChanged: digest.size !== stats.size || !sameStats(before, stats) };
 }

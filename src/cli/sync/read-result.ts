@@ -4,11 +4,11 @@ export interface ReadTask {
   /** NUL-separated: one string is cheaper to send to a thread than many. */
   readonly paths: string;
   /** The buffer of an earlier result's envelope, for reuse. */
-  readonly spare: ArrayBuffer | undefined;
+  readonly buffer: ArrayBuffer | undefined;
 }
 
 /** Columnar, in file order: sending an object per file would take longer than hashing the file. */
-export interface ReadAnswer {
+export interface ReadResult {
   /** How many of the task's files were read; at least the first one. */
   readonly count: number;
   /** Why files could not be read, by index. */

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { lookAt } from './file-stats.js';
+import { statFile } from './file-stats.js';
 
 export class RestlessFiles {
   /** When each file was last stored, by path. */
@@ -39,7 +39,7 @@ export class RestlessFiles {
 
 function changedAt(path: string): number {
   try {
-    return lookAt(path).mtime;
+    return statFile(path).mtime;
   } catch {
     // The code that reads the file will report why.
     return Number.NEGATIVE_INFINITY;

@@ -5,10 +5,10 @@ import { readFileSync, rmSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { replacePrivateFile } from '../terminal/private-file.js';
-import { memoryPath } from './file-memory.js';
+import { statCachePath } from './file-memory.js';
 import { Excludes } from './sync-excludes.js';
 
-const pathOf = (directory: string) => memoryPath(directory).replace(/\.memory$/, '.excludes');
+const pathOf = (directory: string) => statCachePath(directory).replace(/\.memory$/, '.excludes');
 
 /** `directory` is a real path. Throws file system errors. */
 export function saveExcludes(directory: string, excludes: Excludes | undefined): void {

@@ -4,7 +4,7 @@
 import { hashesEqual } from '../../base/digest.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { treeTimeOf } from '../files/file-time.js';
-import type { FileMemory, MemoryEntry } from './file-memory.js';
+import type { StatCache, StatCacheEntry } from './file-memory.js';
 import type { FileStats } from './file-stats.js';
 import type { FileToRead } from './sync-reader.js';
 
@@ -28,12 +28,12 @@ export interface EntrySum {
   readonly emptyDirectories: number;
 }
 
-export class SyncEntries implements Iterable<MemoryEntry> {
+export class SyncEntries implements Iterable<StatCacheEntry> {
   readonly #slots: (Slot | number)[] = [];
 
   constructor(
     private readonly directory: string,
-    private readonly memory: FileMemory | undefined,
+    private readonly memory: StatCache | undefined,
     /** Whether the tree will have the times of files. */
     private readonly hasTimes: boolean,
   ) {}
@@ -62,7 +62,7 @@ export class SyncEntries implements Iterable<MemoryEntry> {
   }
 
   /** All entries that are in the tree. */
-  *[Symbol.iterator](): Generator<MemoryEntry> {
+  *[Symbol.iterator](): Generator<StatCacheEntry> {
     for (const slot of this.#slots) {
       if (typeof slot === 'number') yield this.memory!.entry(slot);
       else if (slot.item !== undefined) yield { item: slot.item, stats: slot.stats, isReliable: slot.isReliable };

@@ -33,16 +33,16 @@ export async function readExcludes({ exclude = [], excludeFrom = [] }: ExcludeFl
 export class Excludes {
   readonly #rules: Ignore.Ignore;
   readonly #ignore: typeof Ignore;
-  readonly #idlePatterns: Set<string>;
+  readonly #unmatchedPatterns: Set<string>;
   /** The unmatched patterns with negation removed, to detect when one first matches. */
-  #idle: Ignore.Ignore;
+  #unmatched: Ignore.Ignore;
 
   constructor(readonly patterns: readonly string[]) {
     // Loaded here, because most runs exclude nothing.
     this.#ignore = createRequire(import.meta.url)('ignore') as typeof Ignore;
     this.#rules = this.#ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
-    this.#idlePatterns = new Set(patterns.filter((pattern) => pattern.trim() !== '' && !pattern.startsWith('#')));
-    this.#idle = this.#rulesOfIdle();
+    this.#unmatchedPatterns = new Set(patterns.filter((pattern) => pattern.trim() !== '' && !pattern.startsWith('#')));
+    this.#unmatched = this.#unmatchedRules();
   }
 
   readonly isExcluded = (path: string, isDirectory: boolean): boolean => {
@@ -53,21 +53,21 @@ export class Excludes {
   };
 
   /** Patterns that have matched nothing so far. */
-  get idle(): readonly string[] {
-    return [...this.#idlePatterns];
+  get unmatched(): readonly string[] {
+    return [...this.#unmatchedPatterns];
   }
 
   #notice(name: string): void {
     for (;;) {
-      const { rule } = this.#idle.test(name);
+      const { rule } = this.#unmatched.test(name);
       if (rule === undefined) return;
-      this.#idlePatterns.delete(rule.mark!);
-      this.#idle = this.#rulesOfIdle();
+      this.#unmatchedPatterns.delete(rule.mark!);
+      this.#unmatched = this.#unmatchedRules();
     }
   }
 
-  #rulesOfIdle(): Ignore.Ignore {
-    const rules = [...this.#idlePatterns].map((mark) => ({ pattern: fromTop(mark).replace(/^!/, ''), mark }));
+  #unmatchedRules(): Ignore.Ignore {
+    const rules = [...this.#unmatchedPatterns].map((mark) => ({ pattern: fromTop(mark).replace(/^!/, ''), mark }));
     return this.#ignore(options).add(rules);
   }
 }

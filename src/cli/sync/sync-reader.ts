@@ -7,11 +7,11 @@ import type { Piscina } from 'piscina';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { LittleWork, sizeOf } from '../files/little-work.js';
+import { InlineBudget, sizeOf } from '../files/little-work.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import type { FileStats } from './file-stats.js';
 import { readFiles } from './read-files.js';
-import { fileMarks, type ReadAnswer, type ReadTask } from './read-result.js';
+import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
 
 export interface FileToRead {
   /** The path shown in messages. */
@@ -39,18 +39,18 @@ export interface ReadRun<File> {
 }
 
 /** A run, and the files of its batch that did not fit. */
-interface ReadBundle<File> extends ReadRun<File> {
+interface ReadBatch<File> extends ReadRun<File> {
   readonly rest: readonly File[];
 }
 
 export class SyncReader {
-  #pool: Promise<Piscina<ReadTask, ReadAnswer>> | undefined;
+  #pool: Promise<Piscina<ReadTask, ReadResult>> | undefined;
   /** One core is left to this thread, and to a server on the same machine. */
   readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, limits.hashThreadsCountMax));
-  readonly #little = new LittleWork();
-  #bundleCount: number = limits.syncTaskFilesCountMax;
+  readonly #inline = new InlineBudget();
+  #batchCount: number = limits.syncTaskFilesCountMax;
   /** Pool of envelope buffers. Allocating one per batch would cause frequent garbage collection. */
-  readonly #spares: ArrayBuffer[] = [];
+  readonly #buffers: ArrayBuffer[] = [];
 
   /** Yields the files with their outcomes, regrouped into new runs. Throws `canceled` when the signal is aborted. */
   async *read<File extends FileToRead>(
@@ -59,9 +59,9 @@ export class SyncReader {
   ): AsyncGenerator<ReadRun<File>> {
     const tasksAheadMax = this.#threads * limits.hashTasksAheadCountMax;
     const waiting: File[] = [];
-    const ahead: Promise<ReadBundle<File>>[] = [];
+    const ahead: Promise<ReadBatch<File>>[] = [];
     const start = () => {
-      const reading = this.#run(waiting.splice(0, this.#bundleCount), signal);
+      const reading = this.#run(waiting.splice(0, this.#batchCount), signal);
       reading.catch(() => {});
       ahead.push(reading);
     };
@@ -72,7 +72,7 @@ export class SyncReader {
     };
     for await (const files of runs) {
       waiting.push(...files);
-      while (waiting.length >= this.#bundleCount) {
+      while (waiting.length >= this.#batchCount) {
         start();
         if (ahead.length >= tasksAheadMax) yield await next();
       }
@@ -85,8 +85,8 @@ export class SyncReader {
 
   /** Returns an envelope's buffer to the pool. */
   recycle(envelope: Uint8Array): void {
-    if (this.#spares.length < this.#threads * limits.hashTasksAheadCountMax)
-      this.#spares.push(envelope.buffer as ArrayBuffer);
+    if (this.#buffers.length < this.#threads * limits.hashTasksAheadCountMax)
+      this.#buffers.push(envelope.buffer as ArrayBuffer);
   }
 
   /** Terminates the threads, even mid-task. */
@@ -94,36 +94,36 @@ export class SyncReader {
     await (await this.#pool)?.destroy();
   }
 
-  async #run<File extends FileToRead>(bundle: readonly File[], signal: AbortSignal): Promise<ReadBundle<File>> {
-    const task = { paths: bundle.map(({ absolute }) => absolute).join('\0'), spare: this.#spares.pop() };
-    const isLittle = this.#little.takes(bundle, ({ absolute }) => sizeOf(absolute));
-    const answer = isLittle ? await readFiles(task) : await this.#readInThread(task, signal);
-    const { count, envelope } = answer;
-    this.#bundleCount = count < bundle.length ? count : Math.min(2 * this.#bundleCount, limits.syncTaskFilesCountMax);
-    const outcomes = bundle.slice(0, count).map((file, i) => outcomeOf(file, answer, i));
-    return { outcomes, envelope, rest: bundle.slice(count) };
+  async #run<File extends FileToRead>(batch: readonly File[], signal: AbortSignal): Promise<ReadBatch<File>> {
+    const task = { paths: batch.map(({ absolute }) => absolute).join('\0'), buffer: this.#buffers.pop() };
+    const isInline = this.#inline.takes(batch, ({ absolute }) => sizeOf(absolute));
+    const result = isInline ? await readFiles(task) : await this.#readInThread(task, signal);
+    const { count, envelope } = result;
+    this.#batchCount = count < batch.length ? count : Math.min(2 * this.#batchCount, limits.syncTaskFilesCountMax);
+    const outcomes = batch.slice(0, count).map((file, i) => outcomeOf(file, result, i));
+    return { outcomes, envelope, rest: batch.slice(count) };
   }
 
-  async #readInThread(task: ReadTask, signal: AbortSignal): Promise<ReadAnswer> {
+  async #readInThread(task: ReadTask, signal: AbortSignal): Promise<ReadResult> {
     this.#pool ??= this.#startPool();
     const pool = await this.#pool;
-    const transferList = task.spare === undefined ? [] : [task.spare];
+    const transferList = task.buffer === undefined ? [] : [task.buffer];
     return pool.run(task, { signal, transferList }).catch((error: unknown) => {
       throw signal.aborted ? new CairnError('canceled', 'canceled') : error;
     });
   }
 
-  async #startPool(): Promise<Piscina<ReadTask, ReadAnswer>> {
+  async #startPool(): Promise<Piscina<ReadTask, ReadResult>> {
     const { startWorkers } = await import('../command/worker-pool.js');
     return startWorkers(new URL('./sync-worker.js', import.meta.url), this.#threads, 'readAndMove');
   }
 }
 
-function outcomeOf<File extends FileToRead>(file: File, answer: ReadAnswer, i: number): ReadOutcome<File> {
-  const failure = answer.failures.get(i);
+function outcomeOf<File extends FileToRead>(file: File, result: ReadResult, i: number): ReadOutcome<File> {
+  const failure = result.failures.get(i);
   if (failure !== undefined) return { file, error: unreadable(file.path, failure) };
-  const { count, hashes, numbers } = answer;
-  const marks = answer.marks[i]!;
+  const { count, hashes, numbers } = result;
+  const marks = result.marks[i]!;
   const size = numbers[i]!;
   return {
     file,

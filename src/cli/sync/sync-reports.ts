@@ -2,7 +2,7 @@
 
 import type { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';
-import { tellChanged } from '../files/changed-file.js';
+import { warnChanged } from '../files/changed-file.js';
 
 export class SyncReports {
   #before: ReadonlySet<string> = new Set();
@@ -18,13 +18,13 @@ export class SyncReports {
   readonly onProblem = (path: string, error: CairnError): void =>
     this.#once(`${path}: ${error.message}`, () => this.context.fail(error, { name: path }));
 
-  readonly onChanged = (path: string): void => this.#once(path, () => tellChanged(this.context, path));
+  readonly onChanged = (path: string): void => this.#once(path, () => warnChanged(this.context, path));
 
   readonly onWarning = (path: string, message: string): void =>
     this.#once(`${path}: ${message}`, () => this.context.note(`warning: ${message}`, { name: path }));
 
-  #once(key: string, tell: () => void): void {
+  #once(key: string, report: () => void): void {
     this.#now.add(key);
-    if (!this.#before.has(key)) tell();
+    if (!this.#before.has(key)) report();
   }
 }

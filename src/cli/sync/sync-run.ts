@@ -25,8 +25,8 @@ import { treeTimeOf } from '../files/file-time.js';
 import { readSmallFile } from '../files/small-file.js';
 import type { TemporaryFile } from '../files/stdin-file.js';
 import { fileChunks, unreadable } from '../terminal/file-chunks.js';
-import { FileMemory, writeMemory } from './file-memory.js';
-import { lookAt } from './file-stats.js';
+import { StatCache, writeStatCache } from './file-memory.js';
+import { statFile } from './file-stats.js';
 import { isGone, keptEntries } from './kept-entries.js';
 import { ReliableTimes } from './reliable-times.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
@@ -96,10 +96,10 @@ interface SlotPack extends PutPack {
 
 /** How long the walk may block the event loop. */
 const turnMilliseconds = 10;
-const entriesBetweenLooksAtClock = 64;
+const entriesPerClockCheck = 64;
 
 class SyncRun {
-  readonly #memory: FileMemory | undefined;
+  readonly #memory: StatCache | undefined;
   readonly #reliableTimes: ReliableTimes;
   readonly #entries: SyncEntries;
   /** Files whose stats are unchanged but not reliable. */
@@ -120,7 +120,7 @@ class SyncRun {
 
   constructor(private readonly deps: SyncDeps) {
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
-    this.#memory = deps.memory === undefined ? undefined : FileMemory.read(deps.memory, deps.directory);
+    this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
     this.#entries = new SyncEntries(deps.directory, this.#memory, deps.times ?? false);
   }
 
@@ -168,12 +168,12 @@ class SyncRun {
     const { directory, clock, signal, isExcluded, onDirectory, onWarning } = this.deps;
     const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
     let turnEnds = clock.monotonic() + turnMilliseconds;
-    let lookedAt = 0;
+    let visited = 0;
     let found: Slot[] = [];
     for (const entry of walk(directory, { isExcluded, onDirectory, onProblem, onWarning })) {
       const slot = this.#takeIn(entry);
       if (slot !== undefined) found.push(slot);
-      if (++lookedAt % entriesBetweenLooksAtClock !== 0) continue;
+      if (++visited % entriesPerClockCheck !== 0) continue;
       if (found.length > 0) yield found;
       found = [];
       if (clock.monotonic() < turnEnds) continue;
@@ -215,7 +215,7 @@ class SyncRun {
     if (!this.#memory!.isUnchanged(before, entry)) return false;
     if (entry.kind !== 'file') return true;
     try {
-      return this.#memory!.isSameFile(before, lookAt(absolute));
+      return this.#memory!.isSameFile(before, statFile(absolute));
     } catch {
       // The code that reads the file will report why.
       return false;
@@ -281,7 +281,7 @@ class SyncRun {
     };
     const { uploadedCount, uploadedBytes } = await (onPreview === undefined
       ? client.putMany(items, options)
-      : putMany(askingAlone(client, { asParts, copiesMin }), items, options));
+      : putMany(dryRunCalls(client, { asParts, copiesMin }), items, options));
     this.#blobsUploaded += uploadedCount;
     this.#bytesUploaded += uploadedBytes;
   }
@@ -366,14 +366,14 @@ class SyncRun {
     if (onPreview !== undefined) return;
     const isOther =
       tree !== undefined && !(isSameTree(tree, this.#memory?.tree) && this.#memory?.hasTimes === hasTimes);
-    const isNews = this.#filesRead > 0 || isOther;
-    if (memory === undefined || !isNews) return;
+    const hasChanges = this.#filesRead > 0 || isOther;
+    if (memory === undefined || !hasChanges) return;
     const entries = [...this.#entries];
     // A failed run has not reached these entries, so keep them. After a complete run they are known to be deleted.
     if (tree === undefined && this.#memory !== undefined)
       for (const index of this.#memory.rest()) entries.push(this.#memory.entry(index));
     try {
-      writeMemory(memory, { directory, tree, hasTimes, entries });
+      writeStatCache(memory, { directory, tree, hasTimes, entries });
     } catch (error) {
       onWarning(memory, `cannot write the sync cache: ${String(error)}`);
     }
@@ -408,7 +408,7 @@ class SyncRun {
 }
 
 /** Calls for a dry run: they query for missing blobs and only pretend to upload. */
-function askingAlone(client: CairnClient, wishes: Pick<SyncDeps, 'asParts' | 'copiesMin'>): PutCalls {
+function dryRunCalls(client: CairnClient, wishes: Pick<SyncDeps, 'asParts' | 'copiesMin'>): PutCalls {
   return {
     missing: (digests, signal) => client.missing(digests, { signal, ...wishes }),
     batchWrite: async ({ digests }) => digests.map(() => false),

@@ -25,7 +25,7 @@ export interface KeepInSyncDeps {
 }
 
 /** Transient errors. `failed_precondition` occurs while the directory is being replaced. */
-const passing: ReadonlySet<ErrorCode> = new Set([
+const transientErrors: ReadonlySet<ErrorCode> = new Set([
   'unavailable',
   'timeout',
   'overloaded',
@@ -46,12 +46,12 @@ export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
       const startedAt = clock.monotonic();
       let isUnfinished: boolean;
       try {
-        watched.beginLook();
+        watched.beginScan();
         ({ isUnfinished } = await deps.run((path) => watched.add(path)));
-        watched.endLook();
+        watched.endScan();
       } catch (error) {
         const code = errorCode(error);
-        if (!hasRun || !passing.has(code)) throw error;
+        if (!hasRun || !transientErrors.has(code)) throw error;
         const reason = error instanceof CairnError ? error.message : '';
         const what = code === 'unavailable' || code === 'timeout' ? 'server unavailable' : 'sync failed';
         if (reason !== told) note(`${what}; retrying: ${reason}`);
@@ -88,7 +88,7 @@ class WatchedDirectories {
 
   constructor(private readonly deps: KeepInSyncDeps) {}
 
-  beginLook(): void {
+  beginScan(): void {
     const { name } = this.deps;
     this.#seen = new Set();
     this.#root = undefined;
@@ -98,7 +98,7 @@ class WatchedDirectories {
     this.#watch(`${dirname(name)}/.`, (entry) => entry === null || entry === basename(name));
   }
 
-  endLook(): void {
+  endScan(): void {
     for (const path of this.#watched.keys()) if (!this.#seen.has(path)) this.#drop(path);
   }
 
@@ -140,11 +140,11 @@ class WatchedDirectories {
    * Resolves when changes have settled, a periodic scan is due, or the signal is aborted. The interval of periodic
    * scans grows with their duration.
    */
-  async nextChange(lookMilliseconds: number, isSoon: boolean): Promise<void> {
+  async nextChange(scanMilliseconds: number, isSoon: boolean): Promise<void> {
     const { clock, signal } = this.deps;
     const between = this.#mustPoll || isSoon ? limits.watchPollMilliseconds : limits.watchRescanMilliseconds;
     const hasChanged = await this.#changeWithin(
-      isSoon ? between : Math.max(between, limits.watchRescanRestFactor * lookMilliseconds),
+      isSoon ? between : Math.max(between, limits.watchRescanRestFactor * scanMilliseconds),
     );
     if (!hasChanged) return;
     const burstEnds = clock.monotonic() + limits.watchBurstMillisecondsMax;

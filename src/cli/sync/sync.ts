@@ -15,7 +15,7 @@ import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command
 import { unreadable } from '../terminal/file-chunks.js';
 import { formatBytes } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
-import { memoryPath } from './file-memory.js';
+import { statCachePath } from './file-memory.js';
 import { syncWithName } from './named-sync.js';
 import { RestlessFiles } from './restless-files.js';
 import { saveExcludes } from './saved-excludes.js';
@@ -70,7 +70,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     const directory = realDirectory(path);
     const { client, clock, signal } = context;
     const { onProblem, onChanged, onWarning } = reports;
-    const memory = flags.cache ? memoryPath(directory) : undefined;
+    const memory = flags.cache ? statCachePath(directory) : undefined;
     const { isExcluded } = excludes ?? {};
     const { times } = flags;
     return {
@@ -84,7 +84,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     reports.beginRun();
     last = await syncOnce(context, { ...parts(), ...watch, keepsUnread: watch !== undefined, last }, flags.name);
     if (isFirst) {
-      warnOfIdle(context, excludes);
+      warnOfUnmatched(context, excludes);
       rememberExcludes(context, path, excludes);
     }
     // Flush, so that a consumer gets the digest while the watch continues.
@@ -93,7 +93,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   try {
     if (flags.dryRun) {
       await previewSync(context, { ...parts(), asParts: flags.name !== undefined }, flags);
-      warnOfIdle(context, excludes);
+      warnOfUnmatched(context, excludes);
     } else if (flags.watch) {
       const { keepInSync } = await import('./sync-watch.js');
       const { clock, signal, note } = context;
@@ -139,14 +139,14 @@ async function syncOnce(
     progress.stop();
     const { tree } = result;
     const isOld = last !== undefined && hashesEqual(last, tree);
-    if (!isOld) tell(context, result, named, (context.clock.monotonic() - startedAt) / 1000);
+    if (!isOld) report(context, result, named, (context.clock.monotonic() - startedAt) / 1000);
     return tree;
   } finally {
     progress.stop();
   }
 }
 
-function tell(
+function report(
   { json, note, output }: CommandContext,
   result: SyncResult,
   named: NamedTree | undefined,
@@ -177,13 +177,15 @@ function rememberExcludes({ note }: CommandContext, path: string, excludes: Excl
 }
 
 /** Warns of patterns that matched nothing. A typo would otherwise silently upload what it should exclude. */
-function warnOfIdle({ note }: CommandContext, excludes: Excludes | undefined): void {
-  const idle = excludes?.idle ?? [];
-  if (idle.length === 0) return;
-  const shown = idle.slice(0, limits.idlePatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
-  const more = idle.length > shown.length ? ` and ${idle.length - shown.length} more` : '';
+function warnOfUnmatched({ note }: CommandContext, excludes: Excludes | undefined): void {
+  const unmatched = excludes?.unmatched ?? [];
+  if (unmatched.length === 0) return;
+  const shown = unmatched.slice(0, limits.idlePatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
+  const more = unmatched.length > shown.length ? ` and ${unmatched.length - shown.length} more` : '';
   const what = `${shown.join(', ')}${more}`;
-  note(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, { patterns: idle });
+  note(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, {
+    patterns: unmatched,
+  });
 }
 
 function isFile(path: string): boolean {

@@ -22,10 +22,7 @@ export function nameFiles(paths: readonly string[], keepPaths: boolean): NamedPa
     if (other === undefined) found.set(name, { path, name });
     else if (resolve(other.path) !== resolve(path)) {
       const both = `${formatPath(other.path)} and ${formatPath(path)}`;
-      throw new CairnError(
-        'invalid_argument',
-        `${both} would both be named ${formatPath(name)}: use --keep-paths`,
-      );
+      throw new CairnError('invalid_argument', `${both} would both be named ${formatPath(name)}: use --keep-paths`);
     }
   }
   return [...found.values()];

@@ -8,7 +8,7 @@ import { escapeControls } from './escape-controls.js';
 
 export class Output {
   readonly isTerminal: boolean;
-  #gathered = '';
+  #buffered = '';
   #failed = false;
   /** Called before each write, so that a progress bar on the same terminal can be cleared. */
   beforeWrite: () => void = () => {};
@@ -25,8 +25,8 @@ export class Output {
   /** Buffers a line, escaping control characters on a terminal. Await `ready` afterwards where possible. */
   line(text: string): void {
     if (this.#failed) return;
-    this.#gathered += `${this.isTerminal ? escapeControls(text) : text}\n`;
-    if (this.isTerminal || this.#gathered.length >= limits.outputBytesMax) this.#writeGathered();
+    this.#buffered += `${this.isTerminal ? escapeControls(text) : text}\n`;
+    if (this.isTerminal || this.#buffered.length >= limits.outputBytesMax) this.#writeBuffered();
   }
 
   /** Applies backpressure: resolves when the stream can take more. */
@@ -36,22 +36,22 @@ export class Output {
 
   /** Writes raw bytes, with backpressure. */
   async bytes(bytes: Uint8Array): Promise<void> {
-    this.#writeGathered();
+    this.#writeBuffered();
     // The stream may hold the bytes until the callback comes; only then may the caller reuse them.
     await this.#written(bytes);
   }
 
   /** Resolves when everything has been handed to the reader. */
   async flush(): Promise<void> {
-    this.#writeGathered();
+    this.#writeBuffered();
     await this.#written('');
   }
 
-  #writeGathered(): void {
-    if (this.#gathered === '') return;
+  #writeBuffered(): void {
+    if (this.#buffered === '') return;
     this.beforeWrite();
-    this.stream.write(this.#gathered, (error) => error && this.#fail(error));
-    this.#gathered = '';
+    this.stream.write(this.#buffered, (error) => error && this.#fail(error));
+    this.#buffered = '';
   }
 
   #written(data: Uint8Array | ''): Promise<void> {
@@ -74,7 +74,7 @@ export class Output {
 }
 
 /** Whether a write failed because the reader closed the pipe, which is not an error to report. */
-export function isReaderGone(error: Error): boolean {
+export function isBrokenPipe(error: Error): boolean {
   return 'code' in error && (error.code === 'EPIPE' || error.code === 'ECONNRESET');
 }
 

@@ -2,13 +2,13 @@
 
 import { exitCodes } from './exit-codes.js';
 import { standardOutput } from './open-output.js';
-import { isReaderGone, Output } from './output.js';
+import { isBrokenPipe, Output } from './output.js';
 import { unwritable } from './unwritable.js';
 
 /** Writes text to standard output. Ends the process if that fails. */
 export async function print(text: string): Promise<void> {
   const output = new Output(standardOutput(), (error) => {
-    if (isReaderGone(error)) process.exit(exitCodes.outputClosed);
+    if (isBrokenPipe(error)) process.exit(exitCodes.outputClosed);
     process.stderr.write(`cairn: ${unwritable('standard output', error).message}\n`);
     process.exit(exitCodes.failed);
   });

@@ -149,7 +149,9 @@ async function* inUtf8(name: string, input: AsyncIterable<Uint8Array>): AsyncGen
     try {
       return Buffer.from(decoder!.decode(piece, { stream: piece !== undefined }));
     } catch (cause) {
-      throw new CairnError('invalid_argument', `${name} has a UTF-16 BOM but is not valid UTF-16: save it as UTF-8`, { cause });
+      throw new CairnError('invalid_argument', `${name} has a UTF-16 BOM but is not valid UTF-16: save it as UTF-8`, {
+        cause,
+      });
     }
   };
   for await (const piece of input) {

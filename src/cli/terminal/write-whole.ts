@@ -72,7 +72,7 @@ function openOver(target: string): Promise<FileHandle> {
 
 async function moveOver(temporary: string, target: string, old: Stats | undefined): Promise<void> {
   if (old === undefined) return rename(temporary, target);
-  if (old.nlink === 1 && (await takeRights(temporary, old))) {
+  if (old.nlink === 1 && (await copyOwnerAndMode(temporary, old))) {
     // A bind-mounted file cannot be replaced by a rename.
     const isMoved = await rename(temporary, target).then(
       () => true,
@@ -84,7 +84,7 @@ async function moveOver(temporary: string, target: string, old: Stats | undefine
 }
 
 /** Copies the owner and mode to the temporary file. Returns false if that is not permitted. */
-async function takeRights(temporary: string, { uid, gid, mode }: Stats): Promise<boolean> {
+async function copyOwnerAndMode(temporary: string, { uid, gid, mode }: Stats): Promise<boolean> {
   try {
     const made = await stat(temporary);
     if (made.uid !== uid || made.gid !== gid) await chown(temporary, uid, gid);

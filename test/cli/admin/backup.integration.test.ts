@@ -1,4 +1,4 @@
-// A backup that is taken while others work, and what comes back: on an empty machine, and name by name.
+// Backups taken under concurrent writes, and restores of everything or of single names.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,7 +18,7 @@ const [data, place, film, docs] = ['data', 'place', 'film', 'docs'].map((name) =
   string,
   ...string[],
 ];
-/** Under a key that a build tool has chosen. */
+/** A cache key of a build tool. */
 const cached = '/cache/builds/key';
 const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
 let server: CairnServerProcess;
@@ -54,7 +54,7 @@ afterAll(async () => {
 
 const digestOf = async (path: string) => (await runCairn(['hash', path])).stdout.split(' ')[0]!;
 
-it('brings everything back on an empty machine', async () => {
+it('restores everything into an empty data directory', async () => {
   const rest = keepBusy({ addresses: [server.url], user: 'root', password });
   expect(await printed('backup', place!)).toMatch(/^1\t\S+Z\t\d+\t\S+$/);
   expect(await printed('backup', place!, '--keep-last', '1')).toMatch(/^2\t/);
@@ -63,12 +63,12 @@ it('brings everything back on an empty machine', async () => {
   expect((await runCairn(['fsck', '--data', place!])).stdout).toContain('all is well');
 
   const fresh = join(work, 'fresh');
-  // Whoever installs a server often starts it before he thinks of the backup.
+  // A newly installed server is often started once before the restore.
   await (await startCairnServer(['--data', fresh])).stop();
   expect(await runCairn(['restore', place!, '--data', fresh])).toMatchObject({ code: exitCodes.ok, stderr: '' });
   const second = await startCairnServer(['--data', fresh, '--gateway', 'http']);
   expect(await (await fetch(`${second.url}${cached}`, { headers })).text()).toBe('built');
-  const questions = [
+  const queries = [
     ['file', 'versions', 'film'],
     ['trees', 'docs'],
     ['cat', 'docs', 'a.txt'],
@@ -76,12 +76,12 @@ it('brings everything back on an empty machine', async () => {
     ['user', 'list'],
     ['stat', await digestOf(film!)],
   ];
-  for (const question of questions) {
-    const answer = (await runAt(second.url, question)).stdout.trimEnd();
-    expect(answer, question.join(' ')).toBe(await printed(...question));
+  for (const query of queries) {
+    const result = (await runAt(second.url, query)).stdout.trimEnd();
+    expect(result, query.join(' ')).toBe(await printed(...query));
   }
   const files = new FileClient({ addresses: [second.url], user: 'root', password });
-  // Also what was stored a moment before is there as a whole.
+  // Data written just before the backup is complete, too.
   for (const { file_id, file_size } of (await files.list()).files)
     expect(await files.download(file_id)).toHaveLength(file_size);
   files.close();
@@ -91,7 +91,7 @@ it('brings everything back on an empty machine', async () => {
   expect((await runCairn(['fsck', '--data', fresh])).stdout).toContain('all is well');
 });
 
-it('brings single names back to a server that has lost them', async () => {
+it('restores single names into a running server', async () => {
   const tree = await printed('trees', 'docs');
   const pin = await printed('pin');
   await printed('file', 'rm', 'film');
@@ -107,10 +107,10 @@ it('brings single names back to a server that has lost them', async () => {
   expect(await printed('restore', place!, 'film@1')).toBe('file\tfilm\t2');
   await printed('file', 'get', 'film', '-o', output);
   expect(await digestOf(output)).not.toBe(await digestOf(film!));
-  expect((await run('restore', place!, 'nobody')).code).toBe(exitCodes.notFound);
+  expect((await run('restore', place!, 'unknown')).code).toBe(exitCodes.notFound);
 });
 
-it('lets only admins have the server collect nothing', async () => {
+it('allows only admins to pause garbage collection', async () => {
   const client = connect(server.url, { user: 'ann', password });
   const retention = await client.retention();
   (await retention.holdParts())();
@@ -118,7 +118,7 @@ it('lets only admins have the server collect nothing', async () => {
   client.close();
 });
 
-it('refuses places that are none, and servers that have other names', async () => {
+it('rejects invalid repositories, and servers that have other names', async () => {
   expect((await run('restore', join(work, 'nothing'))).code).toBe(exitCodes.notFound);
   expect((await run('backup', docs!)).stderr).toContain('holds other things');
   await printed('file', 'put', join(docs!, 'a.txt'));

@@ -33,7 +33,7 @@ async function backUp(work: string, url: string) {
   client.close();
   const run = (...args: string[]) => runCairn(args, { server: url });
   await run('backup', place);
-  /** Removes the file of one blob in the place, and changes that of the other. */
+  /** Deletes one blob's file in the repository, and corrupts the other's. */
   const damage = async () => {
     const entries = await readdir(join(place, 'large'), { recursive: true, withFileTypes: true });
     const [removed, changed] = entries
@@ -46,7 +46,7 @@ async function backUp(work: string, url: string) {
   return { work, place, blobs, run, damage };
 }
 
-it('copies again what the place has lost', () =>
+it('copies blobs again that the repository has lost', () =>
   withBackup(async ({ work, place, run, damage }) => {
     await damage();
     expect(await run('backup', place)).toMatchObject({
@@ -63,7 +63,7 @@ it.each([
   ['backup --check', (place: string) => ['backup', place, '--check']],
   ['fsck --repair', (place: string) => ['fsck', '--data', place, '--repair']],
   ['restore', (place: string) => ['restore', place, '--data', `${place}-restored`]],
-])('%s names the damage, and leaves it for the next backup to repair', (_, command) =>
+])('%s reports the damage, and the next backup repairs it', (_, command) =>
   withBackup(async ({ place, blobs, run, damage }) => {
     await damage();
     const { code, stdout, stderr } = await run(...command(place));
@@ -75,7 +75,7 @@ it.each([
   }),
 );
 
-it('deletes what an interrupted backup has left', () =>
+it('deletes the orphans of an interrupted backup', () =>
   withBackup(async ({ place, run }) => {
     let opened = await openRepository(place, true);
     await opened.begin();
@@ -90,7 +90,7 @@ it('deletes what an interrupted backup has left', () =>
 it('does not serve a directory until its restore has finished', () =>
   withBackup(async ({ work, place, run }) => {
     const data = join(work, 'restored');
-    // A lost page of the metadata ends the restore after it has copied the blobs.
+    // A missing metadata page fails the restore after the blobs were copied.
     const opened = await openRepository(place, true);
     const tree = await TreeReader.open(nodesOf(opened.store), (await opened.find()).tree);
     for await (const item of tree.items({ path: 'metadata' })) {
@@ -105,11 +105,11 @@ it('does not serve a directory until its restore has finished', () =>
     await (await serve(undefined, { data })).server.close();
   }));
 
-it('prunes nothing after the server has gone back behind a backup, until the operator accepts that', () =>
+it('stops pruning after a server rollback, until the operator accepts it', () =>
   withBackup(async ({ place, run }) => {
     const numbers = async () => (await run('backup', place, '--list')).stdout.match(/^\d+/gm);
     expect((await run('backup', place, '--keep-last', '1')).code).toBe(exitCodes.ok);
-    // What a copy of the directory from before the second backup has.
+    // Simulates a copy of the directory from before the second backup.
     await run('meta', 'put', 'retain/backups-count', '1');
     for (let i = 0; i < 2; i++) {
       const refused = await run('backup', place, '--keep-last', '1');

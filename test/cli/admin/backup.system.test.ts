@@ -1,4 +1,4 @@
-// Backups to a real disk that runs full, or is mounted read-only.
+// Backups to a real disk that fills up or is mounted read-only.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,8 +27,8 @@ const printed = async (...args: string[]) => {
   return stdout.trimEnd();
 };
 
-describeWith('a place that is full', 'root and unshare', smallDisks, () => {
-  it('gets a new backup for old ones, where the rule lets them go', async () => {
+describeWith('a full repository', 'root and unshare', smallDisks, () => {
+  it('prunes old backups to make space, if the policy allows', async () => {
     const disk = await makeSmallDisk('64m');
     const random = seededRandom(3);
     const [small, large] = [join(disk.directory, 'place'), join(work, 'large')];
@@ -49,7 +49,7 @@ describeWith('a place that is full', 'root and unshare', smallDisks, () => {
     }
   });
 
-  it('gives back what a backup that did not fit has copied', async () => {
+  it('frees the space of a backup that did not fit', async () => {
     const disk = await makeSmallDisk('32m');
     const [small, large] = [join(disk.directory, 'place'), join(work, 'large')];
     try {
@@ -69,8 +69,8 @@ describeWith('a place that is full', 'root and unshare', smallDisks, () => {
   });
 });
 
-describeWith('a place that is read-only', 'root and unshare', smallDisks, () => {
-  it.each(['closed', 'interrupted'])('is listed, checked and restored from when it was %s', async (state) => {
+describeWith('a read-only repository', 'root and unshare', smallDisks, () => {
+  it.each(['closed', 'interrupted'])('can be listed, checked and restored after being %s', async (state) => {
     const disk = await makeSmallDisk('32m');
     const [place, film, restored] = [join(disk.directory, 'place'), join(work, 'film'), join(work, state)];
     try {

@@ -1,4 +1,4 @@
-// cairn cluster against real processes: who is in the group, who goes, who leads, and the way back from the loss of a majority.
+// cairn cluster against real processes: membership, leadership, and recovery from quorum loss.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,12 +28,12 @@ async function leader(): Promise<string> {
   return found!;
 }
 
-/** Waits until a command prints this. To run it takes processor time that the servers need, so it is done seldom. */
+/** Polls until a command prints this. Polls slowly, because the servers need the CPU. */
 function prints(name: string, args: readonly string[], text: RegExp): Promise<void> {
   return expect.poll(async () => (await cairn(name, args)).stdout, { interval: 500 }).toMatch(text);
 }
 
-it('shows members, hands over leadership, and replaces a member', async () => {
+it('lists members, transfers leadership, and replaces a member', async () => {
   const first = await leader();
   const members = await cairn('master-2', ['cluster', 'members']);
   expect(members.stdout).toMatch(/^(master-[123]\t127\.0\.0\.1:\d+\tvoter\n){3}$/);
@@ -43,7 +43,7 @@ it('shows members, hands over leadership, and replaces a member', async () => {
   expect((await cairn(first, ['cluster', 'transfer', follower])).code).toBe(0);
   await expect.poll(() => group.leader()).toBe(follower);
 
-  expect((await cairn(follower, ['cluster', 'leave', 'nobody'])).code).not.toBe(0);
+  expect((await cairn(follower, ['cluster', 'leave', 'unknown'])).code).not.toBe(0);
   await group.kill(first);
   const left = await cairn(follower, ['cluster', 'leave', first]);
   expect(left).toMatchObject({ code: 0 });
@@ -54,7 +54,7 @@ it('shows members, hands over leadership, and replaces a member', async () => {
   expect((await cairn('master-4', ['meta', 'get', 'key'])).stdout).toBe('value');
 });
 
-it('shows the nodes, and has one keep nothing new', async () => {
+it('lists the nodes, and puts one into maintenance', async () => {
   const row = (name: string, status: string) =>
     new RegExp(`^${name}\t${status}\thttp://127\\.0\\.0\\.1:\\d+\tmaster\t`, 'm');
   for (const name of group.names) {
@@ -63,11 +63,11 @@ it('shows the nodes, and has one keep nothing new', async () => {
   expect((await cairn('master-1', ['cluster', 'status'])).stdout).toMatch(/^cairn-\w+ is healthy: 3 nodes, 3 online; /);
   const inMaintenance = await cairn('master-1', ['cluster', 'maintenance', 'master-3', 'on']);
   expect(inMaintenance.stdout).toMatch(row('master-3', 'maintenance'));
-  // The others keep what it is given now.
+  // New writes go to the other nodes.
   const stored = await cairn('master-3', ['put', 'package.json']);
   expect(stored).toMatchObject({ code: 0 });
-  const mended = await cairn('master-1', ['cluster', 'mend', stored.stdout.slice(7, 15)]);
-  expect(mended.stdout).toBe('1 blob is whole; 0 copies were made again\n');
+  const repaired = await cairn('master-1', ['cluster', 'repair', stored.stdout.slice(7, 15)]);
+  expect(repaired.stdout).toBe('1 blob is intact; 0 replicas repaired\n');
   expect(await cairn('master-1', ['cluster', 'mend', '00'.repeat(32)])).toMatchObject({ code: 3, stdout: '' });
   await prints('master-2', ['cluster', 'status'], /degraded/);
   await cairn('master-2', ['cluster', 'maintenance', 'master-3', 'off']);
@@ -90,7 +90,7 @@ it('shows the nodes, and has one keep nothing new', async () => {
   expect(await cairn('master-1', ['cluster', 'replicas', '0'])).toMatchObject({ code: 2 });
 });
 
-it('makes one node a group of its own when the others are lost', async () => {
+it('recovers a single-member group after quorum loss', async () => {
   await cairn('master-1', ['meta', 'put', 'key', 'value']);
   for (const name of group.names) {
     await prints(name, ['meta', 'get', 'key', '--stale'], /^value$/);

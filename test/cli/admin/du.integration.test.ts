@@ -1,5 +1,3 @@
-// cairn du as people run it.
-
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +5,7 @@ import { expect, it } from 'vitest';
 import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { seededRandom } from '../../support/random.js';
 
-it('says what each name costs, all in all and alone, and the total', async () => {
+it('prints total and exclusive bytes for each name, and the sum', async () => {
   const work = mkdtempSync(join(tmpdir(), 'cairn-du-'));
   const server = await startCairnServer(['--data', join(work, 'data')]);
   const run = (...args: string[]) =>

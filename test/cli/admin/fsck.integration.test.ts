@@ -6,7 +6,7 @@ import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { fillStore } from '../../support/full-store.js';
 
-it('says what is wrong line by line, and ends with 1 until it is mended', async () => {
+it('prints each problem, and exits with 1 until it is repaired', async () => {
   const root = await mkdtemp(join(tmpdir(), 'cairn-fsck-command-'));
   const data = join(root, 'data');
   try {
@@ -26,10 +26,10 @@ it('says what is wrong line by line, and ends with 1 until it is mended', async 
         .split('\n')
         .map((line) => JSON.parse(line)),
     ).toEqual([expect.objectContaining({ where: 'table.clean' }), expect.objectContaining({ wrong: 1, mended: 0 })]);
-    const mended = await runCairn(['fsck', '--data', data, '--repair']);
-    expect(mended.code).toBe(exitCodes.ok);
-    expect(mended.stdout).toMatch(
-      /^table\.clean: the saved table is damaged; it is made anew\n.*1 thing is wrong, of which 1 was mended\n$/,
+    const repaired = await runCairn(['fsck', '--data', data, '--repair']);
+    expect(repaired.code).toBe(exitCodes.ok);
+    expect(repaired.stdout).toMatch(
+      /^table\.clean: the saved table is damaged; rebuilt\n.*1 problem found, of which 1 was repaired\n$/,
     );
     expect((await runCairn(['fsck', '--data', data])).code).toBe(exitCodes.ok);
   } finally {

@@ -1,4 +1,4 @@
-// What people see of collection: space that comes back, and why a blob stays.
+// cairn gc and cairn why.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-it('deletes what no file needs any more, and says how much', async () => {
+it('deletes unreferenced blobs and reports their size', async () => {
   const alone = (await run(['put', '-'], 'alone')).stdout.split(' ')[0]!;
   await run(['file', 'put', film]);
   const [chunk] = (await run(['ls'])).stdout.split('\n').filter((line) => !line.startsWith(alone));
@@ -39,7 +39,7 @@ it('deletes what no file needs any more, and says how much', async () => {
   expect((await run(['why', digest])).code).toBe(exitCodes.notFound);
 });
 
-it('asks before it goes by metadata that was replaced', async () => {
+it('requires --trust-metadata after the metadata was replaced', async () => {
   await run(['file', 'put', film]);
   await server.stop();
   rmSync(join(data, 'meta'), { recursive: true });

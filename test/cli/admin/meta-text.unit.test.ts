@@ -16,7 +16,7 @@ describe('bytes as text', () => {
     expect(showBytes(textKey(text))).toBe(shown);
   });
 
-  itRandom('lead back to the same bytes', 500, (random) => {
+  itRandom('round-trip', 500, (random) => {
     const bytes = random.bytes(random.below(6)).map((byte) => (random.chance(0.7) ? byte & 0x7f : byte));
     expect([...parseBytes(showBytes(bytes))]).toEqual([...bytes]);
   });

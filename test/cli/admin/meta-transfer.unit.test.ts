@@ -4,7 +4,7 @@ import { textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { openMemoryKv } from '../../support/retained.js';
 
-it('finds names that another store would replace', async () => {
+it('detects names that a copy from another store would overwrite', async () => {
   const [ours, theirs] = [await openMemoryKv(), await openMemoryKv()];
   const put = (kv: KvStore, key: string, value: string) =>
     kv.txn({ success: [{ kind: 'put', key: textKey(key), value: textKey(value) }] });

@@ -1,5 +1,3 @@
-// The metadata by command, on a real server.
-
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -51,7 +49,7 @@ describe('cairn meta', () => {
     expect((await meta(['del', 'r/', '--prefix'])).stdout).toBe('3\n');
   });
 
-  it('does transactions', async () => {
+  it('runs transactions', async () => {
     const txn = {
       compares: [{ key: 't', target: 'version', value: 0 }],
       success: [{ kind: 'put', key: 't', value: '1' }],
@@ -73,7 +71,7 @@ describe('cairn meta', () => {
     expect(await meta(['get', 'city'])).toMatchObject({ stdout: 'Zürich' });
   });
 
-  it('watches, from the past on, and says when that is gone', async () => {
+  it('watches from a past revision, and reports a compacted one', async () => {
     const from = (await meta(['put', 'w/a', '1'])).stdout.trim();
     const proxy = await startCuttingProxy(server.url);
     const child = spawnCairn(['meta', 'watch', 'w/', '--from', from], { server: proxy.url });
@@ -81,16 +79,16 @@ describe('cairn meta', () => {
     child.stdout.on('data', (piece) => {
       seen += piece;
     });
-    let noted = '';
+    let stderrText = '';
     child.stderr.on('data', (piece) => {
-      noted += piece;
+      stderrText += piece;
     });
     const deleted = Number(from) + 1;
     await meta(['del', 'w/a']);
     await expect.poll(() => seen).toBe(`${from} put w/a\t1\n${deleted} delete w/a\n`);
-    expect(noted).toBe('');
+    expect(stderrText).toBe('');
     proxy.cutAll();
-    await expect.poll(() => noted).not.toBe('');
+    await expect.poll(() => stderrText).not.toBe('');
     const { stdout: later } = await meta(['put', 'w/b', '2']);
     await expect.poll(() => seen).toMatch(new RegExp(`${later.trim()} put w/b\t2\n$`));
     const ended = new Promise((resolve) => child.on('exit', resolve));
@@ -101,7 +99,7 @@ describe('cairn meta', () => {
     expect(await meta(['watch', '--from', from])).toMatchObject({ code: 2, stdout: '' });
   });
 
-  it('tells its status', async () => {
+  it('prints its status', async () => {
     expect(JSON.parse((await meta(['status', '--json'])).stdout)).toMatchObject({
       engine: 'level',
       node_id: 'here',
@@ -112,7 +110,7 @@ describe('cairn meta', () => {
     expect((await meta(['status'])).stdout).toContain('here is leader');
   });
 
-  it('imports only files that are whole', async () => {
+  it('rejects truncated or malformed exports', async () => {
     const good = (await meta(['export'])).stdout.split('\n');
     const before = (await meta(['range'])).stdout;
     const head = good[0]!;

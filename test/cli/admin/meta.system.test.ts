@@ -1,4 +1,4 @@
-// The metadata moves from one engine to another by command.
+// Migrates metadata between engines with export and import.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,7 +23,7 @@ const meta = (args: readonly string[], input?: string | Uint8Array) =>
   runCairn(['meta', ...args], { server: server.url, input });
 
 describeWith('from LevelDB to etcd', 'etcd', etcdProgram, (program) => {
-  it('everything moves, and what was there before goes', async () => {
+  it('copies all keys and deletes the previous ones', async () => {
     const keys = { compares: [], success: [] as object[] };
     for (let i = 0; i < 100; i++) keys.success.push({ kind: 'put', key: `move/${i}`, value: 'x'.repeat(i * 300) });
     for (let i = 0; i < 3; i++) await meta(['txn'], JSON.stringify(keys).replaceAll('move/', `move/${i}/`));
@@ -45,7 +45,7 @@ describeWith('from LevelDB to etcd', 'etcd', etcdProgram, (program) => {
       } finally {
         await other.stop();
       }
-      // And a server that starts over it finds what it needs.
+      // A server can start on the imported metadata.
       await (await startCairnServer(args)).stop();
     } finally {
       await cluster.stop();

@@ -12,7 +12,7 @@ import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
 import { serve } from '../../support/served.js';
 
-it('takes a store into a bucket and back, with all its names', () =>
+it('moves a store into a bucket and back, with all its names', () =>
   withDirectory(async (directory) => {
     const objects = new MemoryObjectStore();
     const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects };
@@ -39,20 +39,20 @@ it('takes a store into a bucket and back, with all its names', () =>
     const end = connect(back.url);
     expect(await end.stat(digests.map(({ hash }) => hash))).toMatchObject(blobs.map(({ length: size }) => ({ size })));
     expect(Buffer.compare(await new FileClient({ addresses: [back.url] }).download(fileId), film)).toBe(0);
-    // Moved again, there is nothing to do.
+    // A second move has nothing to copy.
     expect((await move(back.url, back.url)).code).toBe(exitCodes.usage);
     end.close();
     await back.server.close();
   }));
 
-/** Says to whoever only looks that nothing is there. */
+/** Reports every blob as absent to stat calls. */
 class ForgetfulStore extends MemoryStore {
   override async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     return options?.intent ? super.stat(hashes, options) : hashes.map(() => undefined);
   }
 }
 
-it('leaves the old server as it was when it fails in the end', async () => {
+it('restores the state of the source if the last step fails', async () => {
   const [old, other] = [await serve(new MemoryStore()), await serve(new ForgetfulStore())];
   const client = connect(old.url);
   await client.put(Buffer.from('hello'));

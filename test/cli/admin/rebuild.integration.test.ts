@@ -59,10 +59,10 @@ describe('rebuild', () => {
     after.close();
     await again.stop();
   };
-  it('loses nothing and brings nothing back, without an index', () => rebuilds('deleted'));
-  it.each(['whole', 'damaged'] as const)('does so with a %s index', rebuilds);
+  it('neither loses nor resurrects blobs when the index is missing', () => rebuilds('deleted'));
+  it.each(['whole', 'damaged'] as const)('does the same with a %s index', rebuilds);
 
-  it('loses a damaged blob, and none of those that were stored after it', async () => {
+  it('drops a damaged blob but keeps those stored after it', async () => {
     const server = await startCairnServer(['--data', data]);
     const client = connect(server.url);
     const stored: Digest[] = [];
@@ -83,7 +83,7 @@ describe('rebuild', () => {
     await again.stop();
   });
 
-  it('leaves alone what a server has open, and what is no store', async () => {
+  it('refuses a store in use, and a directory that is not a store', async () => {
     const server = await startCairnServer(['--data', data]);
     const busy = await runCairn(['rebuild', '--data', data]);
     expect(busy).toMatchObject({ code: exitCodes.failed, stdout: '' });

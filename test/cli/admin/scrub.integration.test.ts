@@ -1,4 +1,4 @@
-// What an operator sees of the look at old blobs: nothing wrong, then a damaged disk, then a store that was mended.
+// cairn scrub on a healthy, a damaged and a repaired store.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-it('finds damage, says what it hits, and forgets it when it is mended', async () => {
+it('reports damage and what it affects, until it is repaired', async () => {
   const { stdout: put } = await run(['file', 'put', film]);
   const digest = (await run(['ls'])).stdout
     .split('\n')

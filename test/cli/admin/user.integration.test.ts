@@ -1,4 +1,4 @@
-// Accounts and tokens by command, from the first admin of an empty directory to a server on every address behind TLS.
+// cairn user and cairn token, from the first admin to a public server with TLS.
 
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -25,7 +25,7 @@ afterAll(() => rmSync(data, { recursive: true }));
 const lines = (text: string) => text.split('\n').filter((line) => line !== '');
 
 describe.sequential('cairn user', () => {
-  it('makes the first account on a directory that no server has ever opened', async () => {
+  it('creates the first account offline in a new directory', async () => {
     expect(await runCairn(['user', 'add', 'ann', '--data', data], { input: `${password}\n` })).toMatchObject({
       code: 1,
     });
@@ -41,7 +41,7 @@ describe.sequential('cairn user', () => {
     ).toEqual([{ name: 'root', roles: ['admin'], email: '', created_at: expect.any(String) }]);
   });
 
-  it('and then a server asks for credentials', async () => {
+  it('then requires credentials on the server', async () => {
     server = await startCairnServer(['--data', data, '--log-level', 'trace']);
     const root = { server: server.url, env: { CAIRN_PASSWORD: password } };
     expect(await runCairn(['ls'], { server: server.url })).toMatchObject({ code: 1, stdout: '' });
@@ -53,7 +53,7 @@ describe.sequential('cairn user', () => {
     );
     expect(await runCairn(['ls', '--user', 'root'], { server: server.url })).toMatchObject({ code: 2 });
     expect(await runCairn(['ls', '--user', 'root', '--token', 'x'], root)).toMatchObject({ code: 2 });
-    // Somebody else has the directory.
+    // The server has locked the directory.
     expect((await runCairn(['user', 'list', '--data', data])).code).not.toBe(0);
 
     const added = await runCairn(['user', 'add', 'ci', '--role', 'writer', '--no-password', '--user', 'root'], root);
@@ -91,7 +91,7 @@ describe.sequential('cairn user', () => {
     expect(await role('root', 'writer')).toMatchObject({ code: 1 });
     expect(await role('ci', 'king')).toMatchObject({ code: 2 });
 
-    // What a key has signed is good while the key is.
+    // A token is valid only as long as its signing key.
     const rotate = (...flags: string[]) => runCairn(['token', 'rotate-key', ...flags, '--user', 'root'], root);
     expect(await rotate('--overlap', '1h')).toMatchObject({ code: 0 });
     expect((await runCairn(['token', 'list'], ci)).stdout).toMatch(new RegExp(`^${id} read,write \\S+Z builds\n$`));
@@ -135,7 +135,7 @@ describe.sequential('cairn user', () => {
     for (const secret of secrets) expect(server.stderr() + server.stdout()).not.toContain(secret);
   });
 
-  it('the last account goes only where no server runs, and leaves everything open', async () => {
+  it('removes the last account only offline, which disables authentication', async () => {
     expect(await runCairn(['user', 'remove', 'root', '--data', data])).toMatchObject({ code: 0 });
     const exposed = await runCairn(['serve', '--listen', '0.0.0.0:0', '--data', data]);
     expect(exposed.code).not.toBe(0);
@@ -144,7 +144,7 @@ describe.sequential('cairn user', () => {
     expect(await runCairn(['ls'], { server: server.url })).toMatchObject({ code: 0 });
   });
 
-  it('makes no directory but for the first account', async () => {
+  it('creates a data directory only for the first account', async () => {
     const none = join(data, 'none');
     expect((await runCairn(['user', 'list', '--data', none])).code).not.toBe(0);
     expect(existsSync(none)).toBe(false);
@@ -162,7 +162,7 @@ describe.sequential('cairn user', () => {
     expect(await runCairn(args)).toMatchObject({ code: 2, stdout: '' });
   });
 
-  it('a server with accounts may be reached by others; by TLS, too', async () => {
+  it('allows non-loopback addresses with accounts, also over TLS', async () => {
     const ownData = join(data, 'reached-by-others');
     const admin = ['user', 'add', 'root', '--role', 'admin', '--data', ownData];
     expect(await runCairn(admin, { input: `${password}\n` })).toMatchObject({ code: 0 });

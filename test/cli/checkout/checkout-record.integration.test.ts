@@ -1,5 +1,3 @@
-// What is remembered of a directory that trees were checked out into.
-
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,7 +37,7 @@ function recordOf(name: string, tree: readonly TreeItem[]): CheckoutRecord {
   });
 }
 
-/** Of these entries those that count as written by a checkout, seen by the next one. */
+/** Returns the entries that the next checkout considers written by Cairn. */
 async function known(...items: readonly TreeItem[]): Promise<string[]> {
   const record = recordOf('next', []);
   const found: string[] = [];
@@ -47,7 +45,7 @@ async function known(...items: readonly TreeItem[]): Promise<string[]> {
   return found;
 }
 
-it('knows what checkouts that were broken off may have written, beside what was there before', async () => {
+it('records both the old entries and those of an interrupted checkout', async () => {
   const [one, two, three] = ['one', 'two', 'three'].map((text) => file('a', text)) as [TreeItem, TreeItem, TreeItem];
   await recordOf('one', [one]).finish(new Set());
   await recordOf('two', [two]).begin();
@@ -55,7 +53,7 @@ it('knows what checkouts that were broken off may have written, beside what was 
   expect(await known(one, two, three, file('a', 'four'), file('b', 'one'))).toEqual([one, two, three].map(contentOf));
 });
 
-it('forgets what was replaced or removed, and keeps what stayed', async () => {
+it('drops replaced and deleted entries, and keeps the others', async () => {
   const before = ['a', 'stays/deep/b', 'gone/c', 'refused'].map((path) => file(path, `old ${path}`));
   await recordOf('one', before).finish(new Set());
   const after = ['a', 'refused'].map((path) => file(path, `new ${path}`));

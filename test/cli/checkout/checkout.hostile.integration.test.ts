@@ -1,5 +1,5 @@
-// Trees and directories made to lead a checkout astray. A canary lies beside the directory: it must stay as it is, whatever
-// leads to it.
+// Malicious trees and directories that try to make a checkout escape. A canary next to the directory must stay
+// unchanged.
 
 import { execFileSync } from 'node:child_process';
 import { chmod, lstat, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
@@ -46,7 +46,7 @@ beforeEach(async () => {
 const run = (args: readonly string[]) => runCairn(args, { server: server.url, cwd: work });
 const out = (path = '') => join(work, 'out', path);
 
-describe('a directory that holds hostile things', () => {
+describe('a directory with hostile entries', () => {
   const tree = {
     'inner/file': 'mine',
     'a/b/c/file': 'mine',
@@ -64,26 +64,26 @@ describe('a directory that holds hostile things', () => {
 
   it.each<{ name: string; prepare: () => Promise<unknown> }>([
     { name: 'a link in the place of a directory', prepare: () => symlink('../outside/inner', out('inner')) },
-    { name: 'an absolute one', prepare: () => symlink(join(work, 'outside'), out('a')) },
+    { name: 'an absolute link', prepare: () => symlink(join(work, 'outside'), out('a')) },
     {
-      name: 'one further down',
+      name: 'a nested link',
       prepare: async () => {
         await mkdir(out('a/b'), { recursive: true });
         await symlink('../../../outside', out('a/b/c'));
       },
     },
-    { name: 'one in the place of an empty directory', prepare: () => symlink('../outside', out('hole')) },
-    { name: 'one in the place of a file', prepare: () => symlink('../outside/file', out('file')) },
-    { name: 'one in the place of a file, to a directory', prepare: () => symlink('../outside', out('file')) },
+    { name: 'a link in place of an empty directory', prepare: () => symlink('../outside', out('hole')) },
+    { name: 'a link in place of a file', prepare: () => symlink('../outside/file', out('file')) },
+    { name: 'a link in place of a file, to a directory', prepare: () => symlink('../outside', out('file')) },
     {
-      name: 'one in the place of another link',
+      name: 'a link in place of another link',
       prepare: async () => {
         await mkdir(out('link'));
         await symlink('../../outside/inner', out('link/up'));
       },
     },
     {
-      name: 'a link among what is removed',
+      name: 'a link among the deleted entries',
       prepare: async () => {
         await mkdir(out('extra/more'), { recursive: true });
         await symlink('../../../outside', out('extra/more/link'));
@@ -108,17 +108,17 @@ describe('a directory that holds hostile things', () => {
     },
     { name: 'a link that leads to itself', prepare: () => symlink('a', out('a')) },
     {
-      name: 'a leftover that is a link',
+      name: 'a stale temporary file that is a link',
       prepare: () => symlink('../outside/file', out('.cairn-0123456789abcdef0123456789abcdef.part')),
     },
     {
-      name: 'a file nobody may touch',
+      name: 'a file without any permissions',
       prepare: async () => {
         await writeFile(out('file'), 'mine');
         await chmod(out('file'), 0);
       },
     },
-  ])('$name leads nowhere', async ({ prepare }) => {
+  ])('$name does not allow an escape', async ({ prepare }) => {
     await prepare();
     const root = await uploadTree(client, tree);
     const { code, stderr } = await run(['checkout', root, 'out', '--delete', '--json']);
@@ -127,7 +127,7 @@ describe('a directory that holds hostile things', () => {
     expect(await touches(join(work, 'outside'))).toEqual(canary);
   });
 
-  it('is only read by verify, which follows no link either', async () => {
+  it('is not followed by verify either', async () => {
     await symlink('../outside/inner', out('inner'));
     await symlink('../outside/file', out('file'));
     execFileSync('mkfifo', [out('hole')]);
@@ -147,7 +147,7 @@ describe('a directory that holds hostile things', () => {
   });
 });
 
-describe('a tree made by hand', () => {
+describe('a crafted tree', () => {
   const refused: { name: string; node: [string, TestEntry][] }[] = [
     { name: 'a path that climbs', node: [['../outside/file', 'x']] },
     { name: 'a path that climbs in the middle', node: [['a/../../outside/file', 'x']] },
@@ -200,7 +200,7 @@ describe('a tree made by hand', () => {
     { name: 'an empty link', node: [['link', { link: '' }]] },
   ];
 
-  it.each(refused)('is refused with nothing written: $name', async ({ node }) => {
+  it.each(refused)('is rejected before any write: $name', async ({ node }) => {
     const before = await touches(out());
     for (const { entries, into } of [
       { entries: node, into: 'out' },
@@ -215,7 +215,7 @@ describe('a tree made by hand', () => {
     expect(await lstat(join(work, 'new')).catch(() => 'absent')).toBe('absent');
   });
 
-  it('is refused with nothing written when only its last node is bad, or missing', async () => {
+  it('is rejected before any write if only its last node is invalid or missing', async () => {
     const good = await uploadNode(client, [
       ['a', 'x'],
       ['b/c', 'y'],

@@ -1,5 +1,4 @@
-// What checkout makes of an empty directory and of one that holds something else already. Hostile surroundings and
-// interruptions have files of their own.
+// Checkout into empty and non-empty directories. Hostile input and interruptions are tested in separate files.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -41,7 +40,7 @@ beforeEach(async () => {
 
 const cache = () => ({ XDG_CACHE_HOME: join(work, 'cache') });
 
-/** Into `out` in the test's own folder. */
+/** Checks out into `out` in the test's directory. */
 async function checkout(tree: string, args: readonly string[] = [], uid?: number) {
   const { code, stdout, stderr } = await runCairn(['checkout', tree, 'out', '--json', ...args], {
     server: server.url,
@@ -89,7 +88,7 @@ const manyOnDisk = {
 };
 
 describe('checkout', () => {
-  it('makes a directory what the tree says, with modes, links and empty directories', async () => {
+  it('writes a tree, with modes, links and empty directories', async () => {
     const tree = await uploadTree(client, many);
     const { code, sum, stderr } = await checkout(tree);
     expect({ code, stderr }).toEqual({ code: exitCodes.ok, stderr: '' });
@@ -108,7 +107,7 @@ describe('checkout', () => {
     expect(await touches(out())).toEqual(before);
   });
 
-  it('touches only what differs, and finds a change that kept size and time', async () => {
+  it('writes only what differs, even if size and time are unchanged', async () => {
     const tree = await uploadTree(client, many);
     await checkout(tree);
     const before = await touches(out());
@@ -121,14 +120,14 @@ describe('checkout', () => {
     const { code, sum } = await checkout(tree, ['--force']);
     expect(code).toBe(exitCodes.ok);
     expect(sum).toMatchObject({ written: 2, modesChanged: 1, unchanged: 11 });
-    // Of a mode only the owner's rights count.
+    // Only the owner's mode bits are compared.
     expect(await snapshot(out())).toEqual({ ...manyOnDisk, 'deep.txt': '600 deep' });
     const after = await touches(out());
     const touched = Object.keys(after).filter((path) => before[path] !== after[path]);
     expect(touched.sort()).toEqual(['.', 'README', 'bin/run', 'deep.txt', 'links', 'links/up'].sort());
   });
 
-  it('leaves what the tree has not, or removes it with --delete', async () => {
+  it('keeps extra entries unless --delete is given', async () => {
     const tree = await uploadTree(client, { 'a/b': 'b', 'e/mpty': { directory: true } });
     await mkdir(out('more/x'), { recursive: true });
     await mkdir(out('e/mpty'), { recursive: true });
@@ -156,7 +155,7 @@ describe('checkout', () => {
     'full directory': { 'x/y/z': 'z', 'x/l': { link: 'y' } },
     nothing: { beside: 'x' },
   };
-  it('turns every kind of entry into every other', async () => {
+  it('replaces every entry type with every other', async () => {
     const before: Record<string, TestEntry> = {};
     const after: Record<string, TestEntry> = {};
     for (const [from, had] of Object.entries(kinds)) {
@@ -172,7 +171,7 @@ describe('checkout', () => {
     expect({ code, stdout }).toEqual({ code: exitCodes.ok, stdout: '' });
   });
 
-  it('removes what interrupted runs left, but not what only looks like it', async () => {
+  it('deletes stale temporary files, but not files with similar names', async () => {
     const tree = await uploadTree(client, { 'a/b': 'b' });
     await mkdir(out('a'), { recursive: true });
     for (const name of [`.cairn-${'0f'.repeat(16)}.part`, 'a/.cairn-0123456789abcdef0123456789abcdef.part']) {
@@ -183,7 +182,7 @@ describe('checkout', () => {
     expect(await snapshot(out())).toEqual({ 'a/b': '644 b', '.cairn-mine.part': '644 mine' });
   });
 
-  it('changes no mode of a file that has other names', async () => {
+  it('does not change the mode of a file with hard links', async () => {
     const tree = await uploadTree(client, { x: { content: 'x', executable: true } });
     await mkdir(out());
     await writeFile(join(work, 'outside'), 'x');
@@ -207,7 +206,7 @@ describe('checkout', () => {
   };
   const wanted = [1_577_934_245_678, -1, 0, 2 ** 33 * 1000];
 
-  it('gives new files the times of a tree that has them, and does nothing the second time', async () => {
+  it('sets recorded times on new files, and does nothing the second time', async () => {
     const tree = await uploadTree(client, dated);
     expect(await checkout(tree)).toMatchObject({ code: exitCodes.ok, sum: { written: 6, timesChanged: 0 } });
     expect(await times()).toEqual(wanted);
@@ -217,7 +216,7 @@ describe('checkout', () => {
     expect(await touches(out())).toEqual(before);
   });
 
-  it('gives files that are right but for their times the tree’s, as a dry run tells', async () => {
+  it('corrects times in place, as the dry run predicts', async () => {
     const undated = Object.entries(dated).map(([path, entry]) => {
       return [path, typeof entry === 'object' && 'content' in entry ? { ...entry, modifiedAt: undefined } : entry];
     });
@@ -238,7 +237,7 @@ describe('checkout', () => {
     expect((await stat(out('small'))).ino).toBe(ino);
   });
 
-  it('gives files back what sync --times has stored, and verify and diff see one that was touched', async () => {
+  it('restores the times of sync --times, and verify and diff detect a touched file', async () => {
     await checkout(await uploadTree(client, dated));
     const run = (...args: string[]) => runCairn(args, { server: server.url, cwd: work, env: cache() });
     const tree = (await run('sync', 'out', '--times')).stdout.trim();
@@ -253,7 +252,7 @@ describe('checkout', () => {
     expect(await run('verify', plain, 'copy')).toMatchObject({ code: exitCodes.ok, stdout: '' });
   });
 
-  it('refuses a tree with an impossible time by the file’s name, and writes nothing', async () => {
+  it('rejects a tree with an invalid time, naming the file, before any write', async () => {
     const item = makeItem('odd', { content: 'odd', modifiedAt: 2 ** 51 }).item;
     const { hash } = await uploadNode(client, { kind: 'leaf', items: [item] });
     const { code, stderr } = await checkout(formatHash(hash));
@@ -262,7 +261,7 @@ describe('checkout', () => {
     expect(existsSync(out())).toBe(false);
   });
 
-  it('writes what it can when a blob is missing, and names the file', async () => {
+  it('reports a file whose blob is missing, and writes the rest', async () => {
     const lost = seededRandom(77).bytes(100);
     const tree = await uploadTree(client, { a: 'a', lost, 'z/large': seededRandom(78).bytes(200_000) });
     const large = digestBlob(seededRandom(78).bytes(200_000));
@@ -278,7 +277,7 @@ describe('checkout', () => {
     expect(await snapshot(out())).toEqual({ a: '644 a', z: 'directory' });
   });
 
-  it('says which tree, directory or server is wrong', async () => {
+  it('reports an invalid tree, directory or server', async () => {
     const tree = await uploadTree(client, { a: 'a' });
     const absent = formatHash(digestBlob(seededRandom(5).bytes(9)).hash);
     const blob = await client.put(Buffer.from('no tree'));
@@ -290,7 +289,7 @@ describe('checkout', () => {
     expect((await checkout(tree, ['--server', silentUrl])).code).toBe(exitCodes.unreachable);
   });
 
-  it('takes a link to a directory when the user gives one', async () => {
+  it('accepts a symlink as the target directory', async () => {
     const tree = await uploadTree(client, { a: 'a' });
     await mkdir(out('x'), { recursive: true });
     await symlink('x', out('link'));
@@ -299,7 +298,7 @@ describe('checkout', () => {
     expect(await snapshot(out())).toEqual({ link: '-> x', 'x/a': '644 a' });
   });
 
-  it('says that the disk is full', async () => {
+  it('reports a full disk', async () => {
     const small = join(work, 'out');
     await mkdir(small);
     try {
@@ -322,63 +321,63 @@ describe('checkout', () => {
   });
 });
 
-/** Root may do anything, so what is read-only for others is tried as another user. */
+/** Root ignores permissions, so these tests run as an unprivileged user. */
 const nobody = process.getuid?.() === 0 && runsAs(65534) ? 65534 : undefined;
 
-/** Not where the project, or Node, lies in a directory that only root may enter. */
+/** False if only root can access the project or Node. */
 function runsAs(uid: number): boolean {
   return spawnSync(process.execPath, [bundledCairn, '--version'], { uid, gid: uid }).status === 0;
 }
 
-describe('checkout over what somebody else has put there', () => {
+describe('checkout over local changes', () => {
   const first: TestTree = { 'd/edited': 'one', 'd/same': 'one', 'was/a/directory': 'one', link: { link: 'd' } };
   const second: TestTree = {
     'd/edited': 'two',
     'd/same': 'two',
     was: 'two',
     link: { link: 'was' },
-    notes: 'two',
+    memos: 'two',
     'more/report': 'two',
     new: 'two',
   };
   const paths = (stderr: string) => [...stderr.matchAll(/"path":"(.*?)"/g)].map(([, path]) => path).sort();
 
-  /** The first tree, with work of somebody's that is in the way of the second. */
+  /** Checks out the first tree, and makes local changes that conflict with the second. */
   async function prepare(): Promise<string> {
     expect((await checkout(await uploadTree(client, first))).code).toBe(exitCodes.ok);
     await writeFile(out('d/edited'), 'a week');
-    await mkdir(out('notes/deep'), { recursive: true });
-    await writeFile(out('notes/deep/diary'), 'a year');
+    await mkdir(out('memos/deep'), { recursive: true });
+    await writeFile(out('memos/deep/diary'), 'a year');
     await writeFile(out('more'), 'a month');
     return uploadTree(client, second);
   }
 
-  const kept = { 'd/edited': '644 a week', more: '644 a month', 'notes/deep/diary': '644 a year' };
+  const kept = { 'd/edited': '644 a week', more: '644 a month', 'memos/deep/diary': '644 a year' };
   const replaced = { 'd/same': '644 two', was: '644 two', link: '-> was', new: '644 two' };
 
-  it('leaves it as it is, names it, writes the rest, and exits with 1', async () => {
+  it('keeps and reports them, writes the rest, and exits with 1', async () => {
     const tree = await prepare();
     const { code, stderr, sum } = await checkout(tree);
     expect(code).toBe(exitCodes.failed);
-    expect(paths(stderr)).toEqual(['d/edited', 'more', 'notes']);
+    expect(paths(stderr)).toEqual(['d/edited', 'more', 'memos']);
     expect(sum).toMatchObject({ written: 4, kept: 3 });
     expect(await snapshot(out())).toEqual({ ...kept, ...replaced });
-    // What it replaces is its own the next time, too.
+    // The next checkout recognizes the replaced entries as its own.
     expect((await checkout(await uploadTree(client, first))).code).toBe(exitCodes.failed);
     expect(await snapshot(out())).toMatchObject({ ...kept, 'd/same': '644 one', 'was/a/directory': '644 one' });
   });
 
-  it('removes it with --delete where the tree has no such entry, and replaces it all with --force', async () => {
+  it('deletes those not in the tree with --delete, and replaces all with --force', async () => {
     const tree = await prepare();
     const { code, stderr } = await checkout(tree, ['--delete']);
     expect({ code, paths: paths(stderr) }).toEqual({ code: exitCodes.failed, paths: ['d/edited'] });
-    const rest = { ...replaced, notes: '644 two', 'more/report': '644 two' };
+    const rest = { ...replaced, memos: '644 two', 'more/report': '644 two' };
     expect(await snapshot(out())).toEqual({ ...rest, 'd/edited': '644 a week' });
     expect(await checkout(tree, ['--force'])).toMatchObject({ code: exitCodes.ok, stderr: '' });
     expect(await snapshot(out())).toEqual({ ...rest, 'd/edited': '644 two' });
   });
 
-  it('tells with --dry-run what it would do, and changes nothing', async () => {
+  it('prints the changes with --dry-run, without making them', async () => {
     const tree = await prepare();
     const before = await touches(work);
     const run = (...args: string[]) =>
@@ -394,7 +393,7 @@ describe('checkout over what somebody else has put there', () => {
       'replace d/same',
       'replace link',
       'replace more',
-      'replace notes',
+      'replace memos',
       'replace was',
       'write more/report',
       'write new',
@@ -405,7 +404,7 @@ describe('checkout over what somebody else has put there', () => {
     expect(await touches(work)).toEqual(before);
   });
 
-  it('replaces what the last sync of the directory has stored, while the server has it', async () => {
+  it('replaces entries stored by the last sync, while the server has them', async () => {
     const tree = await uploadTree(client, { a: 'one' });
     await checkout(tree);
     const sync = async () => {
@@ -424,7 +423,7 @@ describe('checkout over what somebody else has put there', () => {
     expect(await snapshot(out())).toEqual({ a: '644 edited, stored and deleted' });
   });
 
-  it('takes what differs for somebody else’s when its memory is lost, until it has seen the tree there once', async () => {
+  it('treats differences as local changes after its record is lost, until one checkout succeeds', async () => {
     const [one, two] = [await uploadTree(client, { a: 'one' }), await uploadTree(client, { a: 'two' })];
     await checkout(one);
     await rm(join(work, 'cache'), { recursive: true });
@@ -435,12 +434,12 @@ describe('checkout over what somebody else has put there', () => {
   });
 });
 
-describe('checkout over what is read-only', () => {
+describe('checkout over read-only entries', () => {
   beforeEach(async () => {
     if (nobody !== undefined) await chown(work, nobody, nobody);
   });
 
-  it('changes files and directories that their owner may not write or read, and gives directories their mode back', async () => {
+  it('updates entries that their owner cannot read or write, and restores directory modes', async () => {
     const before = await uploadTree(client, {
       'd/e/f': { content: 'old', readonly: true },
       'd/gone/x': 'x',
@@ -467,7 +466,7 @@ describe('checkout over what is read-only', () => {
     expect((await lstat(out('d/e'))).mode & 0o777).toBe(0o111);
     expect((await checkout(after, ['--delete'], nobody)).code).toBe(exitCodes.ok);
     expect((await lstat(out('d'))).ctimeMs).toBe(ctimeMs);
-    // Only root could look into them as they are.
+    // With these modes only root could read them.
     for (const path of ['d', 'd/e']) await chmod(out(path), 0o755);
     expect(await snapshot(out())).toEqual({ 'd/e/f': '444 new', 'd/same': '644 s', 'd/e/g': '644 g' });
   });
@@ -484,7 +483,7 @@ describe('with excluded entries', () => {
     (await runCairn(['sync', 'out', ...args], { server: server.url, cwd: work, env: cache() })).stdout.trim();
   const there = (...paths: readonly string[]) => paths.filter((path) => existsSync(out(path)));
 
-  it('spares what the last sync has excluded, also deep in a directory that goes', async () => {
+  it('preserves entries excluded by the last sync, even inside a deleted directory', async () => {
     await write({ code: 'one', '.git/HEAD': 'main', '.env': 'secret' });
     const excludes = ['--exclude', '.git', '--exclude', '.env', '--no-cache'];
     const first = await sync(...excludes);
@@ -508,7 +507,7 @@ describe('with excluded entries', () => {
     expect(await snapshot(out())).toEqual(before);
   });
 
-  it('does not write what its own patterns match', async () => {
+  it('skips entries that match its own patterns', async () => {
     await write({ code: 'one', 'big/film': 'two' });
     const tree = await sync();
     await rm(out(), { recursive: true });

@@ -1,4 +1,4 @@
-// A checkout that is interrupted, or killed, in the middle: nothing half-written has a name, and repeating finishes the job.
+// An interrupted or killed checkout leaves no partial file under a real name, and a rerun completes it.
 
 import { chmod, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ import { seededRandom } from '../../support/random.js';
 
 const random = seededRandom(1);
 const fileCount = 1000;
-/** Three of these are less than what the second try gets through, so that it writes small files, too. */
+/** Three of these fit into the second attempt's byte budget, so that it also writes small files. */
 const largeBytes = 1_100_000;
 
 let directory: string;
@@ -63,23 +63,23 @@ async function filesOf(out: string): Promise<string[]> {
   return entries.filter((entry) => entry.isFile()).map((entry) => entry.name);
 }
 
-/** Waits until a checkout has written more than was there before it. To look costs as much as to write, so it is done seldom. */
+/** Polls until the checkout has made progress. Polls slowly, because a scan costs as much as the writes. */
 async function writesMore(out: string, before: number): Promise<void> {
   await expect.poll(async () => (await filesOf(out)).length, { interval: 200 }).toBeGreaterThan(before + 20);
 }
 
-describe('checkout, ended in the middle', () => {
+describe('an interrupted checkout', () => {
   it.each([
     { signal: 'SIGINT', code: exitCodes.interrupted },
     { signal: 'SIGTERM', code: exitCodes.terminated },
     { signal: 'SIGKILL', code: undefined },
   ] as const)(
-    'by $signal, leaves whole files alone under their names, and is finished by the next',
+    'leaves only complete files after $signal, and is completed by the next run',
     async ({ signal, code }) => {
       const out = await into();
       for (const share of [0.3, 0.6]) {
         const proxy = await startCuttingProxy(server.url);
-        // What comes through lets a part be written; then the server seems to stall, so the command is surely in the middle.
+        // The proxy passes some data and then stalls, so the checkout is certain to be in progress.
         proxy.bytesUntilStall = totalBytes * share;
         const before = (await filesOf(out)).length;
         const child = spawnCairn(['checkout', tree, out], { server: proxy.url });
@@ -106,7 +106,7 @@ describe('checkout, ended in the middle', () => {
     },
   );
 
-  it('by a server that goes away, says so', async () => {
+  it('reports a lost connection', async () => {
     const out = await into();
     const proxy = await startCuttingProxy(server.url);
     proxy.bytesUntilStall = totalBytes * 0.3;

@@ -24,7 +24,7 @@ afterEach(async () => {
 
 describe('SafeDirectory', () => {
   it.each(['', '.', '..', 'a/b', '/', '../outside', 'a\0', Buffer.from('..'), Buffer.from('a/b')])(
-    'takes no name that is more than one: %j',
+    'rejects a name that is not a single component: %j',
     (name) => {
       expect(() => entryPath(root.path, name)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
       expect(() => root.remove(name)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
@@ -32,7 +32,7 @@ describe('SafeDirectory', () => {
     },
   );
 
-  it('opens no link as a directory', async () => {
+  it('does not open a symlink as a directory', async () => {
     await symlink('../outside', join(directory, 'in/link'));
     expect(() => root.openChild('link')).toThrow(/ENOTDIR|ELOOP/);
     expect(() => root.openChildByForce('link')).toThrow(/ENOTDIR|ELOOP/);
@@ -54,7 +54,7 @@ describe('SafeDirectory', () => {
     expect(await readFile(join(directory, 'outside/file'), 'utf8')).toBe('canary');
   });
 
-  it('is open until everybody has released it', () => {
+  it('stays open until the last release', () => {
     const before = SafeDirectory.openCount;
     const child = root.openChild('child').retain();
     child.release();

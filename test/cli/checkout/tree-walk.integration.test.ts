@@ -1,4 +1,4 @@
-// File systems that fold case are seldom at hand, so their rules are tried here on the walk itself.
+// Case-insensitive file systems are rarely available, so their rules are tested on the walk itself.
 
 import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-/** What the walk does, as lines; directories are made where they are not. */
+/** Returns the steps of the walk as lines. Creates missing directories. */
 async function walk(tree: TestTree, foldsCase: boolean): Promise<string[]> {
   const lines: string[] = [];
   const root = SafeDirectory.open(directory);
@@ -63,7 +63,7 @@ async function* asAsync<Item>(items: readonly Item[]): AsyncGenerator<Item> {
 }
 
 describe('a walk', () => {
-  it('goes through directories whose siblings sort between their entries', async () => {
+  it('handles directories whose siblings sort between their entries', async () => {
     await mkdir(join(directory, 'a'));
     await writeFile(join(directory, 'a/y'), '');
     await writeFile(join(directory, 'b'), '');
@@ -80,7 +80,7 @@ describe('a walk', () => {
     expect(SafeDirectory.openCount).toBe(1);
   });
 
-  it('reports names that a file system which folds case cannot tell apart, and passes over what is below', async () => {
+  it('reports names that collide when case is folded, and skips their subtrees', async () => {
     const tree = {
       'A/x': '',
       File: '',
@@ -111,7 +111,7 @@ describe('a walk', () => {
     expect((await walk(tree, false)).filter((line) => line.startsWith('fail'))).toEqual([]);
   });
 
-  it('gives what exists in another spelling that of the tree', async () => {
+  it('renames an entry to the spelling of the tree', async () => {
     await writeFile(join(directory, 'readme'), '');
     expect(await walk({ README: '' }, true)).toEqual(['respell readme README', 'place README (file)']);
     expect(await readdir(directory)).toEqual(['README']);

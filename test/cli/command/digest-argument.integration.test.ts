@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 
-/** Their digests begin with the same eight digits, and differ in the ninth. */
+/** Their digests share the first eight digits. */
 const alike = { texts: ['41092', '52490'], digits: 'ca89fb24' };
 
 const work = mkdtempSync(join(tmpdir(), 'cairn-digits-'));
@@ -23,7 +23,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-it('knows a blob by its first digits', async () => {
+it('resolves a digest prefix', async () => {
   const digest = await put('hello');
   await put('something else');
   const digits = digitsOf(digest);
@@ -35,7 +35,7 @@ it('knows a blob by its first digits', async () => {
   expect((await run(['stat', digitsOf(empty)])).stdout).toBe(`${empty} 0\n`);
 });
 
-it('says when digits are too few, or no blob has them', async () => {
+it('rejects a prefix that is too short or unknown', async () => {
   for (const command of ['get', 'stat', 'rm', 'ls']) {
     const { code, stdout, stderr } = await run([command, 'blake3:ea8f163']);
     expect({ code, stdout }).toEqual({ code: exitCodes.usage, stdout: '' });
@@ -46,7 +46,7 @@ it('says when digits are too few, or no blob has them', async () => {
   expect((await run(['rm', '-f', '00000000'])).code).toBe(exitCodes.ok);
 });
 
-it('lists the blobs that begin alike, and touches none', async () => {
+it('lists the candidates of an ambiguous prefix, and changes nothing', async () => {
   const [first, second] = [await put(alike.texts[0]!), await put(alike.texts[1]!)];
   const other = await put('other');
   expect([digitsOf(first), digitsOf(second)]).toEqual([alike.digits, alike.digits]);
@@ -59,12 +59,12 @@ it('lists the blobs that begin alike, and touches none', async () => {
   }
   expect((await run(['rm', digitsOf(other), alike.digits])).code).toBe(exitCodes.usage);
   expect((await run(['stat', other])).code).toBe(exitCodes.ok);
-  // It names what is gone.
+  // The error names the deleted blob.
   expect((await run(['rm', digitsOf(second, 9), digitsOf(other)])).stdout).toBe(`${second}\n${other}\n`);
   expect((await run(['get', alike.digits])).stdout).toBe(alike.texts[0]);
 });
 
-it('knows a tree by its first digits, unless that is the name of one', async () => {
+it('resolves a tree by digest prefix, unless a tree has that name', async () => {
   const folder = join(work, 'folder');
   mkdirSync(folder);
   writeFileSync(join(folder, 'a'), 'a');

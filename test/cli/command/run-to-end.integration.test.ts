@@ -1,4 +1,4 @@
-// Commands in processes of their own, where nothing but the command keeps the event loop busy.
+// Each command runs in its own process, so that nothing else keeps the event loop alive.
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ it('fails with a message when the event loop runs empty', () =>
     expect(ended).toMatchObject({ code: exitCodes.failed, stderr: expect.stringContaining('did not finish') });
   }));
 
-/** As much of S3 as a server with small blobs needs. */
+/** The subset of S3 that a server with small blobs needs. */
 function bucketOf(objects: Map<string, Buffer>): Script {
   return ({ method, path, query, headers, body }) => {
     const key = decodeURIComponent(path).split('/').slice(2).join('/');
@@ -47,7 +47,7 @@ function bucketOf(objects: Map<string, Buffer>): Script {
   };
 }
 
-it('runs fsck and rebuild to their end, across the pauses between attempts at a bucket', () =>
+it('runs fsck and rebuild to completion across retry delays', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Buffer>();
     const bucket = bucketOf(objects);

@@ -1,4 +1,4 @@
-// The walk-through tells what happened, so it must have happened as it tells.
+// Checks that the demo's output reports the expected results.
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

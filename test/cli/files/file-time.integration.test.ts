@@ -25,7 +25,7 @@ afterAll(() => {
 const { first, last } = fileTimes;
 
 describe('the time of a file', () => {
-  itRandom('is read as it was set, whatever it is', 2000, (random) => {
+  itRandom('round-trips', 2000, (random) => {
     const [from, to] = random.pick([
       [first, last],
       [-2000, 2000],
@@ -41,7 +41,7 @@ describe('the time of a file', () => {
     expect(treeTimeOf(path, fstatSync(fd).mtimeMs)).toBe(time);
   });
 
-  it('is exact to the nanosecond for a whole number of seconds, and leaves the time of access alone', () => {
+  it('is exact for whole seconds, and preserves the access time', () => {
     utimesSync(path, 5, 6);
     setTreeTime(fd, 1_577_934_245_000);
     const { mtimeNs, atimeMs } = fstatSync(fd, { bigint: true });

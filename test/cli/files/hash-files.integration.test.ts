@@ -1,4 +1,4 @@
-// Hashing in worker threads against hashing here.
+// Compares hashing on worker threads with hashing inline.
 
 import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -38,7 +38,7 @@ async function hashAll(files: Iterable<NamedFile>) {
 }
 
 describe('FileHasher', () => {
-  it('gives the digest of files of every kind of size, in order', async () => {
+  it('hashes files of all size classes, in order', async () => {
     const mib = 2 ** 20;
     const sizes = [0, 1, 1000, mib - 1, mib, mib + 1, 2 * mib, 2 * mib + 1, 5 * mib + 7];
     const files: NamedFile[] = [];
@@ -59,7 +59,7 @@ describe('FileHasher', () => {
     expect(found).toBe(want.reduce((sum, { size }) => sum + size, 0));
   });
 
-  it('keeps the order over many bundles, and errors in their places', async () => {
+  it('keeps results and errors in order across batches', async () => {
     await writeFile(join(directory, 'one'), 'one');
     await mkdir(join(directory, 'folder'));
     await symlink('one', join(directory, 'link'));
@@ -74,7 +74,7 @@ describe('FileHasher', () => {
     }
   });
 
-  it('ends when it is told to', async () => {
+  it('stops when aborted', async () => {
     await writeFile(join(directory, 'one'), 'one');
     const stop = new AbortController();
     function* endless() {

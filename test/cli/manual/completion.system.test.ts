@@ -1,4 +1,4 @@
-// The scripts in the shells they are for, which say themselves what they complete.
+// Runs each completion script in its shell.
 
 import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -39,7 +39,7 @@ function check(offered: string[], { line, has, lacks = [] }: (typeof cases)[numb
   for (const word of lacks) expect(offered, line).not.toContain(word);
 }
 
-it('refuses shells it does not know', async () => {
+it('rejects an unknown shell', async () => {
   expect((await runCairn(['completion', 'csh'])).code).toBe(exitCodes.usage);
 });
 
@@ -55,7 +55,7 @@ describeWith('completion in bash', 'bash', findProgram('bash'), (bash) => {
       check(offered, each);
     }
     const { stdout } = await promisify(execFile)(bash, ['-c', 'source "$1"; complete -p cairn', 'bash', script]);
-    // Where it offers nothing there are files.
+    // Without a completion, bash falls back to file names.
     expect(stdout).toContain('-o default');
   });
 });
@@ -93,15 +93,15 @@ describeWith('completion in zsh', 'zsh', findProgram('zsh'), (zsh) => {
     const setup = join(work, 'setup.zsh');
     const echo = 'cairn() { print -r -- "<$*>" }';
     writeFileSync(setup, `PS1=; source ${script}; ${echo}\n`);
-    // The terminal is the shell's own: its line editor completes, and a function says what came of it.
+    // zpty drives an interactive shell; a stub function prints the completed line.
     const session = `
       zmodload zsh/zpty
       zpty inner ${zsh} -f -i
       zpty -w inner 'source ${setup}'
       for line in "$@"; do
         zpty -w inner "$line"
-        zpty -r inner answer "*<*>*"
-        print -r -- "$answer"
+        zpty -r inner reply "*<*>*"
+        print -r -- "$reply"
       done
       zpty -d inner`;
     const child = spawn(zsh, ['-f', '-c', session, 'zsh', ...typed.map(([line]) => line)], {

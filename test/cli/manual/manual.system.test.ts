@@ -10,7 +10,7 @@ import { findProgram } from '../../support/find-program.js';
 import { describeWith } from '../../support/shared.js';
 
 describeWith('the manual page in man', 'man', findProgram('man'), (man) => {
-  it('says what --help says, and nothing that man does not understand', async () => {
+  it('contains the text of --help, and renders without warnings', async () => {
     const { code, stdout: page } = await runCairn(['manual']);
     expect(code).toBe(exitCodes.ok);
     const work = mkdtempSync(join(tmpdir(), 'cairn-manual-'));

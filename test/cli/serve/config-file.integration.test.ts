@@ -29,7 +29,7 @@ async function settings(text: string | Uint8Array, flags: readonly string[] = []
   return serve!.opts();
 }
 
-it('says what the same flags say, each of them', async () => {
+it('is equivalent to the flags, for every flag', async () => {
   const program = new Command();
   addServeCommand(program);
   const values: Record<string, string | number | boolean | string[]> = {
@@ -66,7 +66,7 @@ it('says what the same flags say, each of them', async () => {
   expect(await settings(lines.join('\n'))).toEqual(await settings('', flags));
 });
 
-it('yields to the command line', async () => {
+it('is overridden by the command line', async () => {
   const text = 'workers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\nno-lane = true\n';
   const said = await settings(text, ['--listen', '127.0.0.1:2', '--insecure']);
   expect(said).toEqual({
@@ -87,30 +87,30 @@ it.each(['no-fast-path', 'no-lane'])('disables the fast path with %s, as a key a
 
 it.each([
   { text: '\n# where\ndatta = "x"', wrong: ["3: unknown option '--datta' (Did you mean --data?)"] },
-  { text: 'data = 5', wrong: ['1: data must be a text in quotes'] },
-  { text: 'workers = true', wrong: ['1: workers must be a number or a text in quotes'] },
+  { text: 'data = 5', wrong: ['1: data must be a quoted string'] },
+  { text: 'workers = true', wrong: ['1: workers must be a number or a quoted string'] },
   { text: 'workers = "many"', wrong: [/^1: option '--workers <count>' argument 'many' is invalid/] },
   { text: 'insecure = "yes"', wrong: ['1: insecure must be true or false'] },
-  { text: 'data = ["a", "b"]', wrong: ['1: data must be a text in quotes'] },
-  { text: 'listen = [\n  "127.0.0.1:1",\n]\njoin = [1]', wrong: [/^4: join must be a text in quotes, or a list/] },
+  { text: 'data = ["a", "b"]', wrong: ['1: data must be a quoted string'] },
+  { text: 'listen = [\n  "127.0.0.1:1",\n]\njoin = [1]', wrong: [/^4: join must be a quoted string, or a list/] },
   { text: 'role = "slave"\n\n[raft]\nx = 1', wrong: [/^1: .*master, data, both/, /^3: .*--raft/, /^4: .*--x/] },
   { text: 'config = "x"\nhelp = true\n"" = 1\n"data=x" = 1', wrong: [/--config/, /--help/, /""/, /data=x/] },
   { text: 'data = "a"\ndata = "b"', wrong: [/^2: /] },
   { text: 'workers = 1\ndata = x', wrong: [/^2: /] },
-])('names the line of what is wrong: $text', async ({ text, wrong }) => {
+])('reports the line of each error: $text', async ({ text, wrong }) => {
   const error = (await settings(text).catch((reason) => reason)) as Error;
   expect(error).toMatchObject({ code: 'invalid_argument' });
   const lines = error.message.split('\n').map((line) => line.replace(`${path}:`, ''));
   expect(lines).toEqual(wrong.map((each) => (typeof each === 'string' ? each : expect.stringMatching(each))));
 });
 
-it('understands the example of the manual', async () => {
+it('accepts the example in the manual', async () => {
   const page = await readFile(join(projectRoot, 'docs/operating/deploy.md'), 'utf8');
   const [, example] = /```toml\n([^`]*)```/.exec(page)!;
   expect(await settings(example!)).toMatchObject({ data: '/var/lib/cairn' });
 });
 
-it('refuses a file that is not there', () => {
+it('rejects a missing file', () => {
   expect(() => applyConfigFile(new Command(), join(directory, 'none'))).toThrow(/none cannot be read/);
 });
 

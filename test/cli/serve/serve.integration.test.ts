@@ -21,7 +21,7 @@ afterEach(async () => {
 });
 
 describe('serve', () => {
-  it.each(['SIGTERM', 'SIGINT'] as const)('prints one line when ready and ends well on %s', async (signal) => {
+  it.each(['SIGTERM', 'SIGINT'] as const)('prints one line when ready and exits cleanly on %s', async (signal) => {
     const server = await startCairnServer(['--data', join(directory, 'data')], { ownProcess: true });
     expect((await fetch(`${server.url}/healthz`)).status).toBe(200);
     expect(server.stdout()).toMatch(/^listening on http:\/\/127\.0\.0\.1:\d+\n$/);
@@ -52,7 +52,7 @@ describe('serve', () => {
     expect(await server.stop()).toBe(exitCodes.ok);
   });
 
-  it('does what its configuration file says, or says what is wrong with that', async () => {
+  it('applies its configuration file, or reports its errors', async () => {
     const file = join(directory, 'cairn.toml');
     await writeFile(file, `data = ${JSON.stringify(join(directory, 'named'))}\nno-lane = true\n`);
     const server = await startCairnServer(['--config', file]);
@@ -64,17 +64,17 @@ describe('serve', () => {
     expect(refused.stderr).toMatch(/^cairn: \S+:1: .*\n\S+:2: .*--no-lane\?\)\n$/);
   });
 
-  it('says in one line what it could not open', async () => {
+  it('reports a failure to open a file in one line', async () => {
     const data = join(directory, 'data');
     await (await openStoreFile({ fs: nodeFileSystem, directory: data, random: systemRandom })).release();
-    // Opened last, when much else is open already.
+    // This is opened last, after most other resources.
     await writeFile(join(data, 'staging'), '');
     const ended = await runCairn(['serve', '--listen', '127.0.0.1:0', '--data', data], { ownProcess: true });
     expect(ended).toMatchObject({ code: exitCodes.failed, stdout: '' });
     expect(ended.stderr).toMatch(/^cairn: .*staging.*\n$/);
   });
 
-  it('says what to install where LevelDB has no build', async () => {
+  it('explains what to install if LevelDB has no native build', async () => {
     const preload = join(directory, 'no-builds.cjs');
     await writeFile(preload, 'process.dlopen = () => { throw new Error("no build for this system"); };');
     const options = { ownProcess: true, env: { NODE_OPTIONS: `--require ${preload}` } };
@@ -97,7 +97,7 @@ describe('serve', () => {
     etcd.close();
   });
 
-  it('refuses what it cannot serve, in words', async () => {
+  it('rejects invalid settings with a message', async () => {
     const data = join(directory, 'data');
     const exposed = await runCairn(['serve', '--listen', '0.0.0.0:0', '--data', data]);
     expect(exposed).toMatchObject({ code: exitCodes.failed, stdout: '' });

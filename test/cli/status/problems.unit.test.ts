@@ -39,8 +39,8 @@ it.each<{ name: string; state: Partial<ServerState>; want: string[] }>([
     want: ['no_leader'],
   },
   { name: 'a request without a response', state: { totals: silent }, want: ['no_metadata'] },
-  { name: 'metadata that is away', state: all(silent), want: ['no_metadata'] },
-  { name: 'nothing on a port for HTTP alone', state: { caller: new CairnError('unimplemented', 'no') }, want: [] },
+  { name: 'unavailable metadata', state: all(silent), want: ['no_metadata'] },
+  { name: 'nothing on an HTTP-only port', state: { caller: new CairnError('unimplemented', 'no') }, want: [] },
   { name: 'no account', state: all(refused), want: ['unauthenticated'] },
   {
     name: 'a full disk, also without an account',

@@ -27,7 +27,7 @@ const status = async (...args: string[]) => {
   return { code, ...JSON.parse(stdout) };
 };
 
-it('says in a sentence how to come to a server where there is none', async () => {
+it('explains how to start a server if none is listening', async () => {
   const { code, stdout, stderr } = await runCairn(['status'], { server: silentUrl });
   expect({ code, stdout }).toEqual({ code: exitCodes.unreachable, stdout: '' });
   expect(stderr).toMatch(new RegExp(`^cairn: .*".* serve --listen ${silentAddress}".*--server.*\n$`));
@@ -35,12 +35,12 @@ it('says in a sentence how to come to a server where there is none', async () =>
 
 it.each<{ name: string; status: number; body: string }>([
   { name: 'a web site', status: 200, body: '<html>' },
-  { name: 'health of its own', status: 200, body: '{"status":"UP"}' },
+  { name: 'a foreign health check', status: 200, body: '{"status":"UP"}' },
   { name: 'nothing', status: 200, body: 'null' },
   { name: 'another API', status: 404, body: '{"message":"Not Found"}' },
-  { name: 'a login of its own', status: 401, body: '' },
+  { name: 'a foreign login', status: 401, body: '' },
   { name: 'a proxy without its server', status: 502, body: '<html>' },
-])('takes $name for no server, and asks for no credentials', async ({ status: code, body }) => {
+])('reports $name as not Cairn, without advising credentials', async ({ status: code, body }) => {
   const other = createServer((_, response) => response.writeHead(code).end(body));
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
   const host = `127.0.0.1:${(other.address() as AddressInfo).port}`;
@@ -51,7 +51,7 @@ it.each<{ name: string; status: number; body: string }>([
   expect(ended.stderr).not.toContain('--token');
 });
 
-it('tells what a server stores, and whether it is well', async () => {
+it('prints usage and health', async () => {
   await runCairn(['put', '-'], { server: server.url, input: 'hello' });
   expect(await status()).toMatchObject({
     ...{ code: exitCodes.ok, server: server.url, version, status: 'serving', user: '', problems: [] },
@@ -67,7 +67,7 @@ it('tells what a server stores, and whether it is well', async () => {
     code: exitCodes.unwell,
     problems: [{ code: 'maintenance', state: 'failing' }],
   });
-  // What it says to try.
+  // Follow the printed advice.
   expect((await runCairn(['status'], { server: server.url })).stdout).toContain(
     '`cairn cluster maintenance alone off`',
   );
@@ -75,14 +75,14 @@ it('tells what a server stores, and whether it is well', async () => {
   expect((await status()).code).toBe(exitCodes.ok);
 });
 
-it('refuses to let the only server be stopped, and knows no other', async () => {
+it('refuses to stop the only server, and rejects an unknown node', async () => {
   const asked = await runCairn(['cluster', 'ok-to-stop', '--json'], { server: server.url });
   expect(asked.code).toBe(exitCodes.unwell);
   expect(JSON.parse(asked.stdout)).toEqual({ node: 'alone', ok: false, obstacles: ['alone is the only server'] });
   expect((await runCairn(['cluster', 'ok-to-stop', 'other'], { server: server.url })).stderr).toContain('no node');
 });
 
-it('tells whom the server takes the caller for', async () => {
+it('prints the account of the caller', async () => {
   const env = { CAIRN_PASSWORD: 'correct horse' };
   const add = ['user', 'add', 'root', '--role', 'admin'];
   expect((await runCairn(add, { server: server.url, input: 'correct horse\n' })).code).toBe(exitCodes.ok);

@@ -1,10 +1,8 @@
-// What is remembered of files.
-
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { FileMemory, type MemoryEntry, memoryPath, writeMemory } from '../../../src/cli/sync/file-memory.js';
+import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../../../src/cli/sync/file-memory.js';
 import type { FileStats } from '../../../src/cli/sync/file-stats.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
@@ -34,7 +32,7 @@ function stats(changes: Partial<FileStats> = {}): FileStats {
   };
 }
 
-function entry(path: string, changes: Partial<FileStats> = {}): MemoryEntry {
+function entry(path: string, changes: Partial<FileStats> = {}): StatCacheEntry {
   const { executable, readonly } = stats(changes);
   return {
     item: { kind: 'file', path, digest: digestBlob(Buffer.from(path)), executable, readonly },
@@ -46,7 +44,7 @@ function entry(path: string, changes: Partial<FileStats> = {}): MemoryEntry {
 const unread = { stats: undefined, isReliable: false };
 
 const tree = digestBlob(Buffer.from('tree')).hash;
-const entries: readonly MemoryEntry[] = [
+const entries: readonly StatCacheEntry[] = [
   entry('a'),
   { item: { kind: 'directory', path: 'b' }, ...unread },
   entry('c', { executable: true }),
@@ -57,51 +55,51 @@ const entries: readonly MemoryEntry[] = [
   { item: { kind: 'symlink', path: 'e', target: 'x' }, ...unread },
 ];
 
-const write = (all = entries) => writeMemory(file, { directory, tree, entries: all });
+const write = (all = entries) => writeStatCache(file, { directory, tree, entries: all });
 
 describe('FileMemory', () => {
-  it('recalls what it was given, in order, and the rest', () => {
+  it('returns the cached entries in order, and the remaining ones', () => {
     write();
-    const memory = FileMemory.read(file, directory)!;
+    const memory = StatCache.read(file, directory)!;
     expect([memory.count, memory.tree]).toEqual([entries.length, tree]);
     expect(entries.map(({ item }) => memory.entry(memory.find(item.path)!))).toEqual(entries);
-    const another = FileMemory.read(file, directory)!;
+    const another = StatCache.read(file, directory)!;
     expect(another.find('0')).toBeUndefined();
     expect(another.find('b0')).toBeUndefined();
     expect(another.find('c-link')).toBe(3);
     expect([...another.rest()]).toEqual([4, 5, 6, 7]);
     expect(another.find('e')).toBeUndefined();
     write([]);
-    expect(FileMemory.read(file, directory)!.count).toBe(0);
+    expect(StatCache.read(file, directory)!.count).toBe(0);
   });
 
-  it('counts for nothing when it is another directory’s, absent or damaged anywhere', () => {
-    expect(FileMemory.read(file, directory)).toBeUndefined();
+  it('is ignored if it is missing, damaged or for another directory', () => {
+    expect(StatCache.read(file, directory)).toBeUndefined();
     write();
-    expect(FileMemory.read(file, '/some/other')).toBeUndefined();
+    expect(StatCache.read(file, '/some/other')).toBeUndefined();
     const good = readFileSync(file);
     const random = seededRandom(3);
     for (let i = 0; i < good.length; i++) {
       const bad = Buffer.from(good);
       bad[i]! ^= 1 + random.below(255);
       writeFileSync(file, bad);
-      expect(FileMemory.read(file, directory), `byte ${i}`).toBeUndefined();
+      expect(StatCache.read(file, directory), `byte ${i}`).toBeUndefined();
     }
     for (const length of [0, 1, 127, 128, 129, good.length - 1]) {
       writeFileSync(file, good.subarray(0, length));
-      expect(FileMemory.read(file, directory), `${length} bytes`).toBeUndefined();
+      expect(StatCache.read(file, directory), `${length} bytes`).toBeUndefined();
     }
     writeFileSync(file, Buffer.concat([good, good]));
-    expect(FileMemory.read(file, directory)).toBeUndefined();
+    expect(StatCache.read(file, directory)).toBeUndefined();
     writeFileSync(file, good);
-    expect(FileMemory.read(file, directory)).toBeDefined();
+    expect(StatCache.read(file, directory)).toBeDefined();
   });
 
-  it('tells what is unchanged, and every difference', () => {
+  it('detects every kind of change', () => {
     const good = entry('file');
-    const link: MemoryEntry = { item: { kind: 'symlink', path: 'link', target: 'x' }, ...unread };
+    const link: StatCacheEntry = { item: { kind: 'symlink', path: 'link', target: 'x' }, ...unread };
     write([good, link, { ...good, isReliable: false }]);
-    const memory = FileMemory.read(file, directory)!;
+    const memory = StatCache.read(file, directory)!;
     const known = good.stats!;
     const same = (stats: FileStats) => memory.isSameFile(0, stats);
     expect(same(known)).toBe(true);
@@ -122,9 +120,11 @@ describe('FileMemory', () => {
     expect([memory.isSameFile(2, known), memory.isReliable(2), memory.isReliable(0)]).toEqual([true, false, true]);
   });
 
-  it('lies in the user’s cache, under a name of its own for each directory', () => {
-    expect(memoryPath('/a', { XDG_CACHE_HOME: '/cache' })).toMatch(/^\/cache\/cairn\/sync\/[0-9a-f]{64}\.memory$/);
-    expect(memoryPath('/a', { XDG_CACHE_HOME: '/cache' })).not.toBe(memoryPath('/b', { XDG_CACHE_HOME: '/cache' }));
-    expect(memoryPath('/a', { XDG_CACHE_HOME: 'relative' })).toMatch(/\/\.cache\/cairn\//);
+  it('has one file per directory in the user’s cache', () => {
+    expect(statCachePath('/a', { XDG_CACHE_HOME: '/cache' })).toMatch(/^\/cache\/cairn\/sync\/[0-9a-f]{64}\.memory$/);
+    expect(statCachePath('/a', { XDG_CACHE_HOME: '/cache' })).not.toBe(
+      statCachePath('/b', { XDG_CACHE_HOME: '/cache' }),
+    );
+    expect(statCachePath('/a', { XDG_CACHE_HOME: 'relative' })).toMatch(/\/\.cache\/cairn\//);
   });
 });

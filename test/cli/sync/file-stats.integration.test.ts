@@ -1,11 +1,9 @@
-// What is seen of a file, and which differences count.
-
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type FileStats, lookAt, sameStats } from '../../../src/cli/sync/file-stats.js';
+import { type FileStats, sameStats, statFile } from '../../../src/cli/sync/file-stats.js';
 
 let directory: string;
 
@@ -28,30 +26,30 @@ describe('lookAt', () => {
     { mode: 0o444, executable: false, readonly: true },
     { mode: 0o500, executable: true, readonly: true },
     { mode: 0o677, executable: false, readonly: false },
-  ])('tells the owner’s bits and the size: $mode', ({ mode, executable, readonly }) => {
-    expect(lookAt(file('file', mode))).toMatchObject({ executable, readonly, size: 4 });
+  ])('returns the owner’s mode bits and the size: $mode', ({ mode, executable, readonly }) => {
+    expect(statFile(file('file', mode))).toMatchObject({ executable, readonly, size: 4 });
   });
 
-  it('tells times finer than a millisecond', () => {
+  it('returns sub-millisecond times', () => {
     const path = file('file');
     const at = (time: string) => {
       execFileSync('touch', ['-d', time, path]);
-      return lookAt(path).mtime;
+      return statFile(path).mtime;
     };
     const first = at('2020-01-02T03:04:05.123456Z');
     expect(Math.floor(first)).toBe(Date.UTC(2020, 0, 2, 3, 4, 5, 123));
     expect(at('2020-01-02T03:04:05.123457Z')).toBeGreaterThan(first);
   });
 
-  it('throws for what is no regular file, and does not follow links', () => {
+  it('throws for anything but a regular file, and does not follow links', () => {
     symlinkSync(file('file'), join(directory, 'link'));
-    for (const name of ['link', 'absent', '.']) expect(() => lookAt(join(directory, name))).toThrow();
+    for (const name of ['link', 'absent', '.']) expect(() => statFile(join(directory, name))).toThrow();
   });
 });
 
 describe('sameStats', () => {
-  it('tells every difference', () => {
-    const stats = lookAt(file('file'));
+  it('detects every difference', () => {
+    const stats = statFile(file('file'));
     expect(sameStats(stats, { ...stats })).toBe(true);
     const changes: Partial<FileStats>[] = [
       { size: 5 },

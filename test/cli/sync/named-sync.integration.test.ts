@@ -1,4 +1,4 @@
-// Syncs with names, while somebody else deletes what they have sent, or the server dies.
+// Named syncs whose blobs are deleted concurrently, or whose server crashes.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -50,7 +50,7 @@ function partsOf(name: string, files: readonly string[], over = client): SyncDep
   };
 }
 
-/** Does something once, when a tree is about to get its name. */
+/** Runs a callback once, just before a tree is named. */
 async function beforeNaming<T>(intrude: () => Promise<unknown>, work: () => Promise<T>): Promise<[T, number]> {
   const set = NamedTreeClient.prototype.set;
   const naming = vi.spyOn(NamedTreeClient.prototype, 'set').mockImplementationOnce(async function (
@@ -69,7 +69,7 @@ async function beforeNaming<T>(intrude: () => Promise<unknown>, work: () => Prom
 
 const hashOf = (content: string) => digestBlob(Buffer.from(content)).hash;
 
-it('sends again what is missing when the tree is to be named', async () => {
+it('uploads blobs again that are missing when the tree is named', async () => {
   const deps = partsOf('deleted', ['file']);
   const [{ result, named }, namings] = await beforeNaming(
     () => client.delete([hashOf('file')]),
@@ -81,7 +81,7 @@ it('sends again what is missing when the tree is to be named', async () => {
   expect((await syncWithName(deps, 'deleted', result.tree)).named).toBeUndefined();
 });
 
-it('gives back what a removed name alone needed, and holds what a slow sync has sent or found', async () => {
+it('collects the blobs of a removed name, but holds those of a sync in progress', async () => {
   const retention = await client.retention();
   const before = await store.usage();
   const itself = await client.put(Buffer.from('itself'));
@@ -96,7 +96,7 @@ it('gives back what a removed name alone needed, and holds what a slow sync has 
   );
   expect(namings).toBe(1);
   expect((await client.checkTree(result.tree, { asParts: true })).complete).toBe(true);
-  // The other sync also has kept back what it did not need, if that shares a cell with what it needed.
+  // The other sync's hold also covers unrelated blobs that hash to the same cell.
   await all(retention.collect());
   const there = await client.stat(['alone', 'itself', 'shared', 'other'].map(hashOf));
   expect(there.map((stat) => stat !== undefined)).toEqual([false, true, true, true]);
@@ -105,7 +105,7 @@ it('gives back what a removed name alone needed, and holds what a slow sync has 
   expect(await store.usage()).toEqual({ blobs: before.blobs + 1, bytes: before.bytes + itself.digest.size });
 });
 
-it('stores blobs that stay where no name is given, also when they are parts already', async () => {
+it('stores standalone blobs without a name, even if they were collectable', async () => {
   const deps = partsOf('both', ['a', 'b']);
   const { result } = await syncWithName(deps, 'both', undefined);
   expect(await syncDirectory(deps)).toMatchObject({ tree: result.tree, blobsUploaded: 3 });
@@ -114,7 +114,7 @@ it('stores blobs that stay where no name is given, also when they are parts alre
   expect((await client.checkTree(result.tree)).complete).toBe(true);
 });
 
-it('names a tree on a server that knows no parts', async () => {
+it('names a tree on a server without collectable blobs', async () => {
   const unknown = new CairnError('unimplemented', 'no such method');
   const hold = vi.spyOn(RetentionClient.prototype, 'holdParts').mockRejectedValueOnce(unknown);
   const { named } = await syncWithName(partsOf('old', ['old']), 'old', undefined);
@@ -123,7 +123,7 @@ it('names a tree on a server that knows no parts', async () => {
   hold.mockRestore();
 });
 
-it('goes on when the server dies before the naming, and collects when it is back', async () => {
+it('resumes after a server crash before the naming, and collects afterwards', async () => {
   const [port] = await freePorts(1);
   const args = ['--data', join(directory, 'data'), '--listen', `127.0.0.1:${port}`];
   let server = await startCairnServer(args);

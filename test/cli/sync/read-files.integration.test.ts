@@ -1,5 +1,3 @@
-// Reading files that others write at the same time.
-
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
@@ -17,9 +15,9 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { envelopeHeadBytes } from '../../../src/base/envelope.js';
 import { limits } from '../../../src/base/limits.js';
-import { lookAt } from '../../../src/cli/sync/file-stats.js';
+import { statFile } from '../../../src/cli/sync/file-stats.js';
 import { readFiles } from '../../../src/cli/sync/read-files.js';
-import { fileMarks, type ReadAnswer } from '../../../src/cli/sync/read-result.js';
+import { fileMarks, type ReadResult } from '../../../src/cli/sync/read-result.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
@@ -38,11 +36,11 @@ function file(name: string, bytes: Uint8Array): string {
   return path;
 }
 
-const read = (paths: readonly string[], spare?: ArrayBuffer) => readFiles({ paths: paths.join('\0'), spare });
+const read = (paths: readonly string[], buffer?: ArrayBuffer) => readFiles({ paths: paths.join('\0'), buffer });
 
-const hashAt = ({ hashes }: ReadAnswer, i: number) => hashes.subarray(32 * i, 32 * i + 32);
+const hashAt = ({ hashes }: ReadResult, i: number) => hashes.subarray(32 * i, 32 * i + 32);
 
-const dataIn = ({ envelope }: ReadAnswer) =>
+const dataIn = ({ envelope }: ReadResult) =>
   fromBinary(BatchWriteRequestSchema, envelope.subarray(envelopeHeadBytes)).items.map(({ data }) => data);
 
 /** Files of these sizes. */
@@ -52,48 +50,48 @@ function files(sizes: readonly number[]): { readonly contents: readonly Uint8Arr
 }
 
 describe('readFiles', () => {
-  it('gives digests, sizes, times and modes, and packs what is small', async () => {
+  it('returns digests, sizes, times and modes, and packs small files', async () => {
     const { contents, paths } = files([10, 0, 900, 65_536, 65_537, 300_000]);
     chmodSync(paths[2]!, 0o555);
-    const answer = await read(paths);
-    expect([answer.count, answer.failures.size]).toEqual([6, 0]);
+    const result = await read(paths);
+    expect([result.count, result.failures.size]).toEqual([6, 0]);
     for (const [i, bytes] of contents.entries()) {
-      expect(hashAt(answer, i)).toEqual(digestBlob(bytes).hash);
-      const { size, mtime, ctime, inode, device } = lookAt(paths[i]!);
-      const column = (number: number) => answer.numbers[6 * number + i];
+      expect(hashAt(result, i)).toEqual(digestBlob(bytes).hash);
+      const { size, mtime, ctime, inode, device } = statFile(paths[i]!);
+      const column = (number: number) => result.numbers[6 * number + i];
       expect([0, 1, 2, 3, 4].map(column)).toEqual([size, mtime, ctime, inode, device]);
     }
     const { packed, executable, readonly } = fileMarks;
-    expect([...answer.marks]).toEqual([packed, packed, packed + executable + readonly, packed, 0, 0]);
-    expect(dataIn(answer)).toEqual(contents.slice(0, 4));
+    expect([...result.marks]).toEqual([packed, packed, packed + executable + readonly, packed, 0, 0]);
+    expect(dataIn(result)).toEqual(contents.slice(0, 4));
   });
 
-  it('packs into memory that was used before', async () => {
+  it('reuses a buffer', async () => {
     const { contents, paths } = files([3000, 10]);
-    const spare = (await read(paths)).envelope.buffer as ArrayBuffer;
-    const answer = await read(paths.toReversed(), spare);
-    expect(answer.envelope.buffer).toBe(spare);
-    expect(dataIn(answer)).toEqual(contents.toReversed());
+    const buffer = (await read(paths)).envelope.buffer as ArrayBuffer;
+    const result = await read(paths.toReversed(), buffer);
+    expect(result.envelope.buffer).toBe(buffer);
+    expect(dataIn(result)).toEqual(contents.toReversed());
   });
 
-  it('ends in front of a large file, which has a task of its own', async () => {
+  it('stops before a large file, which gets its own task', async () => {
     const { contents, paths } = files([5, 2_000_000, 7]);
     expect(await read(paths)).toMatchObject({ count: 1 });
-    const answer = await read(paths.slice(1));
-    expect(answer).toMatchObject({ count: 2 });
-    expect(hashAt(answer, 0)).toEqual(digestBlob(contents[1]!).hash);
-    expect(dataIn(answer)).toEqual([contents[2]]);
+    const result = await read(paths.slice(1));
+    expect(result).toMatchObject({ count: 2 });
+    expect(hashAt(result, 0)).toEqual(digestBlob(contents[1]!).hash);
+    expect(dataIn(result)).toEqual([contents[2]]);
   });
 
   it('ends when the pack is full', async () => {
     const { contents, paths } = files(Array.from({ length: 80 }, () => 64_000));
-    const answer = await read(paths);
-    expect(answer.count).toBeGreaterThanOrEqual(Math.floor(limits.batchWriteBytesMax / 64_000));
-    expect(answer.count).toBeLessThan(paths.length);
-    expect(dataIn(answer).every((data, i) => Buffer.compare(data, contents[i]!) === 0)).toBe(true);
+    const result = await read(paths);
+    expect(result.count).toBeGreaterThanOrEqual(Math.floor(limits.batchWriteBytesMax / 64_000));
+    expect(result.count).toBeLessThan(paths.length);
+    expect(dataIn(result).every((data, i) => Buffer.compare(data, contents[i]!) === 0)).toBe(true);
   });
 
-  it('reads of a large file that grows what it had at first, and says that it has changed', async () => {
+  it('reads the initial length of a growing large file, and marks it as changed', async () => {
     const path = file('large', new Uint8Array(20_000_000).fill(7));
     let stop = false;
     const grow = () => {
@@ -102,26 +100,26 @@ describe('readFiles', () => {
       setImmediate(grow);
     };
     setImmediate(grow);
-    const answer = await read([path]);
+    const result = await read([path]);
     stop = true;
-    expect(answer.marks[0]).toBe(fileMarks.changed);
+    expect(result.marks[0]).toBe(fileMarks.changed);
     const bytes = readFileSync(path);
-    expect(answer.numbers[0]).toBeLessThan(bytes.length);
-    expect(hashAt(answer, 0)).toEqual(digestBlob(bytes.subarray(0, answer.numbers[0])).hash);
+    expect(result.numbers[0]).toBeLessThan(bytes.length);
+    expect(hashAt(result, 0)).toEqual(digestBlob(bytes.subarray(0, result.numbers[0])).hash);
   });
 
-  // The system says of files like this one that they have a page.
+  // The kernel reports a size of one page for such files.
   const short = '/sys/kernel/mm/transparent_hugepage/enabled';
-  it.skipIf(!existsSync(short))('packs what it read of a file that has fewer bytes than it says', async () => {
+  it.skipIf(!existsSync(short))('packs the bytes read from a file that is shorter than its size', async () => {
     const beside = file('beside', Buffer.from('beside'));
-    const answer = await read([short, beside]);
+    const result = await read([short, beside]);
     const { packed, changed } = fileMarks;
-    expect([...answer.marks].map((mark) => mark & (packed | changed))).toEqual([packed | changed, packed]);
-    expect(dataIn(answer).map((data) => Buffer.from(data).toString())).toEqual([readFileSync(short, 'utf8'), 'beside']);
-    expect(answer.numbers[0]).toBe(readFileSync(short).length);
+    expect([...result.marks].map((mark) => mark & (packed | changed))).toEqual([packed | changed, packed]);
+    expect(dataIn(result).map((data) => Buffer.from(data).toString())).toEqual([readFileSync(short, 'utf8'), 'beside']);
+    expect(result.numbers[0]).toBe(readFileSync(short).length);
   });
 
-  it('follows no link and waits for no pipe that took a file’s place', async () => {
+  it('neither follows a link nor blocks on a FIFO that replaced a file', async () => {
     const target = file('target', new Uint8Array(5));
     const link = join(directory, 'link');
     symlinkSync(target, link);

@@ -1,5 +1,3 @@
-// Which files have reliable times.
-
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -41,7 +39,7 @@ describe('ReliableTimes', () => {
     expect(times.has(stats(changes), directory)).toBe(want);
   });
 
-  it('knows a delay of this machine that is longer than the system waits before it writes', () => {
+  it('uses a delay longer than the writeback delay of the kernel', () => {
     const delay = writeDelay(directory);
     expect(delay).toBeGreaterThanOrEqual(second);
     if (process.platform === 'linux') {

@@ -1,4 +1,4 @@
-// The times of a file that is mapped into memory count as reliable only after it was written out.
+// The timestamps of a memory-mapped file are reliable only after writeback.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { lookAt, sameStats } from '../../../src/cli/sync/file-stats.js';
+import { sameStats, statFile } from '../../../src/cli/sync/file-stats.js';
 import { ReliableTimes, writeDelay } from '../../../src/cli/sync/reliable-times.js';
 import { describeWith } from '../../support/shared.js';
 
@@ -25,7 +25,7 @@ const hasDisk = process.platform === 'linux' && writeDelay(tmpdir()) < Number.PO
 const needs = 'python3 on Linux, with temporary files on a disk,';
 
 describeWith('a file mapped into memory', needs, hasDisk ? python : undefined, (program) => {
-  it('shows changes again once it was written out', async () => {
+  it('updates its timestamps again after writeback', async () => {
     const path = join(directory, 'mapped');
     writeFileSync(path, Buffer.alloc(65_536));
     const script = `
@@ -40,7 +40,7 @@ for line in sys.stdin:
       await sleep(20);
       database.stdin.write(`${text}\n`);
       await once(database.stdout, 'data');
-      return lookAt(path);
+      return statFile(path);
     };
     try {
       const first = await write('one');

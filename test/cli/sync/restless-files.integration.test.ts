@@ -1,5 +1,3 @@
-// Which files a watch passes over for a while.
-
 import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +17,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-it('passes over a file that is written to all the time, but not for ever, and not when the writing has ended', () => {
+it('skips a constantly written file until a timeout, or until the writing stops', () => {
   const clock = new ManualClock();
   const files = new RestlessFiles(clock);
   const write = () => utimesSync(log, clock.now() / 1000, clock.now() / 1000);
@@ -30,7 +28,7 @@ it('passes over a file that is written to all the time, but not for ever, and no
 
   clock.advance(limits.fileRestMilliseconds);
   expect(files.isResting('log', log)).toBe(false);
-  // Forgotten, until it is found to be written to again.
+  // The file is not tracked again until it changes during a read.
   write();
   expect(files.isResting('log', log)).toBe(false);
 

@@ -1,4 +1,4 @@
-// Patterns that keep entries out of a tree, held against what git makes of them.
+// Compares exclude patterns with the behavior of git.
 
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -69,7 +69,7 @@ const excluded = (excludes: Excludes | undefined) =>
   paths.filter((path) => excludes!.isExcluded(path.replace(/\/$/, ''), path.endsWith('/')));
 
 describe('readExcludes', () => {
-  it('leaves out what git would ignore', async () => {
+  it('excludes what git would ignore', async () => {
     execFileSync('git', ['init', '-q', directory]);
     writeFileSync(join(directory, '.gitignore'), `${patterns.join('\n')}\n`);
     const check = ['-C', directory, '-c', 'core.ignoreCase=false', 'check-ignore', '--no-index', '-z', '--stdin'];
@@ -89,16 +89,16 @@ describe('readExcludes', () => {
     await expect(absent).rejects.toMatchObject({ code: 'failed_precondition' });
   });
 
-  it('takes ./ for the top, as shells complete names', async () => {
+  it('treats ./ as the root', async () => {
     const excludes = await readExcludes({ exclude: ['./top', './/build/', 'd', '!./d'] });
     expect(excluded(excludes)).toEqual(['top', 'build/']);
-    expect(excludes!.idle).toEqual(['d', '!./d']);
+    expect(excludes!.unmatched).toEqual(['d', '!./d']);
   });
 
-  it('knows which patterns have matched nothing', async () => {
+  it('tracks unmatched patterns', async () => {
     const given = ['# a comment', '', '*.log', 'x.log', '!important.log', '!absent', 'site/top', 'Top', 'q?.c ', '!'];
     const excludes = await readExcludes({ exclude: given });
     expect(excluded(excludes)).toEqual(['x.log', 'd/x.log', 'q1.c']);
-    expect(excludes!.idle).toEqual(['!absent', 'site/top', 'Top', '!']);
+    expect(excludes!.unmatched).toEqual(['!absent', 'site/top', 'Top', '!']);
   });
 });

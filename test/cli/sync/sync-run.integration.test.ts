@@ -1,4 +1,4 @@
-// One run of a sync against a server that fails in a chosen place.
+// One sync run against a server with injected failures.
 
 import {
   appendFileSync,
@@ -18,7 +18,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import { FileMemory } from '../../../src/cli/sync/file-memory.js';
+import { StatCache } from '../../../src/cli/sync/file-memory.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
 import type { PutItem, PutManyOptions, PutPack, PutSummary } from '../../../src/client/blobs/put-many.js';
@@ -32,11 +32,11 @@ import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 import { all } from '../../support/trees.js';
 
-/** Its putMany can be made to fail once everything was taken from the source. */
+/** A client whose putMany can fail after consuming its source. */
 class FailingClient extends CairnClient {
   failsAfterRead = false;
   beforePut: () => void = () => {};
-  /** What was put, call by call. */
+  /** The items of each call. */
   readonly puts: string[][] = [];
 
   override async putMany<Item extends PutItem, Pack extends PutPack = never>(
@@ -109,27 +109,27 @@ async function pathsOf(tree: BlobHash): Promise<string[]> {
 }
 
 describe('syncDirectory', () => {
-  it('remembers what it read before it failed, and what it had remembered of the rest', async () => {
+  it('caches its progress on failure, and keeps the unvisited entries', async () => {
     for (let i = 0; i < 10; i++) writeFileSync(join(directory, `file ${i}`), `${i}`);
     await sleep(250);
     client.failsAfterRead = true;
     await expect(run()).rejects.toMatchObject({ code: 'unavailable' });
-    expect(FileMemory.read(join(folder, 'memory'), directory)).toMatchObject({ count: 10, tree: undefined });
+    expect(StatCache.read(join(folder, 'memory'), directory)).toMatchObject({ count: 10, tree: undefined });
     client.failsAfterRead = false;
     expect(await run()).toMatchObject({ files: 10, filesRead: 0, blobsUploaded: 11 });
-    expect(FileMemory.read(join(folder, 'memory'), directory)!.tree).toBeDefined();
+    expect(StatCache.read(join(folder, 'memory'), directory)!.tree).toBeDefined();
   });
 
-  it('keeps a good memory when it fails without news', async () => {
+  it('keeps the cache unchanged if it fails before reading anything', async () => {
     writeFileSync(join(directory, 'file'), 'file');
     await sleep(250);
     const { tree } = await run();
     client.failsAfterRead = true;
     await expect(run()).rejects.toMatchObject({ code: 'unavailable' });
-    expect(FileMemory.read(join(folder, 'memory'), directory)!.tree).toEqual(tree);
+    expect(StatCache.read(join(folder, 'memory'), directory)!.tree).toEqual(tree);
   });
 
-  it('reads a file again that changed between its hashing and its sending', async () => {
+  it('rereads a file that changed between hashing and upload', async () => {
     const path = join(directory, 'large');
     writeFileSync(path, new Uint8Array(200_000).fill(1));
     writeFileSync(join(directory, 'small'), 'small');
@@ -142,7 +142,7 @@ describe('syncDirectory', () => {
     expect((await client.checkTree(result.tree)).complete).toBe(true);
   });
 
-  it('stores what it read of a file that changes every time, and leaves out one that is gone', async () => {
+  it('stores a copy of a constantly changing file, and skips a deleted one', async () => {
     const path = join(directory, 'large');
     writeFileSync(path, new Uint8Array(200_000), { mode: 0o755 });
     writeFileSync(join(directory, 'small'), 'small');
@@ -158,7 +158,7 @@ describe('syncDirectory', () => {
     expect(await run()).toMatchObject({ files: 1, problems: 0 });
   });
 
-  it('stores of a file that grows what it had when it was hashed', async () => {
+  it('stores a growing file as it was when hashed', async () => {
     const path = join(directory, 'log');
     writeFileSync(path, new Uint8Array(200_000));
     client.beforePut = () => appendFileSync(path, 'more');
@@ -167,7 +167,7 @@ describe('syncDirectory', () => {
     expect((await client.checkTree(result.tree)).complete).toBe(true);
   });
 
-  it('puts files before nodes, and the root alone at the end', async () => {
+  it('uploads files before nodes, and the root last', async () => {
     for (let i = 0; i < 500; i++) writeFileSync(join(directory, `file ${i}`), `${i}`);
     const { tree } = await run();
     const [files, nodes, root] = client.puts.filter(({ length }) => length > 0);
@@ -176,24 +176,24 @@ describe('syncDirectory', () => {
     expect(root).toEqual([hashHex(tree)]);
   });
 
-  it('reads files again that may have been written to without a sign', async () => {
+  it('rereads files with unreliable timestamps', async () => {
     writeFileSync(join(directory, 'file'), 'file');
     await sleep(250);
     const writeDelay = () => 3_600_000;
     for (const _ of [1, 2, 3]) expect(await run({ writeDelay })).toMatchObject({ filesRead: 1 });
   });
 
-  it.runIf(process.platform === 'linux')('has many such files written out, so that they can be trusted', async () => {
+  it.runIf(process.platform === 'linux')('forces writeback if many files have unreliable timestamps', async () => {
     const count = limits.doubtfulFilesCountMax + 1;
     for (let i = 0; i < count; i++) writeFileSync(join(directory, `file ${i}`), '');
     await sleep(250);
     const writeDelay = () => 3_600_000;
     for (const _ of [1, 2]) expect(await run({ writeDelay })).toMatchObject({ filesRead: count });
-    // A disk that is busy may take more than one attempt.
+    // A busy disk may need several attempts.
     await expect.poll(async () => (await run({ writeDelay })).filesRead).toBe(0);
   });
 
-  it('puts nothing when the server has all that is remembered, and everything when it has not', async () => {
+  it('uploads nothing if the server has the cached tree, and checks everything otherwise', async () => {
     for (let i = 0; i < 20; i++) writeFileSync(join(directory, `file ${i}`), `${i}`);
     await sleep(250);
     const { tree } = await run();
@@ -203,23 +203,23 @@ describe('syncDirectory', () => {
     await client.delete([digestBlob(Buffer.from('7')).hash]);
     expect(await run()).toMatchObject({ tree, blobsMissing: 1, blobsUploaded: 1, filesRead: 0 });
     expect(client.puts.flat()).toHaveLength(21);
-    // A file that is gone from both sides since it was read is no part of the tree.
+    // A file deleted both locally and on the server is omitted from the tree.
     await client.delete([digestBlob(Buffer.from('7')).hash]);
     rmSync(join(directory, 'file 7'));
     const without7 = await run();
     expect(without7).toMatchObject({ files: 19, problems: 0 });
-    // All that remains is as it was, and the server has it all.
+    // The remaining files are unchanged and on the server.
     rmSync(join(directory, 'file 9'));
     const without9 = await run();
     expect(without9).toMatchObject({ files: 18, filesRead: 0, blobsUploaded: 1 });
     expect(without9.tree).not.toEqual(without7.tree);
   });
 
-  it('keeps for a watch what is there and cannot be read, and nothing that is gone', async () => {
+  it('carries over unreadable entries in a watch, but not deleted ones', async () => {
     for (const path of ['d', 'd-e']) mkdirSync(join(directory, path));
     for (const path of ['a', 'b', 'd/x', 'd/y', 'd-e/z']) writeFileSync(join(directory, path), path);
     const { tree: last } = await run();
-    /** Makes them something else once the directory was listed, so that they cannot be read as what they were. */
+    /** Changes their type after the directory was listed, so that reading them fails. */
     const spoil = (path: string) => {
       if (path !== 'a' && path !== 'd') return false;
       rmSync(join(directory, path), { recursive: true });
@@ -244,7 +244,7 @@ describe('syncDirectory', () => {
     expect(problems).toEqual([]);
   });
 
-  it('leaves a file as it was in the last tree while it rests', async () => {
+  it('carries over a throttled file from the last tree', async () => {
     for (const path of ['log', 'page']) writeFileSync(join(directory, path), path);
     const { tree: last } = await run({ times: true });
     for (const path of ['log', 'page']) writeFileSync(join(directory, path), `${path}, changed`);
@@ -255,7 +255,7 @@ describe('syncDirectory', () => {
     expect((await run({ isResting, keepsUnread: true })).bytes).toBe('log, changed'.length + 'page, changed'.length);
   });
 
-  it('keeps trees with and without times apart, in whichever order they are made', async () => {
+  it('distinguishes trees with and without times, in either order', async () => {
     for (const path of ['a', 'b']) writeFileSync(join(directory, path), path);
     utimesSync(join(directory, 'a'), 0, 1.5);
     const timesOf = async (tree: BlobHash) =>
@@ -276,7 +276,7 @@ describe('syncDirectory', () => {
     expect((await run()).tree).toEqual(plain.tree);
   });
 
-  it('tells what it would send, and neither sends nor remembers anything', async () => {
+  it('reports uploads in a dry run, without uploading or caching', async () => {
     writeFileSync(join(directory, 'known'), 'known');
     await run({ memory: undefined });
     writeFileSync(join(directory, 'small'), 'small');
@@ -293,7 +293,7 @@ describe('syncDirectory', () => {
     expect(await run()).toEqual(result);
   });
 
-  it('stops when its signal is raised', async () => {
+  it('stops when aborted', async () => {
     for (let i = 0; i < 100; i++) writeFileSync(join(directory, `file ${i}`), `${i}`);
     const stopping = new AbortController();
     client.beforePut = () => stopping.abort();

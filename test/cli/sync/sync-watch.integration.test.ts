@@ -29,10 +29,10 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-/** Watches a directory in this process, without a server: `seen` is what all files together hold at the last look. */
+/** Watches a directory in-process, without a server. `seen` is the content of all files at the last scan. */
 class Watch {
   seen: string | undefined;
-  readonly notes: string[] = [];
+  readonly messages: string[] = [];
   readonly #stopping = new AbortController();
   readonly #ended: Promise<void>;
 
@@ -51,12 +51,12 @@ class Watch {
       this.seen = all.join();
       return { isUnfinished: false };
     };
-    const note = (message: string) => this.notes.push(message);
+    const note = (message: string) => this.messages.push(message);
     const { signal } = this.#stopping;
     this.#ended = keepInSync({ clock: systemClock, signal, name, isExcluded: undefined, note, run, ...deps });
   }
 
-  /** Resolves when it has seen this, and has come to rest. */
+  /** Resolves when the watch has seen this content and is idle. */
   async sees(text: string): Promise<void> {
     await expect.poll(() => this.seen, { interval: 10 }).toBe(text);
     await sleep(3 * limits.watchQuietMilliseconds);
@@ -74,7 +74,7 @@ describe('keepInSync', () => {
       renameSync(join(root, 'site'), join(root, '../old'));
       renameSync(join(root, '../new/site'), join(root, 'site'));
     },
-    'a folder by one made anew': (root) => {
+    'a folder by a new one': (root) => {
       rmSync(join(root, 'site'), { recursive: true });
       mkdirSync(join(root, 'site'));
       writeFileSync(join(root, 'site/page'), '2');
@@ -88,49 +88,46 @@ describe('keepInSync', () => {
       renameSync(join(root, '../link'), join(root, '../current'));
     },
   };
-  it.concurrent.each(Object.keys(replacements))(
-    'sees what the paths name after somebody has replaced %s',
-    async (what) => {
-      const folder = await mkdtemp(join(directory, 'replaced-'));
-      for (const [name, text] of [
-        ['root', '1'],
-        ['new', '2'],
-      ] as const) {
-        mkdirSync(join(folder, name, 'site'), { recursive: true });
-        writeFileSync(join(folder, name, 'site/page'), text);
-      }
-      symlinkSync('root', join(folder, 'current'));
-      const name = join(folder, what === 'what a link leads to' ? 'current' : 'root');
-      const watch = new Watch(name);
-      await watch.sees('1');
-      replacements[what]!(join(folder, 'root'));
-      await watch.sees('2');
-      writeFileSync(join(name, 'site/page'), '3');
-      await watch.sees('3');
-      await watch.stop();
-    },
-  );
+  it.concurrent.each(Object.keys(replacements))('follows the paths after a replacement of %s', async (what) => {
+    const folder = await mkdtemp(join(directory, 'replaced-'));
+    for (const [name, text] of [
+      ['root', '1'],
+      ['new', '2'],
+    ] as const) {
+      mkdirSync(join(folder, name, 'site'), { recursive: true });
+      writeFileSync(join(folder, name, 'site/page'), text);
+    }
+    symlinkSync('root', join(folder, 'current'));
+    const name = join(folder, what === 'what a link leads to' ? 'current' : 'root');
+    const watch = new Watch(name);
+    await watch.sees('1');
+    replacements[what]!(join(folder, 'root'));
+    await watch.sees('2');
+    writeFileSync(join(name, 'site/page'), '3');
+    await watch.sees('3');
+    await watch.stop();
+  });
 
-  it('waits for a directory that is gone, and says so once', async () => {
+  it('waits for a missing directory, and reports it once', async () => {
     const name = await mkdtemp(join(directory, 'gone-'));
     writeFileSync(join(name, 'page'), '1');
     const watch = new Watch(name);
     await watch.sees('1');
     renameSync(name, `${name}.old`);
-    await expect.poll(() => watch.notes).toEqual(['not stored, trying again: it is gone']);
+    await expect.poll(() => watch.messages).toEqual(['sync failed; retrying: it is gone']);
     await sleep(3 * limits.watchRetryMilliseconds.first);
     writeFileSync(`${name}.old/page`, '2');
     renameSync(`${name}.old`, name);
     await watch.sees('2');
-    expect(watch.notes).toHaveLength(1);
+    expect(watch.messages).toHaveLength(1);
     await watch.stop();
   });
 
-  it('looks now and then, though nothing tells of a change', async () => {
+  it('rescans periodically without a notification', async () => {
     const name = await mkdtemp(join(directory, 'silent-'));
     writeFileSync(join(name, 'page'), '1');
     const clock = new ManualClock();
-    // Changes of what is excluded wake nobody.
+    // Changes to excluded entries trigger no scan.
     const watch = new Watch(name, { clock, isExcluded: () => true });
     await expect.poll(() => watch.seen).toBe('1');
     writeFileSync(join(name, 'page'), '2');
@@ -160,7 +157,7 @@ describe('sync --watch', () => {
     });
     const end = finished(child);
     const lines = () => out.split('\n').slice(0, -1);
-    /** Resolves when the directory is stored as it is. The watch may also have seen it half changed. */
+    /** Resolves when the current content is stored. The watch may have stored intermediate states. */
     const isStored = async () => {
       const { stdout } = await runCairn(['sync', work, '--exclude', '*.tmp'], { server: server.url });
       await expect.poll(() => lines().at(-1)).toBe(stdout.trim());
@@ -197,7 +194,7 @@ describe('sync --watch', () => {
     }
   });
 
-  it('fails at once when there is no server to begin with', async () => {
+  it('fails immediately if the server is unreachable at the start', async () => {
     const { code } = await runCairn(['sync', directory, '--watch'], { server: silentUrl });
     expect(code).toBe(exitCodes.unreachable);
   });

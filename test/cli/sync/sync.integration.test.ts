@@ -1,4 +1,4 @@
-// cairn sync as people run it: real processes, a real server, real files.
+// cairn sync with real processes, a real server and real files.
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -23,7 +23,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { formatHash, parseHash } from '../../../src/base/digest.js';
-import { memoryPath } from '../../../src/cli/sync/file-memory.js';
+import { statCachePath } from '../../../src/cli/sync/file-memory.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
 import { type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
@@ -70,11 +70,11 @@ beforeEach(async () => {
 
 const run = (args: readonly string[] = []) => runCairn(['sync', work, ...args], { server: server.url });
 
-/** In this process, with times that can be trusted at once; for a command they are minutes later. */
+/** Syncs in-process with no write delay. For the command, timestamps become reliable only after minutes. */
 async function synced({ remembers = true } = {}): Promise<Omit<SyncResult, 'tree'> & { readonly tree: string }> {
   const result = await syncDirectory({
     ...{ client, clock: systemClock, signal: new AbortController().signal, reader, directory: work },
-    memory: remembers ? memoryPath(work) : undefined,
+    memory: remembers ? statCachePath(work) : undefined,
     writeDelay: () => 0,
     isExcluded: undefined,
     onProblem: (path) => expect.unreachable(path),
@@ -133,7 +133,7 @@ describe('sync', () => {
     expect(complete).toBe(true);
   });
 
-  it('uploads nothing the second time, reads nothing, and finds the same tree without a memory', async () => {
+  it('neither reads nor uploads the second time, and builds the same tree without the cache', async () => {
     await makeFiles(200, 2);
     await settle();
     const first = await synced();
@@ -207,7 +207,7 @@ describe('sync', () => {
     expect(new Set(trees).size).toBe(trees.length - 1);
   });
 
-  it('sees a file written in the tick in which it was read, though nothing shows it', async () => {
+  it('detects a write in the same clock tick as the read', async () => {
     const file = join(work, 'racy');
     for (let i = 0; i < 3; i++) {
       await writeFile(file, `one ${i}`);
@@ -220,12 +220,12 @@ describe('sync', () => {
     }
   });
 
-  it('puts back what vanished from the server, also when it remembers everything', async () => {
+  it('uploads blobs again that the server lost, even with a complete cache', async () => {
     await makeFiles(200, 4);
     await put('large', randomBytes(200_000));
     await settle();
     const { tree } = await synced();
-    // The server has found by now that it has all of it.
+    // By now the server has cached that the tree is complete.
     expect(await synced()).toMatchObject({ tree, filesRead: 0, blobsMissing: 0 });
     const items = await itemsOf(tree);
     const gone = items.filter((item, i) => item.kind === 'file' && (i % 40 === 0 || item.path === 'large'));
@@ -236,11 +236,11 @@ describe('sync', () => {
     expect((await client.checkTree(parseHash(tree))).complete).toBe(true);
   });
 
-  it('does without a memory that is damaged, and repairs it', async () => {
+  it('ignores and rewrites a damaged cache', async () => {
     await makeFiles(50, 5);
     await settle();
     const { tree } = await synced();
-    const memory = memoryPath(work);
+    const memory = statCachePath(work);
     const bytes = await readFile(memory);
     bytes[bytes.length >> 1]! ^= 1;
     await writeFile(memory, bytes);
@@ -249,7 +249,7 @@ describe('sync', () => {
     expect((await readdir(dirname(memory))).filter((name) => !name.endsWith('.memory'))).toEqual([]);
   });
 
-  it('leaves out what is excluded', async () => {
+  it('skips excluded entries', async () => {
     for (const path of ['a.log', 'keep.log', 'src/a.js', 'node_modules/x/y.js', 'src/b.tmp']) await put(path, path);
     await put('patterns', '*.tmp\n/patterns\n');
     const list = join(work, 'patterns');
@@ -264,7 +264,7 @@ describe('sync', () => {
     expect(refused.stderr).toContain(`line 2 of ${list} is not UTF-8`);
   });
 
-  it('reports what cannot stand in a tree, stores the rest, and exits with 1', async () => {
+  it('reports unsupported entries, stores the rest, and exits with 1', async () => {
     await put('good', 'good');
     await put('Good', 'other');
     await symlink('/etc/passwd', join(work, 'absolute'));
@@ -290,7 +290,7 @@ describe('sync', () => {
     expect(JSON.parse(json.stdout)).toMatchObject({ problems: 4, files: 2 });
   });
 
-  it('syncs an empty directory, and refuses what is none', async () => {
+  it('syncs an empty directory, and rejects a non-directory', async () => {
     expect(await itemsOf((await synced()).tree)).toEqual([]);
     await put('file', '');
     for (const name of ['file', 'absent']) {
@@ -302,7 +302,7 @@ describe('sync', () => {
     expect((await runCairn(['sync', work], { server: silentUrl })).code).toBe(exitCodes.unreachable);
   });
 
-  it('has every file while files grow, as it was at some moment', async () => {
+  it('stores a prefix of each growing file', async () => {
     await makeFiles(100, 7);
     await put('large', randomBytes(4_000_000));
     const growing = ['large', 'd1/file 1'];
@@ -327,7 +327,7 @@ describe('sync', () => {
 });
 
 describe('sync, interrupted', () => {
-  it('ends with 4 when the server is killed, and finishes when it is repeated', async () => {
+  it('exits with 4 when the server is killed, and succeeds when rerun', async () => {
     await makeFiles(4000, 8);
     await settle();
     const data = join(directory, 'killed');
@@ -354,12 +354,12 @@ describe('sync, interrupted', () => {
     await last.stop();
   });
 
-  it('ends with 130 on Ctrl-C', async () => {
+  it('exits with 130 on Ctrl-C', async () => {
     await makeFiles(1500, 9);
     const child = spawnCairn(['sync', work], { server: server.url });
     child.stdin.end();
     const end = finished(child);
-    // Before it has called the server it may not listen to signals yet.
+    // Signal handlers may not be installed before the first request.
     const calls = async () => {
       const metrics = await (await fetch(`${server.url}/metrics`)).text();
       const counts = [...metrics.matchAll(/^cairn_calls_total\{protocol="grpc".*\} (\d+)$/gm)];
@@ -389,7 +389,7 @@ describe('sync, interrupted', () => {
   });
 });
 
-it('names the digest that the root’s bytes have', async () => {
+it('prints the digest of the root node', async () => {
   await put('a', 'a');
   const { tree } = await synced();
   const pieces: Uint8Array[] = [];

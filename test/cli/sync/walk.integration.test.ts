@@ -1,5 +1,3 @@
-// What a directory holds, in the order of a tree, and what is left out of it.
-
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -42,7 +40,7 @@ function file(path: string, content = ''): void {
 const names = (entries: readonly WalkedEntry[]) => entries.map(({ kind, path }) => `${kind} ${path}`);
 
 describe('walk', () => {
-  it('orders by the bytes of whole paths, where a slash comes after a dot and an empty directory before both', () => {
+  it('orders by the bytes of whole paths: an empty directory, then a dot, then a slash', () => {
     for (const path of ['d/x', 'd.txt', 'd!', 'd0', 'e.txt', 'é', '\u{10000}', '\uffff', 'Z/y/x']) file(path);
     mkdirSync(join(directory, 'e'));
     expect(names(walked())).toEqual([
@@ -93,7 +91,7 @@ describe('walk', () => {
     expect(new Set(paths)).toEqual(new Set(want.map((path) => path.slice(directory.length + 1))));
   });
 
-  it('records links and follows none, loops included', () => {
+  it('records links without following them, including loops', () => {
     file('real/file');
     symlinkSync('.', join(directory, 'real', 'loop'));
     symlinkSync('real', join(directory, 'link'));
@@ -127,7 +125,7 @@ describe('walk', () => {
     expect(problems.every((line) => line.includes('invalid_argument'))).toBe(true);
   });
 
-  it('reports what is no file, directory or link, and passes it over', async () => {
+  it('reports and skips special files', async () => {
     file('file');
     mkdirSync(join(directory, 'only-pipe'));
     execFileSync('mkfifo', [join(directory, 'only-pipe', 'pipe')]);
@@ -141,7 +139,7 @@ describe('walk', () => {
     ]);
   });
 
-  it('does not enter what is excluded, nor complain of it', () => {
+  it('neither enters nor reports excluded entries', () => {
     file('keep/a');
     file('keep/skip.log');
     file('skip/deep/b');
@@ -153,7 +151,7 @@ describe('walk', () => {
     expect(problems).toEqual([]);
   });
 
-  it('warns of names that differ by case alone, and of paths too long for some systems, and keeps both', () => {
+  it('warns of case collisions and long paths, and keeps the entries', () => {
     for (const path of ['d/Readme', 'd/README', 'e/readme', 'ä', 'Ä']) file(path);
     const long = Array.from({ length: 6 }, (_, i) => `${i}`.repeat(200)).join('/');
     file(long);
@@ -166,7 +164,7 @@ describe('walk', () => {
     expect(1205).toBeGreaterThan(limits.portablePathBytesMax);
   });
 
-  it('goes deeper than any stack, and fails when there is no directory', () => {
+  it('handles very deep directories, and fails for a missing one', () => {
     const depth = 1500;
     file(`${'d/'.repeat(depth)}file`);
     expect(walked().map(({ path }) => path.length)).toEqual([2 * depth + 4]);

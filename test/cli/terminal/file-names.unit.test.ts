@@ -6,10 +6,10 @@ it.each([
   { paths: ['a/i.txt', './b/j.txt'], keepPaths: false, want: ['i.txt', 'j.txt'] },
   { paths: ['a/i.txt', 'b/i.txt', './b//j.txt'], keepPaths: true, want: ['a/i.txt', 'b/i.txt', 'b/j.txt'] },
   { paths: ['a/i.txt', './a/i.txt', resolve('a/i.txt')], keepPaths: false, want: ['i.txt'] },
-])('calls $paths $want', ({ paths, keepPaths, want }) => {
+])('names $paths as $want', ({ paths, keepPaths, want }) => {
   expect(nameFiles(paths, keepPaths).map(({ name }) => name)).toEqual(want);
 });
 
-it('refuses two files of one name', () => {
+it('rejects two files with the same name', () => {
   expect(() => nameFiles(['a/i.txt', 'c', 'b/i.txt'], false)).toThrow(/a\/i\.txt and b\/i\.txt .* --keep-paths/);
 });

@@ -22,13 +22,13 @@ afterAll(() => rmSync(directory, { recursive: true }));
 const written = (stream: Writable | undefined, text: string) =>
   new Promise<void>((resolve, reject) => stream!.write(text, (error) => (error ? reject(error) : resolve())));
 
-it('leaves ordinary files to others, and refuses a directory', async () => {
+it('returns undefined for regular files, and rejects a directory', async () => {
   expect(await open(path('file'))).toBeUndefined();
   expect(await open(path('none'))).toBeUndefined();
   await expect(open(directory)).rejects.toMatchObject({ code: 'failed_precondition' });
 });
 
-it('writes into a pipe once somebody reads it, and can be told to stop waiting', async () => {
+it('waits for the reader of a FIFO, and can be aborted', async () => {
   const stopped = new AbortController();
   const waiting = open(path('pipe'), stopped.signal);
   stopped.abort();
@@ -46,7 +46,7 @@ it('writes into a pipe once somebody reads it, and can be told to stop waiting',
   expect(read).toBe('bytes');
 });
 
-it('goes on in an open file where it stands', async () => {
+it('continues at the offset of an open descriptor', async () => {
   const descriptor = openSync(path('log'), 'w');
   writeSync(descriptor, 'before ');
   await written(await open(`/dev/fd/${descriptor}`), 'between ');
@@ -56,7 +56,7 @@ it('goes on in an open file where it stands', async () => {
   await expect(open('/dev/fd/999999')).rejects.toMatchObject({ code: 'failed_precondition' });
 });
 
-it('knows the names of standard output', () => {
+it('recognizes the paths of standard output', () => {
   const names = ['-', '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1', './-', '/dev/fd/10', '/dev/stderr'];
   expect(names.filter(isStandardOutput)).toEqual(names.slice(0, 4));
 });

@@ -3,20 +3,20 @@ import { expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { Output } from '../../../src/cli/terminal/output.js';
 
-/** A reader that takes what `take` lets through. */
+/** A reader that consumes data only when `take` is called. */
 function setUp(take: (text: string, done: (error?: Error) => void) => void, isTTY = false) {
   const failures: string[] = [];
   const stream = new Writable({
     write: (bytes, _encoding, done) => take(String(bytes), done),
     highWaterMark: 16,
-    // As those of files that others have opened. After a failure it calls nobody back.
+    // Like a stream on an inherited descriptor, it invokes no callbacks after a failure.
     autoDestroy: false,
   });
   const output = new Output(Object.assign(stream, { isTTY }), ({ message }) => failures.push(message));
   return { output, failures };
 }
 
-it('gathers lines, except for a terminal, and keeps their order with bytes', async () => {
+it('buffers lines, except on a terminal, and keeps their order with bytes', async () => {
   for (const isTTY of [false, true]) {
     const written: string[] = [];
     const { output } = setUp((text, done) => {
@@ -46,13 +46,13 @@ it('waits for a slow reader', async () => {
   await new Promise((resolve) => setImmediate(resolve));
   expect(hasSpace).toBe(false);
   read();
-  // What `room` itself writes, to know when it is its turn.
+  // The empty write that `ready` waits for.
   await new Promise((resolve) => setImmediate(resolve));
   read();
   await room;
 });
 
-it('tells the first failure once, and lets everybody go who waits then or later', async () => {
+it('reports the first failure once, and rejects pending and later waits', async () => {
   let fail = (_error: Error) => {};
   const { output, failures } = setUp((_text, done) => {
     fail = done;

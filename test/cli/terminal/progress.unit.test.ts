@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Output } from '../../../src/cli/terminal/output.js';
 import { startProgress } from '../../../src/cli/terminal/progress.js';
 
-/** Understands what is needed to see what is left standing. */
+/** A minimal terminal emulator that tracks the visible text. */
 class Terminal extends Writable {
   readonly isTTY = true;
   readonly columns = 80;
@@ -13,7 +13,7 @@ class Terminal extends Writable {
 
   override _write(bytes: Uint8Array, _encoding: string, done: () => void): void {
     this.sent += String(bytes);
-    // biome-ignore lint/suspicious/noControlCharactersInRegex: it is what terminals are told by
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: terminal escape sequences
     for (const [part, number, order] of String(bytes).matchAll(/\x1b\[(\d*)([A-Z])|./gsu)) {
       const line = this.lines.at(-1)!;
       if (part === '\n') this.lines.push('');
@@ -50,7 +50,7 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-it('stands below what is printed, and leaves all of that behind', () => {
+it('draws below printed lines, and leaves them intact', () => {
   const { terminal, output, progress } = setUp('xterm');
   progress.expect(2000);
   progress.advance(1000);
@@ -66,13 +66,13 @@ it('stands below what is printed, and leaves all of that behind', () => {
   output.line('last');
   progress.stop();
   expect(terminal.lines).toEqual(['first', long, 'last', '']);
-  // Long lines would be cut if the terminal were told not to wrap them.
+  // Long lines would be truncated if wrapping were disabled.
   expect(terminal.sent).not.toContain('\u001b[?');
 });
 
 it.each([
   { where: 'on a terminal without orders', term: 'dumb' },
-  { where: 'on a terminal that nobody knows', term: undefined },
+  { where: 'on an unknown terminal', term: undefined },
   { where: 'where the bytes themselves go to the terminal', term: 'xterm', bytesToTerminal: true },
 ])('is not shown $where', ({ term, bytesToTerminal }) => {
   const { terminal, progress } = setUp(term, bytesToTerminal);

@@ -27,9 +27,9 @@ describe('readLines', () => {
     { what: 'lines and empty ones', text: '\n\na b \n\nç€😀\n', want: ['', '', 'a b ', '', 'ç€😀'] },
     { what: 'ends of lines as on Windows', text: 'a\r\nb\r\r\n\r\nc\r', want: ['a', 'b\r', '', 'c'] },
     { what: 'ends of carriage returns', text: 'a\rb\rc\r', want: ['a', 'b', 'c'] },
-    { what: 'a mark', text: '\ufeffa\n\ufeffb', want: ['a', '\ufeffb'] },
+    { what: 'a BOM', text: '\ufeffa\n\ufeffb', want: ['a', '\ufeffb'] },
     { what: 'UTF-16', text: utf16('ç€😀\r\nĊ\n'), want: ['ç€😀', 'Ċ'] },
-    { what: 'UTF-16, the large half first', text: utf16('ç€😀\r\nĊ\n').swap16(), want: ['ç€😀', 'Ċ'] },
+    { what: 'UTF-16BE', text: utf16('ç€😀\r\nĊ\n').swap16(), want: ['ç€😀', 'Ċ'] },
     { what: 'ends of NUL', text: 'a\nb\r\0c\0', separator: '\0', want: ['a\nb\r', 'c'] },
   ] as const)('reads $what however it comes', async ({ text, want, ...options }) => {
     const bytes = Buffer.from(text);
@@ -38,22 +38,23 @@ describe('readLines', () => {
 
   it.each([
     { what: 'Windows-1252', text: latin1('a\nSchlüssel/\n'), names: ['line 2 of list', '"Schl\\xfcssel/"', 'UTF-8'] },
-    { what: 'UTF-16 without its mark', text: utf16('ab\n').subarray(2), names: ['line 1 of list', 'UTF-16'] },
+    { what: 'UTF-16 without a BOM', text: utf16('ab\n').subarray(2), names: ['line 1 of list', 'UTF-16'] },
     { what: 'UTF-16 that is cut off', text: utf16('ab').subarray(0, 5), names: ['list', 'UTF-16'] },
-    { what: 'half a mark', text: Buffer.of(0xef, 0xbb), names: ['line 1 of list'] },
+    { what: 'a partial BOM', text: Buffer.of(0xef, 0xbb), names: ['line 1 of list'] },
+    { what: 'a long line, truncated between words', text: latin1(`ü${' abcdefgh'.repeat(9)}`), names: ['abcdefgh …"'] },
     {
       what: 'an endless line',
       text: Buffer.alloc(limits.textLineBytesMax + 1, 'x'),
       names: ['line 1 of list', 'long'],
     },
-  ])('refuses $what, and says where it is', async ({ text, names }) => {
+  ])('rejects $what, and reports its position', async ({ text, names }) => {
     const error = await linesOf(input(text)).catch((thrown: unknown) => thrown);
     expect(error).toBeInstanceOf(CairnError);
     expect(error).toMatchObject({ code: 'invalid_argument' });
     for (const name of names) expect((error as CairnError).message).toContain(name);
   });
 
-  it('passes over what cannot be read, when somebody is told', async () => {
+  it('skips invalid lines if there is a callback', async () => {
     const errors: CairnError[] = [];
     const lines = readLines(input(latin1('a\nü\nb')), { onUnreadable: (error) => errors.push(error) });
     expect(await all(lines)).toEqual([
@@ -63,17 +64,17 @@ describe('readLines', () => {
     expect(errors).toHaveLength(1);
   });
 
-  it('hands on what there is while more is to come', async () => {
+  it('yields lines before the input ends', async () => {
     async function* typed() {
       yield Buffer.from('x\n');
-      throw new Error('nobody types more');
+      throw new Error('no more input');
     }
     const { value } = await readLines({ name: 'terminal', bytes: typed() }).next();
     expect(value).toEqual({ text: 'x', number: 1 });
   });
 });
 
-it('readText gives a text with plain ends of lines, up to a limit', async () => {
+it('readText normalizes line endings, up to a limit', async () => {
   expect(await readText(input(utf16('{\r\n}')), 4)).toBe('{\n}\n');
   await expect(readText(input(Buffer.from('a\nb\nc')), 4)).rejects.toMatchObject({ code: 'too_large' });
 });

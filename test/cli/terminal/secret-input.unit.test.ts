@@ -45,7 +45,7 @@ describe('readSecret', () => {
     ['pässwörd 🔑\r', 'pässwörd 🔑'],
     ['🔑\u007fx\r', 'x'],
     ['secret\u0004', 'secret'],
-  ])('reads %j from a terminal, and shows nothing of it', async (typed, want) => {
+  ])('reads %j from a terminal without echo', async (typed, want) => {
     const { terminal, type, shown, input } = setUp(true);
     const read = readSecret('Password: ', terminal);
     for (const byte of Buffer.from(typed)) input.emit('data', Buffer.of(byte));
@@ -56,7 +56,7 @@ describe('readSecret', () => {
     expect(input.eventNames()).toEqual([]);
   });
 
-  it('has the terminal show nothing from before the question on', async () => {
+  it('disables echo before the prompt', async () => {
     const { terminal, type, input } = setUp(true);
     let rawWhenAsked: boolean | undefined;
     const write = () => {
@@ -68,7 +68,7 @@ describe('readSecret', () => {
     expect(rawWhenAsked).toBe(true);
   });
 
-  it('shows a name while it is typed', async () => {
+  it('echoes an account name', async () => {
     const { terminal, type, shown } = setUp(true);
     const read = readAccountName(terminal);
     type('\u007frooz\u007ft\r');
@@ -76,7 +76,7 @@ describe('readSecret', () => {
     expect(shown.join('')).toBe('Account: rooz\b \bt\n');
   });
 
-  it('reads what there is when the input ends without a line', async () => {
+  it('accepts input that ends without a newline', async () => {
     const { terminal, type, input } = setUp(true);
     const read = readSecret('Password: ', terminal);
     type('secret');
@@ -91,7 +91,7 @@ describe('readSecret', () => {
     expect(wasInterrupted()).toBe(true);
   });
 
-  it('is not held to the end of an endless line', async () => {
+  it('rejects an endless line', async () => {
     const { terminal, type } = setUp(false);
     const read = readSecret('Password: ', terminal);
     type('x'.repeat(limits.passwordCharactersMax + 1));
@@ -99,7 +99,7 @@ describe('readSecret', () => {
   });
 });
 
-it('a new password is typed twice on a terminal, and the same', async () => {
+it('requires a new password to be typed twice on a terminal', async () => {
   for (const [second, want] of [
     ['secret', 'secret'],
     ['other', undefined],
@@ -137,20 +137,20 @@ describe('a new password without a terminal', () => {
     expect(await read(Buffer.from(given))).toBe(want);
   });
 
-  it('is refused when letters of it would be lost, or when it is too long', async () => {
+  it('is rejected if it is not valid text, or too long', async () => {
     for (const bytes of [Buffer.from('Zürich', 'latin1'), Buffer.alloc(limits.passwordCharactersMax + 1, 'x')]) {
       await expect(read(bytes)).rejects.toMatchObject({ code: 'invalid_argument' });
     }
   });
 });
 
-it('a new password of letters that the terminal does not send as UTF-8 is refused', async () => {
+it('rejects a new password that is not UTF-8', async () => {
   const { terminal, input } = setUp(true);
   const read = readNewPassword('ann', terminal);
   input.emit('data', Buffer.from('Zürich\r', 'latin1'));
   await expect(read).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 
-it('without a terminal a password of one’s own comes from the environment, or not at all', async () => {
+it('reads the password of the caller only from the environment if there is no terminal', async () => {
   await expect(readOwnPassword('ann', setUp(false).terminal)).rejects.toMatchObject({ code: 'invalid_argument' });
 });

@@ -37,14 +37,14 @@ async function writeNew(file: FileHandle): Promise<void> {
   await file.close();
 }
 
-async function breakOff(file: FileHandle): Promise<void> {
+async function failMidway(file: FileHandle): Promise<void> {
   await file.writeFile('ne');
   await file.close();
   throw new Error('the connection broke');
 }
 
 describe('writeWhole', () => {
-  it('makes a file with the mode of any new file, also one with a long name', async () => {
+  it('creates a file with the default mode, even with a long name', async () => {
     const long = 'ä'.repeat(127);
     for (const name of ['file', long]) {
       await writeWhole(path(name), writeNew);
@@ -54,7 +54,7 @@ describe('writeWhole', () => {
     expect(readdirSync(directory).sort()).toEqual(['file', long]);
   });
 
-  it.each([0o600, 0o640, 0o755])('keeps the mode %o of the file that was there', async (mode) => {
+  it.each([0o600, 0o640, 0o755])('keeps the mode %o of an existing file', async (mode) => {
     writeFileSync(path('file'), 'old');
     chmodSync(path('file'), mode);
     await writeWhole(path('file'), async (file, temporary) => {
@@ -65,7 +65,7 @@ describe('writeWhole', () => {
     expect(modeOf('file')).toBe(mode);
   });
 
-  it('writes where links lead, there or not', async () => {
+  it('writes through symlinks, including dangling ones', async () => {
     mkdirSync(path('folder'));
     symlinkSync('folder', path('way'));
     symlinkSync('way/link', path('first'));
@@ -81,7 +81,7 @@ describe('writeWhole', () => {
     await expect(writeWhole(path('circle'), writeNew)).rejects.toMatchObject({ code: 'failed_precondition' });
   });
 
-  it('writes a file under all its names', async () => {
+  it('preserves hard links', async () => {
     writeFileSync(path('file'), 'older and longer');
     linkSync(path('file'), path('other'));
     await writeWhole(path('file'), writeNew);
@@ -89,7 +89,7 @@ describe('writeWhole', () => {
     expect(readdirSync(directory)).toEqual(['file', 'other']);
   });
 
-  it('replaces a program that runs', async () => {
+  it('replaces a running executable', async () => {
     copyFileSync('/bin/cat', path('cat'));
     chmodSync(path('cat'), 0o755);
     const running = spawn(path('cat'));
@@ -107,12 +107,12 @@ describe('writeWhole', () => {
   it('leaves everything as it was when the work fails', async () => {
     writeFileSync(path('file'), 'old');
     linkSync(path('file'), path('other'));
-    for (const name of ['file', 'none']) await expect(writeWhole(path(name), breakOff)).rejects.toThrow('broke');
+    for (const name of ['file', 'none']) await expect(writeWhole(path(name), failMidway)).rejects.toThrow('broke');
     expect(read('file')).toBe('old');
     expect(readdirSync(directory)).toEqual(['file', 'other']);
   });
 
-  it('says why something cannot be written', async () => {
+  it('reports why a path is not writable', async () => {
     for (const name of ['.', 'none/file']) {
       await expect(writeWhole(path(name), writeNew)).rejects.toMatchObject({ code: 'failed_precondition' });
     }
@@ -128,12 +128,12 @@ describe('writeWhole without the rights of root', () => {
     process.seteuid!(65534);
   });
 
-  // Before the directory is removed: if that failed, the next files of this process would run as nobody.
+  // Restore the user first: if the removal failed, later test files in this process would run unprivileged.
   afterEach(() => {
     if (isRoot) process.seteuid!(0);
   });
 
-  it('writes into a file in a directory that takes no other', async () => {
+  it('overwrites in place in a read-only directory', async () => {
     writeFileSync(path('file'), 'older and longer');
     chmodSync(directory, 0o555);
     await writeWhole(path('file'), writeNew);
@@ -142,7 +142,7 @@ describe('writeWhole without the rights of root', () => {
     chmodSync(directory, 0o755);
   });
 
-  it('refuses a file that may not be written to, before anything is done', async () => {
+  it('rejects a read-only file before doing any work', async () => {
     writeFileSync(path('file'), 'old', { mode: 0o444 });
     let isBegun = false;
     const work = async (file: FileHandle) => {

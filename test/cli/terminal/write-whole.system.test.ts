@@ -33,7 +33,7 @@ describeWith('writeWhole as root', 'root', process.getuid?.() === 0 || undefined
     expect(modeOf('file')).toBe(0o600);
   });
 
-  it('writes over a file of which only its owner could make another', async () => {
+  it('overwrites in place if it cannot preserve the owner', async () => {
     chmodSync(directory, 0o777);
     writeFileSync(path('file'), 'older and longer', { mode: 0o600 });
     chownSync(path('file'), 12345, 12346);
