@@ -8,7 +8,7 @@ import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
-import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../sync/file-memory.js';
+import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../sync/stat-cache.js';
 
 export interface CheckoutRecordDeps {
   readonly client: CairnClient;

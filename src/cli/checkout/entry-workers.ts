@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
 import { limits } from '../../base/limits.js';
-import { InlineBudget, sizeOf } from '../files/little-work.js';
+import { InlineBudget, sizeOf } from '../files/inline-budget.js';
 import {
   type Examined,
   type ExpectedFile,

@@ -5,7 +5,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { replacePrivateFile } from '../terminal/private-file.js';
-import { statCachePath } from './file-memory.js';
+import { statCachePath } from './stat-cache.js';
 import { Excludes } from './sync-excludes.js';
 
 const pathOf = (directory: string) => statCachePath(directory).replace(/\.memory$/, '.excludes');

@@ -4,8 +4,8 @@
 import { hashesEqual } from '../../base/digest.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { treeTimeOf } from '../files/file-time.js';
-import type { StatCache, StatCacheEntry } from './file-memory.js';
 import type { FileStats } from './file-stats.js';
+import type { StatCache, StatCacheEntry } from './stat-cache.js';
 import type { FileToRead } from './sync-reader.js';
 
 /** An entry of the new tree. It is omitted if `item` is undefined. */

@@ -7,7 +7,7 @@ import type { Piscina } from 'piscina';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { InlineBudget, sizeOf } from '../files/little-work.js';
+import { InlineBudget, sizeOf } from '../files/inline-budget.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import type { FileStats } from './file-stats.js';
 import { readFiles } from './read-files.js';

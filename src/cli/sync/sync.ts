@@ -15,10 +15,10 @@ import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command
 import { unreadable } from '../terminal/file-chunks.js';
 import { formatBytes } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
-import { statCachePath } from './file-memory.js';
 import { syncWithName } from './named-sync.js';
 import { RestlessFiles } from './restless-files.js';
 import { saveExcludes } from './saved-excludes.js';
+import { statCachePath } from './stat-cache.js';
 import { addExcludeOptions, type ExcludeFlags, type Excludes, readExcludes } from './sync-excludes.js';
 import { previewSync } from './sync-preview.js';
 import { SyncReader } from './sync-reader.js';

@@ -18,7 +18,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import { StatCache } from '../../../src/cli/sync/file-memory.js';
+import { StatCache } from '../../../src/cli/sync/stat-cache.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
 import type { PutItem, PutManyOptions, PutPack, PutSummary } from '../../../src/client/blobs/put-many.js';

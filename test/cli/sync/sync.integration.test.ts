@@ -23,7 +23,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { formatHash, parseHash } from '../../../src/base/digest.js';
-import { statCachePath } from '../../../src/cli/sync/file-memory.js';
+import { statCachePath } from '../../../src/cli/sync/stat-cache.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
 import { type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';

@@ -2,8 +2,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../../../src/cli/sync/file-memory.js';
 import type { FileStats } from '../../../src/cli/sync/file-stats.js';
+import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../../../src/cli/sync/stat-cache.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
-import { InlineBudget, sizeOf } from '../../../src/cli/files/little-work.js';
+import { InlineBudget, sizeOf } from '../../../src/cli/files/inline-budget.js';
 
 const { entriesHereCountMax: countMax, hashHereBytesMax: bytesMax } = limits;
 
