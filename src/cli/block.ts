@@ -123,7 +123,7 @@ async function write(
   }
   for (const index of written) {
     output.line(json ? JSON.stringify({ index }) : `${index}`);
-    await output.room();
+    await output.ready();
   }
 }
 
@@ -171,7 +171,7 @@ async function show({ output, json }: CommandContext, versions: AsyncIterable<Bl
     const time = formatTime(storedAt);
     if (json) output.line(JSON.stringify({ ...version, storedAt: time }));
     else output.line([version.version, time, version.end, version.bytes].join('\t'));
-    await output.room();
+    await output.ready();
   }
 }
 
@@ -181,7 +181,7 @@ async function list(blocks: BlockClient, { output, json, signal }: CommandContex
     // A JSON number cannot hold every ino.
     if (json) output.line(JSON.stringify({ ino: `${ino}`, ...version, storedAt: time }));
     else output.line([ino, version.version, time, version.end, version.bytes].join('\t'));
-    await output.room();
+    await output.ready();
   }
 }
 

@@ -35,7 +35,7 @@ async function diff(context: CommandContext, before: string, after: string): Pro
   for await (const change of diffTrees(source, ...trees)) {
     context.endWith(exitCodes.different);
     output.line(json ? JSON.stringify(changeJson(change)) : formatChange(change));
-    await output.room();
+    await output.ready();
   }
 }
 

@@ -81,7 +81,7 @@ export function addFileCommand(program: Command): void {
           for (const entry of files) {
             show(context, entry, `${entry.file_id}\t${entry.file_size}\t${formatPath(entry.file_name)}`);
           }
-          await context.output.room();
+          await context.output.ready();
           if (page * page_size >= total || files.length === 0) return;
         }
       }),
@@ -109,7 +109,7 @@ export function addFileCommand(program: Command): void {
           for (const each of found.versions) {
             show(context, each, `${each.version}\t${each.file_size}\t${each.modified_at}`);
           }
-          await context.output.room();
+          await context.output.ready();
           if (page * found.page_size >= found.total) return;
         }
       }),
@@ -145,7 +145,7 @@ export function addFileCommand(program: Command): void {
               each,
               `${formatPath(each.file_name)}\t${each.version}\t${each.file_size}\t${each.modified_at}`,
             );
-            await context.output.room();
+            await context.output.ready();
           }
         }
       }),

@@ -37,7 +37,7 @@ async function hash(context: CommandContext, names: readonly string[]): Promise<
         const { digest } = hashed;
         output.line(json ? JSON.stringify({ ...digestJson(digest), name }) : `${formatDigest(digest)} ${name}`);
       }
-      await output.room();
+      await output.ready();
     }
   } finally {
     await hasher.close();

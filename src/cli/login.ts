@@ -56,14 +56,14 @@ async function login(context: CommandContext, { token, user }: ConnectionFlags):
       ? JSON.stringify({ server: url, user: name, expires_at: until })
       : `logged in to ${url} as ${name}${until === undefined ? '' : ` until ${until}`}`,
   );
-  if (process.env.CAIRN_TOKEN !== undefined) context.note('$CAIRN_TOKEN is set, and takes precedence over this login');
+  if (process.env.CAIRN_TOKEN !== undefined) context.log('$CAIRN_TOKEN is set, and takes precedence over this login');
   if (old !== undefined) await endLogin(context, old);
 }
 
 async function logout(context: CommandContext): Promise<void> {
   const { url } = context.connection;
   const login = await savedLogin(url);
-  if (login === undefined) return context.note(`not logged in to ${url}`);
+  if (login === undefined) return context.log(`not logged in to ${url}`);
   // Delete the saved login first, because the server may be permanently gone.
   await saveLogin(url, undefined);
   await endLogin(context, login);

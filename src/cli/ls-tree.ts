@@ -27,7 +27,7 @@ export async function lsTree(
   for await (const item of reader.items({ path: below })) {
     found = true;
     output.line(json ? JSON.stringify(itemJson(item)) : formatItem(item, flags));
-    await output.room();
+    await output.ready();
   }
   if (!found && below !== undefined && below !== '') throw notInTree(below);
 }

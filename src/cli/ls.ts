@@ -27,6 +27,6 @@ async function ls({ client, signal, json, output }: CommandContext, { times }: L
   if (times) throw new CairnError('invalid_argument', '--times requires a tree: blobs have no times');
   for await (const digest of client.list({ signal })) {
     output.line(json ? JSON.stringify(digestJson(digest)) : formatDigest(digest));
-    await output.room();
+    await output.ready();
   }
 }

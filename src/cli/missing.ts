@@ -48,7 +48,7 @@ async function printMissing({ client, signal, json, output }: CommandContext, it
   for (const { line, hash, size } of items) {
     if (absent.has(key(hash, size))) output.line(json ? JSON.stringify({ digest: formatHash(hash), size }) : line);
   }
-  await output.room();
+  await output.ready();
 }
 
 function key(hash: BlobHash, size?: number): string {

@@ -45,7 +45,7 @@ export function addPinCommand(program: Command): void {
       run(command, async (retention, context) => {
         for await (const each of retention.pins(name, { signal: context.signal })) {
           show(context, each);
-          await context.output.room();
+          await context.output.ready();
         }
       }),
     );

@@ -151,7 +151,7 @@ class PutCommand {
         const hasChanged = hashed.hasChanged || this.#sendsCopies;
         yield { file, digest: hashed.digest, hasChanged, open: () => openFile(file, hashed.digest) };
       }
-      await output.room();
+      await output.ready();
     }
   }
 
@@ -179,7 +179,7 @@ class PutCommand {
   #summarize({ uploadedCount, uploadedBytes, presentCount }: PutSummary): void {
     const seconds = (this.context.clock.monotonic() - this.#startedAt) / 1000;
     const count = uploadedCount + presentCount;
-    this.context.note(
+    this.context.log(
       `put ${count} ${count === 1 ? 'file' : 'files'}: ${uploadedCount} uploaded (${formatBytes(uploadedBytes)}), ` +
         `${presentCount} already there, in ${seconds.toFixed(1)} s`,
       { uploaded: uploadedCount, uploadedBytes, present: presentCount, seconds },

@@ -63,7 +63,7 @@ export function addStreamCommand(program: Command): void {
         output.line(
           json ? JSON.stringify(fieldsOf(status)) : [stateOf(status), status.size, formatPath(status.key)].join('\t'),
         );
-        await output.room();
+        await output.ready();
       }
     }),
   );

@@ -35,7 +35,7 @@ export function addTreesCommand(program: Command): void {
         const { signal, output } = context;
         for await (const tree of name === undefined ? names.list({ signal }) : names.versions(name, { signal })) {
           show(context, tree);
-          await output.room();
+          await output.ready();
         }
       }),
     );
@@ -94,7 +94,7 @@ async function prune(
 ): Promise<void> {
   for await (const tree of names.prune(name, rule, { dryRun, signal: context.signal })) {
     show(context, tree);
-    await context.output.room();
+    await context.output.ready();
   }
 }
 

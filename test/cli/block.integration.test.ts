@@ -62,13 +62,13 @@ it('lists files, and deletes one with all its versions', async () => {
 });
 
 it.each([
-  { args: ['read', '8'], code: exitCodes.notFound, told: 'there is no file 8' },
-  { args: ['write', 'x'], code: exitCodes.usage, told: '"x" is not a valid file number' },
-  { args: ['write', '8', '--size', '4MiB'], code: exitCodes.usage, told: 'the block size must be between 1 and' },
-  { args: ['write', '8', join(work, 'none')], code: exitCodes.failed, told: 'none' },
-  { args: ['prune', '8'], code: exitCodes.usage, told: 'nothing was removed' },
-])('refuses $args', async ({ args, code, told }) => {
+  { args: ['read', '8'], code: exitCodes.notFound, message: 'file 8 not found' },
+  { args: ['write', 'x'], code: exitCodes.usage, message: '"x" is not a valid file number' },
+  { args: ['write', '8', '--size', '4MiB'], code: exitCodes.usage, message: 'the block size must be between 1 and' },
+  { args: ['write', '8', join(work, 'none')], code: exitCodes.failed, message: 'none' },
+  { args: ['prune', '8'], code: exitCodes.usage, message: 'nothing was removed' },
+])('refuses $args', async ({ args, code, message }) => {
   const result = await run(args, '');
-  expect(result).toMatchObject({ code, stderr: expect.stringContaining(told) });
+  expect(result).toMatchObject({ code, stderr: expect.stringContaining(message) });
   expect((await run(['versions', '8'])).code).toBe(exitCodes.notFound);
 });

@@ -78,7 +78,7 @@ it('has the lowest precedence, and applies only to its server', async () => {
 it('is skipped if the home directory is missing or inaccessible', async () => {
   for (const home of ['/dev/null', join(work, 'nowhere')]) {
     const { stderr } = await run(['ls'], { env: { XDG_CONFIG_HOME: home } });
-    expect(stderr).toMatch(/asks for credentials/);
+    expect(stderr).toMatch(/requires credentials/);
   }
 });
 

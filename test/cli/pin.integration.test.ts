@@ -33,8 +33,8 @@ it('protects and lists pinned blobs', async () => {
   const lines = new RegExp(`^release\t${time}\tblob\t${blob}\nrelease\t${time}\tfile\t${manifest}$`);
   expect(await printed('pin', 'add', 'release', blob!, manifest)).toMatch(lines);
   await printed('file', 'rm', 'film');
-  expect((await run('rm', blob!)).stderr).toContain('needed by the pin "release"');
-  expect(await printed('why', manifest)).toBe(`${manifest} is needed by the pin "release"`);
+  expect((await run('rm', blob!)).stderr).toContain('referenced by the pin "release"');
+  expect(await printed('why', manifest)).toBe(`${manifest} is referenced by the pin "release"`);
   expect(
     (await printed('pin', '--json'))
       .split('\n')
@@ -53,6 +53,6 @@ it('reports each failure and pins the rest', async () => {
   const [blob] = (await printed('put', join(work, 'other'))).split(' ');
   const { code, stdout, stderr } = await run('pin', 'add', 'some', 'f'.repeat(64), blob!);
   expect([code, stdout]).toEqual([exitCodes.notFound, expect.stringContaining(blob!)]);
-  expect(stderr).toContain('there is no blob');
+  expect(stderr).toContain('not found');
   expect((await run('pin', 'add', blob!, blob!)).code).toBe(exitCodes.usage);
 });

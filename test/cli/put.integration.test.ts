@@ -103,13 +103,13 @@ describe('put', () => {
     expect(stdout).toBe(`${lineOf('good', good)}\n${lineOf('link', good)}\n`);
     expect(stderr).toMatch(/folder is a directory.*\n/);
     expect(stderr).toMatch(/cannot read gone: .*ENOENT/);
-    expect(stderr).toMatch(/\/dev\/null is no regular file/);
+    expect(stderr).toMatch(/\/dev\/null is not a regular file/);
   });
 
   it('stores nothing if more replicas are requested than exist', async () => {
     await writeFile(join(work, 'good'), 'on one node');
     for (const { copies, code, says } of [
-      { copies: '2', code: exitCodes.failed, says: /one copy of each blob is kept here, and 2 were asked for/ },
+      { copies: '2', code: exitCodes.failed, says: /2 replicas were requested, but the replication factor is 1/ },
       { copies: '10', code: exitCodes.usage, says: /at most 9 copies/ },
       { copies: 'all', code: exitCodes.usage, says: /no whole number/ },
     ]) {

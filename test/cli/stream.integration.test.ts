@@ -43,16 +43,20 @@ it('fails over to the next server', async () => {
 });
 
 it.each([
-  { args: ['follow', 'none'], code: exitCodes.notFound, told: 'there is no stream "none"' },
-  { args: ['follow', 'none', '--from', 'x'], code: exitCodes.usage, told: '--from "x" is not a non-negative integer' },
+  { args: ['follow', 'none'], code: exitCodes.notFound, message: 'stream "none" not found' },
+  {
+    args: ['follow', 'none', '--from', 'x'],
+    code: exitCodes.usage,
+    message: '--from "x" is not a non-negative integer',
+  },
   {
     args: ['follow', 'none', '--from', '1', '--now'],
     code: exitCodes.usage,
-    told: '--from and --now are mutually exclusive',
+    message: '--from and --now are mutually exclusive',
   },
-  { args: ['stop', 'none'], code: exitCodes.notFound, told: 'there is no stream' },
-  { args: ['publish', 'new', '/no/such/file'], code: exitCodes.failed, told: 'cannot read /no/such/file' },
-  { args: ['publish', ''], code: exitCodes.usage, told: 'the key of a stream is text' },
-])('refuses $args', async ({ args, code, told }) => {
-  expect(await run(args)).toMatchObject({ code, stderr: expect.stringContaining(told) });
+  { args: ['stop', 'none'], code: exitCodes.notFound, message: 'not found' },
+  { args: ['publish', 'new', '/no/such/file'], code: exitCodes.failed, message: 'cannot read /no/such/file' },
+  { args: ['publish', ''], code: exitCodes.usage, message: 'stream key must be' },
+])('refuses $args', async ({ args, code, message }) => {
+  expect(await run(args)).toMatchObject({ code, stderr: expect.stringContaining(message) });
 });

@@ -68,7 +68,7 @@ it('refuses to rm blobs of a named tree, and deletes the others', async () => {
   const [, , needed] = (await printed('ls', 'docs@1')).split(' ');
   const { code, stdout, stderr } = await run('rm', needed!, digest!);
   expect({ code, stdout }).toEqual({ code: exitCodes.failed, stdout: `${digest}\n` });
-  expect(stderr).toBe(`cairn: ${needed} is needed by "file" of the tree "docs@1": only force deletes it\n`);
+  expect(stderr).toBe(`cairn: ${needed} is referenced by "file" of the tree "docs@1": use force to delete it\n`);
 });
 
 it('rejects an invalid name before reading anything', async () => {

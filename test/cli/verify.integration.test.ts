@@ -49,7 +49,7 @@ it('checks a file against a digest', async () => {
   expect((await run(['verify', 'file', name.slice(7, 15)], { asks: true })).code).toBe(exitCodes.ok);
   expect(await run(['verify', 'file', other])).toMatchObject({
     code: exitCodes.corrupt,
-    stderr: `cairn: file is ${name}, and not ${other}\n`,
+    stderr: `cairn: file has the digest ${name}, expected ${other}\n`,
   });
   expect((await run(['verify', 'no-file', name])).code).toBe(exitCodes.failed);
 });

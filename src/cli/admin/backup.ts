@@ -132,7 +132,7 @@ async function backUpMakingSpace(context: CommandContext, place: string, rule: K
         if (rule !== undefined) await opened.prune(rule);
         await opened.finish();
       });
-      if (applied !== undefined) context.note(`the repository is full: ${applied}`);
+      if (applied !== undefined) context.log(`the repository is full: ${applied}`);
       return;
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
@@ -146,7 +146,7 @@ async function backUpMakingSpace(context: CommandContext, place: string, rule: K
         return false;
       });
       if (hasSpace) continue;
-      if (applied !== undefined) context.note(`the repository is full: ${applied}`);
+      if (applied !== undefined) context.log(`the repository is full: ${applied}`);
       throw error;
     }
   }
@@ -182,7 +182,7 @@ async function showContents(
   for (const kind of dataKinds.all) {
     for await (const name of kind.list(view)) {
       output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
-      await output.room();
+      await output.ready();
     }
   }
 }
@@ -202,7 +202,7 @@ export async function withRepository<T>(
   }
 }
 
-async function backUp({ client, clock, signal, startProgress, fail, note }: CommandContext, place: BackupRepository) {
+async function backUp({ client, clock, signal, startProgress, fail, log }: CommandContext, place: BackupRepository) {
   const { takeBackup } = await import('../../backup/take-backup.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
   const { verifyBlobs } = await import('../../backup/verify-blobs.js');
@@ -216,14 +216,14 @@ async function backUp({ client, clock, signal, startProgress, fail, note }: Comm
     });
     const left = await verifyBlobs({ store: place.store, signal }, damaged);
     const repaired = damaged.length - left.length;
-    if (repaired > 0) note(`${count(repaired, 'blob was', 'blobs were')} damaged in the repository, and copied again`);
+    if (repaired > 0) log(`${count(repaired, 'blob was', 'blobs were')} damaged in the repository, and copied again`);
     // Blobs missing from the new backup were already reported as losses. These exist but are unreadable.
     const stats = await place.store.stat(left.map(({ hash }) => hash));
     const unreadable = left.filter((_, index) => stats[index] !== undefined).map(({ hash }) => formatHash(hash));
     if (unreadable.length > 0)
       fail(new CairnError('corrupt', `cannot read from the repository: ${someOf(unreadable)}`));
     else if (left.length > 0)
-      note(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
+      log(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
     return taken;
   } finally {
     progress.stop();

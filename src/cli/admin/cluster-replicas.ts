@@ -50,9 +50,9 @@ async function withPlacement(
 
 /** Reports the progress of a drain. With `wait`, returns once the node is empty and fails if the drain is blocked. */
 export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
-  const { clock, signal, note } = context;
+  const { clock, signal, log } = context;
   await withPlacement(context, async ({ deps: { map }, nodes, rows }) => {
-    for (let told: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
+    for (let reported: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
       refuseWhenCanceled(signal);
       const node = nodes.find(nodeId);
       if (node === undefined) throw noNode(nodeId);
@@ -64,16 +64,16 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
           ? { partitionsLeft: 1, waitsBecause: 'this server shares its blobs with no other node' }
           : drainProgress(node, { placement: map.placement, nodes: dataNodes(nodes.list(), clock.now()), replicas });
       const fields = { nodeId, partitionsLeft, waitsBecause };
-      if (partitionsLeft === 0) return note(`${nodeId} is empty, and can be stopped`, fields);
+      if (partitionsLeft === 0) return log(`${nodeId} is empty, and can be stopped`, fields);
       if (waitsBecause !== undefined) {
         const message = `the drain of ${nodeId} waits: ${waitsBecause}`;
         if (wait) throw new CairnError('failed_precondition', message);
-        return note(message, fields);
+        return log(message, fields);
       }
       const left = `${nodeId} has ${count(partitionsLeft, 'partition', 'partitions')} left to hand off`;
-      if (!wait) return note(`${left}: \`cairn cluster drain ${nodeId} on --wait\` returns when it is empty`, fields);
-      if (told !== partitionsLeft) note(left, fields);
-      told = partitionsLeft;
+      if (!wait) return log(`${left}: \`cairn cluster drain ${nodeId} on --wait\` returns when it is empty`, fields);
+      if (reported !== partitionsLeft) log(left, fields);
+      reported = partitionsLeft;
     }
   });
 }
@@ -105,7 +105,7 @@ function refuseOnline(nodes: Nodes, nodeId: string): void {
 
 /** Warns if too few nodes are left to take over the replicas of the one that was removed. */
 function warnOfFewerReplicas(
-  { clock, note }: CommandContext,
+  { clock, log }: CommandContext,
   { deps, nodes, rows }: PlacementView,
   removed: string,
 ): void {
@@ -114,7 +114,7 @@ function warnOfFewerReplicas(
   const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
   const replicas = possibleReplicas({ nodes: others, copies: wanted });
   if (replicas >= wanted) return;
-  note(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
+  log(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
 }
 
 /** Idempotent. Throws `failed_precondition` if the node is online. */

@@ -219,7 +219,7 @@ function show({ output, json }: CommandContext, members: readonly Member[]): voi
   }
 }
 
-async function recover({ output, json, note }: CommandContext, data: string, yes: boolean): Promise<void> {
+async function recover({ output, json, log }: CommandContext, data: string, yes: boolean): Promise<void> {
   const { recoverGroup, lastRaftEntry } = await loadServer(() => import('../../server/offline/recover-group.js'));
   if (!yes) {
     const { term, index } = await lastRaftEntry(data);
@@ -237,7 +237,7 @@ async function recover({ output, json, note }: CommandContext, data: string, yes
       : `${self.name} is now a single-member group with ${index} entries; removed members: ${names.join(', ') || 'none'}`,
   );
   if (json) return;
-  note(
+  log(
     `start ${self.name} and run \`cairn cluster accept-loss\`: it reports whether blobs were lost with the other nodes, and with --yes ` +
       'their partitions accept writes again. Then add nodes with --join: until then each blob has one replica',
   );

@@ -23,7 +23,7 @@ async function du(context: CommandContext): Promise<void> {
   for (; !next.done; next = await names.next()) {
     show(context, next.value);
     aloneBytes += next.value.aloneBytes;
-    await output.room();
+    await output.ready();
   }
   show(context, { kind: 'total', name: '', bytes: next.value, aloneBytes });
 }

@@ -122,7 +122,7 @@ export function addMetaCommand(program: Command): void {
     run(command, async (kv, { output }) => {
       for await (const line of exportLines(kv)) {
         output.line(line);
-        await output.room();
+        await output.ready();
       }
     }),
   );
@@ -187,7 +187,7 @@ async function range(
       const line = keysOnly ? showBytes(item.key) : `${showBytes(item.key)}\t${showBytes(item.value)}`;
       output.line(json ? JSON.stringify(itemJson(item)) : line);
     }
-    await output.room();
+    await output.ready();
     left -= page.items.length;
     // Read the following pages at the same revision.
     ({ revision } = page);
@@ -198,7 +198,7 @@ async function range(
 
 /** Warns when the watch is interrupted, because silence would suggest that nothing changes. Resumes without a gap. */
 async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from: string | undefined): Promise<void> {
-  const { signal, clock, note } = context;
+  const { signal, clock, log } = context;
   const present = (await kv.status()).revision;
   let next = from === undefined ? present + 1 : parseCount(from, 'the revision');
   for (let isConnected = true; ; await sleep(clock, limits.kvRetryMilliseconds.most, signal)) {
@@ -211,7 +211,7 @@ async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from:
       }
     } catch (error) {
       if (signal.aborted || !['unavailable', 'timeout'].includes(errorCode(error))) throw error;
-      if (isConnected) note(`watch interrupted; changes will be printed once it resumes: ${(error as Error).message}`);
+      if (isConnected) log(`watch interrupted; changes will be printed once it resumes: ${(error as Error).message}`);
       isConnected = false;
     }
   }

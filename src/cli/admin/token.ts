@@ -43,16 +43,16 @@ export function addTokenCommand(program: Command): void {
     )
     .option('--expires <time>', 'lifetime, such as 90d, 12h, 30m or 60s (default: until revoked)', parseDuration)
     .action((flags: CreateFlags, command: Command) =>
-      runAccountCommand(command, async (admin, { output, json, note }) => {
+      runAccountCommand(command, async (admin, { output, json, log }) => {
         const { account, label, allow, expires } = flags;
         const made = await admin.createToken({ account, label, operations: allow, seconds: expires });
         if (json) output.line(JSON.stringify({ ...tokenJson(made), token: made.token }));
         else {
           output.line(made.token);
-          note(`token ${made.id}`);
+          log(`token ${made.id}`);
           if (made.parentId !== undefined) {
             const latest = made.expiresAt === undefined ? '' : `, at the latest on ${formatTime(made.expiresAt)}`;
-            note(
+            log(
               `it expires with the login or token that created it${latest}; pass --user to create an independent token`,
             );
           }

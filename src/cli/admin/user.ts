@@ -48,7 +48,7 @@ export function addUserCommand(program: Command): void {
     runAccountCommand(command, async (admin, { output, json }) => {
       for await (const account of admin.accounts()) {
         output.line(line(account, json));
-        await output.room();
+        await output.ready();
       }
     }),
   );

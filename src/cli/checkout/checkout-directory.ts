@@ -60,7 +60,7 @@ export async function checkoutInto(
   const excludes = await readExcludes(flags);
   const root = openRoot(path, flags);
   const directory = root === undefined ? resolve(path) : realpathSync(path);
-  const onWarning = (message: string) => context.note(`warning: ${message}`);
+  const onWarning = (message: string) => context.log(`warning: ${message}`);
   const preserved = new PreservedEntries(
     [excludes, flags.deleteExcluded ? undefined : readSavedExcludes(directory)],
     flags.dryRun === true,
@@ -332,7 +332,7 @@ class Checkout {
 
   #reportKept(): void {
     const more = this.sum.kept - limits.keptPathsShownCountMax;
-    if (more > 0) this.deps.context.note(`${count(more, 'more entry was', 'more entries were')} not replaced`);
+    if (more > 0) this.deps.context.log(`${count(more, 'more entry was', 'more entries were')} not replaced`);
   }
 
   #printAction(action: 'write' | 'replace' | 'mode' | 'time' | 'remove', path: string): void {

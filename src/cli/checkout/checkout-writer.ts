@@ -39,7 +39,7 @@ export interface CheckoutWriterDeps {
 }
 
 /** Files with the same content. */
-interface Equals {
+interface SameContent {
   readonly digest: Digest;
   readonly files: PendingFile[];
 }
@@ -56,7 +56,7 @@ export class CheckoutWriter {
   readonly #transfers: TaskGroup;
   /** Batches being written by worker threads. A transfer keeps its slot until its batch gets one here. */
   readonly #placing: TaskGroup;
-  #batch = new Map<string, Equals>();
+  #batch = new Map<string, SameContent>();
   #batchBytes = 0;
   #batchFiles = 0;
 
@@ -103,12 +103,12 @@ export class CheckoutWriter {
     if (batch.length > 0) await this.#transfers.start(() => this.#fetchBatch(batch));
   }
 
-  async #fetchBatch(batch: readonly Equals[]): Promise<void> {
+  async #fetchBatch(batch: readonly SameContent[]): Promise<void> {
     const blobs = await this.#fetch(batch);
     await this.#placing.start(() => this.#placeBatch(batch, blobs));
   }
 
-  async #placeBatch(batch: readonly Equals[], blobs: readonly (Uint8Array | undefined)[]): Promise<void> {
+  async #placeBatch(batch: readonly SameContent[], blobs: readonly (Uint8Array | undefined)[]): Promise<void> {
     const found = batch.filter((_, i) => blobs[i] !== undefined);
     const bytes = new Uint8Array(found.reduce((sum, { digest }) => sum + digest.size, 0));
     const files: NewFile[] = [];
@@ -137,7 +137,7 @@ export class CheckoutWriter {
   }
 
   /** Returns the verified bytes of each blob, or undefined where its files were reported as failed. */
-  async #fetch(batch: readonly Equals[]): Promise<(Uint8Array | undefined)[]> {
+  async #fetch(batch: readonly SameContent[]): Promise<(Uint8Array | undefined)[]> {
     const { client, signal } = this.deps;
     try {
       const digests = batch.map(({ digest }) => digest);
@@ -201,7 +201,7 @@ export class CheckoutWriter {
     this.deps.onPlaced(item);
   }
 
-  #failEquals({ files }: Equals, error: CairnError): void {
+  #failEquals({ files }: SameContent, error: CairnError): void {
     for (const file of files) this.#fail(file, unfetched(file.item, error));
   }
 

@@ -49,7 +49,7 @@ async function checkout(context: CommandContext, text: string, directory: string
   const sum = await checkoutInto(context, { tree, reader }, directory, flags);
   const seconds = (clock.monotonic() - startedAt) / 1000;
   if (context.json) context.output.line(JSON.stringify({ tree: formatHash(tree), directory, ...sum, seconds }));
-  else context.note(summary(sum, seconds, flags));
+  else context.log(summary(sum, seconds, flags));
 }
 
 /** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */

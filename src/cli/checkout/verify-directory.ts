@@ -37,7 +37,7 @@ class Verification {
       const reader = await TreeReader.open(treeSource(client, signal), tree);
       await this.#compare(reader, openRoot(directory));
       const seconds = (clock.monotonic() - startedAt) / 1000;
-      this.context.note(
+      this.context.log(
         `${count(reader.itemCount, 'entry', 'entries')}: ${count(this.#differences, 'difference', 'differences')}, ` +
           `in ${seconds.toFixed(1)} s`,
         { tree: formatHash(tree), entries: reader.itemCount, differences: this.#differences, seconds },
@@ -67,7 +67,7 @@ class Verification {
           directory.release();
         }
       }
-      await output.room();
+      await output.ready();
     }
   }
 

@@ -28,7 +28,7 @@ export interface CommandContext {
   /** Starts a progress bar. `into` is the output that receives the counted bytes, if any. */
   startProgress(label: string, into?: Output): Progress;
   /** Writes a message to standard error; with --json, as an object with `fields`. */
-  note(message: string, fields?: object): void;
+  log(message: string, fields?: object): void;
   /** Reports a non-fatal error. The first one sets the exit code. */
   fail(error: unknown, fields?: object): void;
   /** Sets the exit code, unless an error has set it. */
@@ -109,7 +109,7 @@ export async function runCommand(
         },
         startProgress: (label, into) =>
           startProgress(label, { clock: systemClock, output, stream: process.stderr, into }),
-        note: (message, fields = {}) => writeError(json ? JSON.stringify({ message, ...fields }) : message),
+        log: (message, fields = {}) => writeError(json ? JSON.stringify({ message, ...fields }) : message),
         fail,
         endWith: (code) => {
           if (!failed && !stopping.signal.aborted) exitCode = code;

@@ -6,8 +6,8 @@ import { Piscina } from 'piscina';
  * Each thread loads `module` and calls its export `name`, unless a task names another. Idle threads are kept, because
  * starting one takes longer than most tasks.
  */
-export function startWorkers<Task, Answer>(module: URL, threads: number, name?: string): Piscina<Task, Answer> {
-  const pool = new Piscina<Task, Answer>({
+export function startWorkers<Task, Result>(module: URL, threads: number, name?: string): Piscina<Task, Result> {
+  const pool = new Piscina<Task, Result>({
     // Threads can load only compiled code, so use dist/ even when the command runs from source.
     filename: module.href.replace('/src/cli/', '/dist/cli/'),
     ...(name !== undefined && { name }),

@@ -11,8 +11,8 @@ import { fileChunks, unreadable } from '../terminal/file-chunks.js';
 import { formatPath } from '../terminal/format.js';
 import type { TemporaryFile } from './stdin-file.js';
 
-export function warnChanged({ note, endWith }: Pick<CommandContext, 'note' | 'endWith'>, name: string): void {
-  note(`warning: ${formatPath(name)} changed while it was read; what was read is stored`, { name });
+export function warnChanged({ log, endWith }: Pick<CommandContext, 'log' | 'endWith'>, name: string): void {
+  log(`warning: ${formatPath(name)} changed while it was read; what was read is stored`, { name });
   endWith(exitCodes.failed);
 }
 

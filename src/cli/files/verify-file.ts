@@ -13,7 +13,7 @@ import { hashFile } from './hash-worker.js';
 import { writePieces } from './write-pieces.js';
 
 /** Throws `corrupt` if the file has another digest. */
-export async function verifyFile({ note }: CommandContext, { name, path }: NamedFile, hash: BlobHash): Promise<void> {
+export async function verifyFile({ log }: CommandContext, { name, path }: NamedFile, hash: BlobHash): Promise<void> {
   const digest = await hashFile(path);
   if (!hashesEqual(digest.hash, hash)) {
     throw new CairnError(
@@ -21,7 +21,7 @@ export async function verifyFile({ note }: CommandContext, { name, path }: Named
       `${formatPath(name)} has the digest ${formatHash(digest.hash)}, expected ${formatHash(hash)}`,
     );
   }
-  note(`${formatPath(name)} is ${formatHash(hash)}`, { ...digestJson(digest), name });
+  log(`${formatPath(name)} is ${formatHash(hash)}`, { ...digestJson(digest), name });
 }
 
 /** Writes the verified bytes of the range. Throws `corrupt` if the file is not a valid slice of it. */

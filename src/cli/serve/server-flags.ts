@@ -370,7 +370,7 @@ function refusing(read: (value: string) => unknown): (value: string) => unknown 
 }
 
 function nonEmpty(text: string): string {
-  if (text === '') throw new CairnError('it must not be empty', 'it is empty');
+  if (text === '') throw new CairnError('invalid_argument', 'it must not be empty');
   return text;
 }
 

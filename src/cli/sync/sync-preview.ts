@@ -7,7 +7,7 @@ import type { Progress } from '../terminal/progress.js';
 import { type SyncDeps, syncDirectory } from './sync-run.js';
 
 export async function previewSync(
-  { json, output, note }: CommandContext,
+  { json, output, log }: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
   { watch = false }: { readonly watch?: boolean },
 ): Promise<void> {
@@ -25,5 +25,5 @@ export async function previewSync(
     },
   });
   const most = `${uploads} of ${count(files, 'file', 'files')}`;
-  note(`would upload ${most} (${formatBytes(uploadBytes)})`, { files, uploads, uploadBytes });
+  log(`would upload ${most} (${formatBytes(uploadBytes)})`, { files, uploads, uploadBytes });
 }

@@ -8,7 +8,7 @@ export class SyncReports {
   #before: ReadonlySet<string> = new Set();
   #now = new Set<string>();
 
-  constructor(private readonly context: Pick<CommandContext, 'fail' | 'note' | 'endWith'>) {}
+  constructor(private readonly context: Pick<CommandContext, 'fail' | 'log' | 'endWith'>) {}
 
   beginRun(): void {
     this.#before = this.#now;
@@ -21,7 +21,7 @@ export class SyncReports {
   readonly onChanged = (path: string): void => this.#once(path, () => warnChanged(this.context, path));
 
   readonly onWarning = (path: string, message: string): void =>
-    this.#once(`${path}: ${message}`, () => this.context.note(`warning: ${message}`, { name: path }));
+    this.#once(`${path}: ${message}`, () => this.context.log(`warning: ${message}`, { name: path }));
 
   #once(key: string, report: () => void): void {
     this.#now.add(key);

@@ -16,7 +16,7 @@ export interface KeepInSyncDeps {
   /** The absolute path as the user gave it, with symlinks unresolved. */
   readonly name: string;
   readonly isExcluded: ((path: string, isDirectory: boolean) => boolean) | undefined;
-  note(message: string): void;
+  log(message: string): void;
   /**
    * Runs one sync, calling `onDirectory` before it reads each directory, the root first. If it deferred some files
    * (`isUnfinished`), the next run is scheduled soon.
@@ -36,11 +36,11 @@ const transientErrors: ReadonlySet<ErrorCode> = new Set([
 
 /** Runs until the signal is aborted or a run fails permanently. The first run must succeed. */
 export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
-  const { clock, signal, note } = deps;
+  const { clock, signal, log } = deps;
   const watched = new WatchedDirectories(deps);
   let hasRun = false;
   let failures = 0;
-  let told = '';
+  let reported = '';
   try {
     while (!signal.aborted) {
       const startedAt = clock.monotonic();
@@ -54,14 +54,14 @@ export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
         if (!hasRun || !transientErrors.has(code)) throw error;
         const reason = error instanceof CairnError ? error.message : '';
         const what = code === 'unavailable' || code === 'timeout' ? 'server unavailable' : 'sync failed';
-        if (reason !== told) note(`${what}; retrying: ${reason}`);
-        told = reason;
+        if (reason !== reported) log(`${what}; retrying: ${reason}`);
+        reported = reason;
         await sleep(clock, backoff(failures++, limits.watchRetryMilliseconds), signal);
         continue;
       }
       hasRun = true;
       failures = 0;
-      told = '';
+      reported = '';
       await watched.nextChange(clock.monotonic() - startedAt, isUnfinished);
     }
   } finally {
@@ -130,7 +130,7 @@ class WatchedDirectories {
       // The directory is gone or unreadable; the scan will report that.
       if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return;
       const seconds = limits.watchPollMilliseconds / 1000;
-      this.deps.note(`cannot watch every directory (${String(error)}); polling every ${seconds} s instead`);
+      this.deps.log(`cannot watch every directory (${String(error)}); polling every ${seconds} s instead`);
       this.#mustPoll = true;
       this.close();
     }

@@ -96,7 +96,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
       warnOfUnmatched(context, excludes);
     } else if (flags.watch) {
       const { keepInSync } = await import('./sync-watch.js');
-      const { clock, signal, note } = context;
+      const { clock, signal, log } = context;
       const { isExcluded } = excludes ?? {};
       const restless = new RestlessFiles(clock);
       const isResting = (file: string, absolute: string) => restless.isResting(file, absolute);
@@ -105,7 +105,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
         reports.onChanged(file);
       };
       await keepInSync({
-        ...{ clock, signal, note, isExcluded, name: path },
+        ...{ clock, signal, log, isExcluded, name: path },
         run: async (onDirectory) => {
           await run({ onDirectory, onChanged, isResting });
           return { isUnfinished: restless.takeResting() };
@@ -147,7 +147,7 @@ async function syncOnce(
 }
 
 function report(
-  { json, note, output }: CommandContext,
+  { json, log, output }: CommandContext,
   result: SyncResult,
   named: NamedTree | undefined,
   seconds: number,
@@ -161,29 +161,29 @@ function report(
   }
   const leftOut = problems === 0 ? '' : `, ${problems} left out`;
   const asVersion = named === undefined ? '' : `, as ${named.name}@${named.version}`;
-  note(
+  log(
     `sync ${files} ${files === 1 ? 'file' : 'files'} (${formatBytes(bytes)})${leftOut}: ` +
       `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${formatBytes(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,
   );
   output.line(formatHash(tree));
 }
 
-function rememberExcludes({ note }: CommandContext, path: string, excludes: Excludes | undefined): void {
+function rememberExcludes({ log }: CommandContext, path: string, excludes: Excludes | undefined): void {
   try {
     saveExcludes(realpathSync(path), excludes);
   } catch (error) {
-    note(`warning: cannot save the exclude patterns, so pass the same --exclude to checkout: ${error}`);
+    log(`warning: cannot save the exclude patterns, so pass the same --exclude to checkout: ${error}`);
   }
 }
 
 /** Warns of patterns that matched nothing. A typo would otherwise silently upload what it should exclude. */
-function warnOfUnmatched({ note }: CommandContext, excludes: Excludes | undefined): void {
+function warnOfUnmatched({ log }: CommandContext, excludes: Excludes | undefined): void {
   const unmatched = excludes?.unmatched ?? [];
   if (unmatched.length === 0) return;
   const shown = unmatched.slice(0, limits.idlePatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
   const more = unmatched.length > shown.length ? ` and ${unmatched.length - shown.length} more` : '';
   const what = `${shown.join(', ')}${more}`;
-  note(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, {
+  log(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, {
     patterns: unmatched,
   });
 }

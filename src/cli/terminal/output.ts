@@ -30,7 +30,7 @@ export class Output {
   }
 
   /** Applies backpressure: resolves when the stream can take more. */
-  async room(): Promise<void> {
+  async ready(): Promise<void> {
     if (this.#failed || this.stream.writableNeedDrain) await this.#written('');
   }
 

@@ -84,19 +84,19 @@ export async function readAccountName(terminal: SecretTerminal = processTerminal
 }
 
 /** Reads one line from the terminal without echo. */
-export function readSecret(question: string, terminal: SecretTerminal): Promise<string> {
-  return readTyped(question, terminal, { isShown: false });
+export function readSecret(prompt: string, terminal: SecretTerminal): Promise<string> {
+  return readTyped(prompt, terminal, { isShown: false });
 }
 
 async function readTyped(
-  question: string,
+  prompt: string,
   { input, output, interrupt }: SecretTerminal,
   { isShown }: { readonly isShown: boolean },
 ): Promise<string> {
   const show = (text: string) => isShown && output.write(text);
   // Disable echo before the prompt, in case input arrives immediately.
   input.setRawMode?.(true);
-  output.write(question);
+  output.write(prompt);
   let release = () => {};
   try {
     return await new Promise((resolve, reject) => {

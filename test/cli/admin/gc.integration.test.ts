@@ -31,7 +31,7 @@ it('deletes unreferenced blobs and reports their size', async () => {
   const [chunk] = (await run(['ls'])).stdout.split('\n').filter((line) => !line.startsWith(alone));
   const digest = chunk!.split(/\s/)[0]!;
   expect((await run(['why', alone, digest])).stdout).toBe(
-    `${alone} was stored by itself, and stays until it is deleted\n${digest} is needed by version 1 of the file "film"\n`,
+    `${alone} is a standalone blob and stays until it is deleted\n${digest} is referenced by version 1 of the file "film"\n`,
   );
   expect((await run(['gc'])).stdout).toBe('deleted 0 blobs, 0 B\n');
   await run(['file', 'rm', 'film']);

@@ -59,7 +59,7 @@ it('restores the state of the source if the last step fails', async () => {
   const cluster = await client.cluster();
   const [node] = await cluster.nodes();
   await cluster.order(node!.nodeId, 'draining');
-  expect((await runCairn(['move', other.url], { server: old.url })).stderr).toContain('has not arrived');
+  expect((await runCairn(['move', other.url], { server: old.url })).stderr).toContain('is missing on the destination');
   expect(await cluster.nodes()).toMatchObject([{ status: 'draining' }]);
   await client.put(Buffer.from('bye'));
   client.close();

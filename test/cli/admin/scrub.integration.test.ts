@@ -47,7 +47,7 @@ it('reports damage and what it affects, until it is repaired', async () => {
   const found = await run(['scrub', '--now']);
   expect(found.code).toBe(exitCodes.unwell);
   expect(found.stdout).toContain(
-    `${digest} damaged at bytes 65536-131071 of 200000; needed by version 1 of the file "film"\n`,
+    `${digest} damaged at bytes 65536-131071 of 200000; referenced by version 1 of the file "film"\n`,
   );
   expect(found.stdout).toContain('\n1 blob is damaged on this server\n');
   expect(server.stderr()).toContain('block 1 has a wrong checksum');

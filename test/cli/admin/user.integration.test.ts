@@ -104,7 +104,7 @@ describe.sequential('cairn user', () => {
     const short = await runCairn(['token', 'create', '--account', 'ci', '--user', 'root'], root);
     const again = { server: server.url, env: { CAIRN_TOKEN: short.stdout.trim() } };
     expect(await runCairn(['get', digest], again)).toMatchObject({ code: 0 });
-    expect((await runCairn(['token', 'create'], again)).stderr).toContain('it ends with the login or token');
+    expect((await runCairn(['token', 'create'], again)).stderr).toContain('it expires with the login or token');
     const listed = lines((await runCairn(['token', 'list', '--json'], again)).stdout).map((line) => JSON.parse(line));
     const parents = listed.flatMap(({ parent_id }) => parent_id ?? []);
     expect(parents).toEqual([/^token (\w+)/m.exec(short.stderr)![1]]);

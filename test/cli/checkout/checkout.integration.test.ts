@@ -228,7 +228,7 @@ describe('checkout', () => {
     const args = ['checkout', tree, 'out', '--dry-run'];
     const dry = await runCairn(args, { server: server.url, cwd: work, env: cache() });
     expect(dry.stdout).toBe('time d/fixed\ntime d/large\nmode d/run\ntime small\n');
-    expect(dry.stderr).toContain('0 written (0 B), 2 unchanged, 1 given their mode, 3 given their time');
+    expect(dry.stderr).toContain('0 written (0 B), 2 unchanged, 1 with mode updated, 3 with time updated');
     expect(await touches(out())).toEqual(before);
     const { code, sum } = await checkout(tree);
     expect(code).toBe(exitCodes.ok);
@@ -322,7 +322,7 @@ describe('checkout', () => {
 });
 
 /** Root ignores permissions, so these tests run as an unprivileged user. */
-const nobody = process.getuid?.() === 0 && runsAs(65534) ? 65534 : undefined;
+const unprivileged = process.getuid?.() === 0 && runsAs(65534) ? 65534 : undefined;
 
 /** False if only root can access the project or Node. */
 function runsAs(uid: number): boolean {
@@ -336,7 +336,7 @@ describe('checkout over local changes', () => {
     'd/same': 'two',
     was: 'two',
     link: { link: 'was' },
-    memos: 'two',
+    papers: 'two',
     'more/report': 'two',
     new: 'two',
   };
@@ -346,20 +346,20 @@ describe('checkout over local changes', () => {
   async function prepare(): Promise<string> {
     expect((await checkout(await uploadTree(client, first))).code).toBe(exitCodes.ok);
     await writeFile(out('d/edited'), 'a week');
-    await mkdir(out('memos/deep'), { recursive: true });
-    await writeFile(out('memos/deep/diary'), 'a year');
+    await mkdir(out('papers/deep'), { recursive: true });
+    await writeFile(out('papers/deep/diary'), 'a year');
     await writeFile(out('more'), 'a month');
     return uploadTree(client, second);
   }
 
-  const kept = { 'd/edited': '644 a week', more: '644 a month', 'memos/deep/diary': '644 a year' };
+  const kept = { 'd/edited': '644 a week', more: '644 a month', 'papers/deep/diary': '644 a year' };
   const replaced = { 'd/same': '644 two', was: '644 two', link: '-> was', new: '644 two' };
 
   it('keeps and reports them, writes the rest, and exits with 1', async () => {
     const tree = await prepare();
     const { code, stderr, sum } = await checkout(tree);
     expect(code).toBe(exitCodes.failed);
-    expect(paths(stderr)).toEqual(['d/edited', 'more', 'memos']);
+    expect(paths(stderr)).toEqual(['d/edited', 'more', 'papers']);
     expect(sum).toMatchObject({ written: 4, kept: 3 });
     expect(await snapshot(out())).toEqual({ ...kept, ...replaced });
     // The next checkout recognizes the replaced entries as its own.
@@ -371,7 +371,7 @@ describe('checkout over local changes', () => {
     const tree = await prepare();
     const { code, stderr } = await checkout(tree, ['--delete']);
     expect({ code, paths: paths(stderr) }).toEqual({ code: exitCodes.failed, paths: ['d/edited'] });
-    const rest = { ...replaced, memos: '644 two', 'more/report': '644 two' };
+    const rest = { ...replaced, papers: '644 two', 'more/report': '644 two' };
     expect(await snapshot(out())).toEqual({ ...rest, 'd/edited': '644 a week' });
     expect(await checkout(tree, ['--force'])).toMatchObject({ code: exitCodes.ok, stderr: '' });
     expect(await snapshot(out())).toEqual({ ...rest, 'd/edited': '644 two' });
@@ -393,7 +393,7 @@ describe('checkout over local changes', () => {
       'replace d/same',
       'replace link',
       'replace more',
-      'replace memos',
+      'replace papers',
       'replace was',
       'write more/report',
       'write new',
@@ -436,7 +436,7 @@ describe('checkout over local changes', () => {
 
 describe('checkout over read-only entries', () => {
   beforeEach(async () => {
-    if (nobody !== undefined) await chown(work, nobody, nobody);
+    if (unprivileged !== undefined) await chown(work, unprivileged, unprivileged);
   });
 
   it('updates entries that their owner cannot read or write, and restores directory modes', async () => {
@@ -450,7 +450,7 @@ describe('checkout over read-only entries', () => {
       'd/same': 's',
       'd/e/g': 'g',
     });
-    expect((await checkout(before, [], nobody)).code).toBe(exitCodes.ok);
+    expect((await checkout(before, [], unprivileged)).code).toBe(exitCodes.ok);
     for (const [path, mode] of [
       ['d/gone', 0o000],
       ['d/e', 0o111],
@@ -459,12 +459,12 @@ describe('checkout over read-only entries', () => {
     ] as const) {
       await chmod(out(path), mode);
     }
-    const { code, stderr } = await checkout(after, ['--delete'], nobody);
+    const { code, stderr } = await checkout(after, ['--delete'], unprivileged);
     expect({ code, stderr }).toEqual({ code: exitCodes.ok, stderr: '' });
     const { mode, ctimeMs } = await lstat(out('d'));
     expect(mode & 0o777).toBe(0o555);
     expect((await lstat(out('d/e'))).mode & 0o777).toBe(0o111);
-    expect((await checkout(after, ['--delete'], nobody)).code).toBe(exitCodes.ok);
+    expect((await checkout(after, ['--delete'], unprivileged)).code).toBe(exitCodes.ok);
     expect((await lstat(out('d'))).ctimeMs).toBe(ctimeMs);
     // With these modes only root could read them.
     for (const path of ['d', 'd/e']) await chmod(out(path), 0o755);

@@ -58,10 +58,10 @@ describe('serve', () => {
     const server = await startCairnServer(['--config', file]);
     expect(await server.stop()).toBe(exitCodes.ok);
     expect(await nodeFileSystem.list(join(directory, 'named'))).toContain('CAIRN');
-    await writeFile(file, 'data = 1\nnolane = true\n');
+    await writeFile(file, 'data = 1\nno-fastpath = true\n');
     const refused = await runCairn(['serve', '--config', file]);
     expect(refused).toMatchObject({ code: exitCodes.usage, stdout: '' });
-    expect(refused.stderr).toMatch(/^cairn: \S+:1: .*\n\S+:2: .*--no-lane\?\)\n$/);
+    expect(refused.stderr).toMatch(/^cairn: \S+:1: .*\n\S+:2: .*--no-fast-path\?\)\n$/);
   });
 
   it('reports a failure to open a file in one line', async () => {

@@ -20,7 +20,7 @@ function file(name: string, mode = 0o644): string {
   return path;
 }
 
-describe('lookAt', () => {
+describe('statFile', () => {
   it.each([
     { mode: 0o755, executable: true, readonly: false },
     { mode: 0o444, executable: false, readonly: true },

@@ -129,7 +129,7 @@ describe('readFiles', () => {
     expect(count).toBe(5);
     expect([...failures.keys()]).toEqual([0, 1, 2, 4]);
     expect(failures.get(0)).toMatch(/ELOOP/);
-    expect(failures.get(1)).toBe('it is no regular file any more');
+    expect(failures.get(1)).toBe('it is no longer a regular file');
     expect(failures.get(2)).toMatch(/ENOENT/);
   });
 });

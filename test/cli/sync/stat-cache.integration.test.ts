@@ -57,7 +57,7 @@ const entries: readonly StatCacheEntry[] = [
 
 const write = (all = entries) => writeStatCache(file, { directory, tree, entries: all });
 
-describe('FileMemory', () => {
+describe('StatCache', () => {
   it('returns the cached entries in order, and the remaining ones', () => {
     write();
     const memory = StatCache.read(file, directory)!;

@@ -52,7 +52,7 @@ class FailingClient extends CairnClient {
       return super.putMany(taken, options);
     }
     for await (const _ of items);
-    throw new CairnError('unavailable', 'the server is away');
+    throw new CairnError('unavailable', 'server unavailable');
   }
 }
 

@@ -51,9 +51,9 @@ class Watch {
       this.seen = all.join();
       return { isUnfinished: false };
     };
-    const note = (message: string) => this.messages.push(message);
+    const log = (message: string) => this.messages.push(message);
     const { signal } = this.#stopping;
-    this.#ended = keepInSync({ clock: systemClock, signal, name, isExcluded: undefined, note, run, ...deps });
+    this.#ended = keepInSync({ clock: systemClock, signal, name, isExcluded: undefined, log, run, ...deps });
   }
 
   /** Resolves when the watch has seen this content and is idle. */
@@ -179,8 +179,8 @@ describe('sync --watch', () => {
       expect(lines()).toHaveLength(count);
 
       await server.stop();
-      await writeFile(join(work, 'b'), 'while the server is away');
-      await expect.poll(() => err).toContain('the server is away');
+      await writeFile(join(work, 'b'), 'while server unavailable');
+      await expect.poll(() => err).toContain('server unavailable');
       server = await start();
       await isStored();
       child.kill('SIGINT');

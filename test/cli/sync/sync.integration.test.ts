@@ -278,7 +278,7 @@ describe('sync', () => {
     expect(stderr).toMatch(/cairn: .*"climbing".* leads out of the tree/);
     expect(stderr).toMatch(/cairn: pipe is a pipe/);
     expect(stderr).toMatch(/not UTF-8.* ff61\n/);
-    expect(stderr).toMatch(/warning: .* same name where case does not count/);
+    expect(stderr).toMatch(/warning: .* collide on case-insensitive file systems/);
     expect(stderr).toMatch(/4 left out/);
     const json = await run(['--json']);
     expect(json.code).toBe(exitCodes.failed);

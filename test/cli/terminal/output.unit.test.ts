@@ -40,7 +40,7 @@ it('waits for a slow reader', async () => {
   });
   output.line('x'.repeat(limits.outputBytesMax));
   let hasSpace = false;
-  const room = output.room().then(() => {
+  const ready = output.ready().then(() => {
     hasSpace = true;
   });
   await new Promise((resolve) => setImmediate(resolve));
@@ -49,7 +49,7 @@ it('waits for a slow reader', async () => {
   // The empty write that `ready` waits for.
   await new Promise((resolve) => setImmediate(resolve));
   read();
-  await room;
+  await ready;
 });
 
 it('reports the first failure once, and rejects pending and later waits', async () => {
@@ -58,9 +58,9 @@ it('reports the first failure once, and rejects pending and later waits', async 
     fail = done;
   });
   output.line('x'.repeat(limits.outputBytesMax));
-  const waiting = [output.room(), output.bytes(Buffer.from('y'))];
+  const waiting = [output.ready(), output.bytes(Buffer.from('y'))];
   fail(new Error('no space'));
-  for (const wait of [...waiting, output.room(), output.bytes(Buffer.from('z')), output.flush()]) {
+  for (const wait of [...waiting, output.ready(), output.bytes(Buffer.from('z')), output.flush()]) {
     await expect(wait).rejects.toMatchObject({ code: 'canceled' });
   }
   output.line('more');
