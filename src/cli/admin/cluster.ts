@@ -61,7 +61,7 @@ export function addClusterCommand(program: Command): void {
     );
   add('drain', {
     summary: 'move all replicas off a node',
-    details: ['The drain waits if moving on would leave a blob with fewer replicas.'],
+    details: ['The drain pauses if continuing would leave a blob with fewer replicas.'],
     examples: ['cairn cluster drain node-3 on --wait'],
   })
     .argument('<node>', nodeHelp)
@@ -132,7 +132,7 @@ export function addClusterCommand(program: Command): void {
     details: ['The cluster rebalances automatically; it does not need "start".'],
     examples: ['cairn cluster rebalance', 'cairn cluster rebalance start --rate 50MiB'],
   })
-    .addArgument(new Argument('[action]', 'what to do').choices(['status', 'start']).default('status'))
+    .addArgument(new Argument('[action]', '"start" also applies --rate').choices(['status', 'start']).default('status'))
     .option(
       '--rate <size>',
       'with start: cluster-wide limit in bytes per second, such as 50MiB; repairs are not limited',

@@ -42,7 +42,7 @@ describeWith('a full repository', 'root and unshare', smallDisks, () => {
         said += stderr;
         await printed('rm', digest!);
       }
-      expect(said).toMatch(/^the place is full: .*\n$/);
+      expect(said).toMatch(/^the repository is full: .*\n$/);
       expect((await printed('backup', small, '--list')).match(/^\d+/gm)).toEqual(['3', '2']);
     } finally {
       await disk.remove();
@@ -81,7 +81,7 @@ describeWith('a read-only repository', 'root and unshare', smallDisks, () => {
       disk.makeReadOnly();
       expect(await printed('backup', place, '--list')).toMatch(/^1\t/);
       expect(await printed('backup', place, '--contents')).toContain('file\tfilm');
-      expect(await printed('backup', place, '--check')).toContain('all backups are whole');
+      expect(await printed('backup', place, '--check')).toContain('all backups are intact');
       await printed('restore', place, '--data', restored);
       for (const data of [place, restored]) expect(await printed('fsck', '--data', data)).toContain('all is well');
     } finally {

@@ -74,7 +74,7 @@ it('lists the nodes, and puts one into maintenance', async () => {
   await group.kill('master-3');
   await prints('master-2', ['cluster', 'nodes'], row('master-3', 'offline'));
   for (const command of ['replace', 'forget']) {
-    expect((await cairn('master-1', ['cluster', command, 'master-2'])).stderr).toContain('stop it first');
+    expect((await cairn('master-1', ['cluster', command, 'master-2'])).stderr).toContain('is online: stop it');
   }
   expect(await cairn('master-1', ['cluster', 'replace', 'master-3'])).toMatchObject({ code: 0 });
   for (const list of ['nodes', 'members']) {
@@ -101,7 +101,7 @@ it('recovers a single-member group after quorum loss', async () => {
   expect((await runCairn(['cluster', 'recover', '--data', data])).code).not.toBe(0);
   const recovered = await runCairn(['cluster', 'recover', '--data', data, '--yes']);
   expect(recovered.code, recovered.stderr).toBe(0);
-  expect(recovered.stdout).toMatch(/no longer of it: (master-1, master-2|master-2, master-1)\n$/);
+  expect(recovered.stdout).toMatch(/removed members: (master-1, master-2|master-2, master-1)\n$/);
   await group.start('master-3');
   expect((await cairn('master-3', ['meta', 'get', 'key'])).stdout).toBe('value');
   expect((await cairn('master-3', ['cluster', 'members'])).stdout).toMatch(/^master-3\t\S+\tvoter\n$/);

@@ -63,7 +63,7 @@ describe('a directory with hostile entries', () => {
   };
 
   it.each<{ name: string; prepare: () => Promise<unknown> }>([
-    { name: 'a link in the place of a directory', prepare: () => symlink('../outside/inner', out('inner')) },
+    { name: 'a link in place of a directory', prepare: () => symlink('../outside/inner', out('inner')) },
     { name: 'an absolute link', prepare: () => symlink(join(work, 'outside'), out('a')) },
     {
       name: 'a nested link',
@@ -91,16 +91,16 @@ describe('a directory with hostile entries', () => {
       },
     },
     {
-      name: 'a directory with links in the place of a file',
+      name: 'a directory with links in place of a file',
       prepare: async () => {
         await mkdir(out('file/more'), { recursive: true });
         await symlink('../../../outside', out('file/more/link'));
       },
     },
-    { name: 'a pipe in the place of a file', prepare: async () => execFileSync('mkfifo', [out('file')]) },
-    { name: 'a pipe in the place of a directory', prepare: async () => execFileSync('mkfifo', [out('a')]) },
+    { name: 'a pipe in place of a file', prepare: async () => execFileSync('mkfifo', [out('file')]) },
+    { name: 'a pipe in place of a directory', prepare: async () => execFileSync('mkfifo', [out('a')]) },
     {
-      name: 'a pipe in the place of a link',
+      name: 'a pipe in place of a link',
       prepare: async () => {
         await mkdir(out('link'));
         execFileSync('mkfifo', [out('link/up')]);

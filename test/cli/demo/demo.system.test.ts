@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { projectRoot } from '../../support/project-root.js';
+import { readProjectFile } from '../../support/source-tree.js';
 
 it('puts, negotiates again and reads back, then syncs, compares and checks out', async () => {
   const demo = join(projectRoot, 'dist/cli/demo/demo.js');
@@ -15,7 +16,7 @@ it('puts, negotiates again and reads back, then syncs, compares and checks out',
     [all, all],
     ['0', all],
   ]);
-  expect(stdout).toContain('"The one interface of everything that holds blobs');
+  expect(stdout).toContain(`"${readProjectFile('src/base/blob-store.ts').slice(3, 63)}"`);
   const [, same, files] = /(\d+) of (\d+) files are the same/.exec(stdout)!;
   expect(same).toBe(files);
   expect(stdout).toMatch(/^ {5}M base\/clock\.ts$/m);

@@ -67,7 +67,7 @@ it('is equivalent to the flags, for every flag', async () => {
 });
 
 it('is overridden by the command line', async () => {
-  const text = 'workers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\nno-lane = true\n';
+  const text = 'no-lane = true\nworkers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\n';
   const said = await settings(text, ['--listen', '127.0.0.1:2', '--insecure']);
   expect(said).toEqual({
     listen: [{ face: 'all', host: '127.0.0.1', port: 2 }],

@@ -47,7 +47,7 @@ it.each<{ name: string; status: number; body: string }>([
   const ended = await runCairn(['status'], { server: `http://${host}` });
   other.close();
   expect(ended).toMatchObject({ code: exitCodes.unreachable, stdout: '' });
-  expect(ended.stderr).toMatch(new RegExp(`^cairn: ${host} (responded|answers).*\\n$`));
+  expect(ended.stderr).toMatch(new RegExp(`^cairn: ${host} (responded|returned).*\\n$`));
   expect(ended.stderr).not.toContain('--token');
 });
 

@@ -157,9 +157,9 @@ describe('walk', () => {
     file(long);
     expect(walked()).toHaveLength(6);
     expect(warnings.toSorted()).toEqual([
-      expect.stringMatching(/^[\d/]+ has 1205 bytes, more than some systems take$/),
-      expect.stringMatching(/^d\/(Readme and d\/README|README and d\/Readme) are the same name/),
-      expect.stringMatching(/^(ä and Ä|Ä and ä) are the same name/),
+      expect.stringMatching(/^[\d/]+ is 1205 bytes long, which exceeds the path limit of some systems$/),
+      expect.stringMatching(/^d\/(Readme and d\/README|README and d\/Readme) collide/),
+      expect.stringMatching(/^(ä and Ä|Ä and ä) collide/),
     ]);
     expect(1205).toBeGreaterThan(limits.portablePathBytesMax);
   });
