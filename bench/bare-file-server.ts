@@ -1,5 +1,5 @@
-// The yardstick of HTTP/1.1: `node:http` and a file, in a process of its own. GET sends the file named on the command line, or
-// the one range that is asked for, in positioned reads of 256 KiB and without checks; PUT throws the bytes away.
+// The HTTP/1.1 baseline: a bare `node:http` file server in its own process. GET sends the file named on the command
+// line, or a single range of it, in unverified positional reads of 256 KiB. PUT discards the body.
 
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
@@ -10,7 +10,7 @@ const readBytes = 256 * 1024;
 const file = await open(process.argv[2]!);
 const { size } = await file.stat();
 
-async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const [, first = '0', last = `${size - 1}`] = /^bytes=(\d+)-(\d+)$/.exec(request.headers.range ?? '') ?? [];
   const start = Number(first);
   const length = Number(last) - start + 1;
@@ -30,7 +30,7 @@ const server = createServer((request, response) => {
     request.resume().on('end', () => response.end());
     return;
   }
-  answer(request, response).catch(() => response.destroy());
+  respond(request, response).catch(() => response.destroy());
 });
 server.listen(0, '127.0.0.1', () => {
   console.log(`listening on http://127.0.0.1:${(server.address() as AddressInfo).port}`);

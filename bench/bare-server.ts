@@ -1,6 +1,6 @@
-// The yardstick of streams: `node:http2` and nothing else, in a process of its own. GET sends the file named on the
-// command line in positioned reads of 256 KiB, without checks; POST throws the bytes away, or, where it is asked for as
-// gRPC, answers with one message of the first 4 KiB.
+// The HTTP/2 baseline: a bare `node:http2` server in its own process. GET sends the file named on the command line in
+// unverified positional reads of 256 KiB. POST discards the body; a gRPC POST gets one message with the file's first 4
+// KiB.
 
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
@@ -24,12 +24,12 @@ async function send(stream: ServerHttp2Stream): Promise<void> {
   stream.end();
 }
 
-/** One message in its envelope, as short as a Download's, and the trailers that end the call. */
-async function answerSmall(stream: ServerHttp2Stream): Promise<void> {
+/** Sends one framed message shaped like a Download response, then the gRPC trailers. */
+async function respondSmall(stream: ServerHttp2Stream): Promise<void> {
   const message = Buffer.allocUnsafe(8 + smallBytes);
   message.writeUInt8(0, 0);
   message.writeUInt32BE(3 + smallBytes, 1);
-  // Field 1, bytes, and their length as a varint of two bytes.
+  // The tag of field 1 (bytes), then the length as a two-byte varint.
   message.set([0x0a, 0x80, smallBytes >> 7], 5);
   await file.read(message, 8, smallBytes, 0);
   stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
@@ -47,7 +47,7 @@ server.on('stream', (stream, headers) => {
   }
   stream.resume();
   if (headers['content-type'] === 'application/grpc') {
-    stream.on('end', () => void answerSmall(stream).catch(() => stream.destroy()));
+    stream.on('end', () => void respondSmall(stream).catch(() => stream.destroy()));
     return;
   }
   stream.on('end', () => {

@@ -1,4 +1,4 @@
-// Makes a large new blob, with its names, and the messages that upload it.
+// Generates a large, unique blob with its hashes and upload messages.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { open } from 'node:fs/promises';
@@ -12,13 +12,13 @@ import { envelope } from './http2-client.js';
 const mib = 1024 * 1024;
 
 export interface BigBlob {
-  /** As many pieces of a MiB, all the same but for the first. */
+  /** 1 MiB each. Only the first differs from the rest. */
   readonly pieces: readonly Uint8Array[];
   readonly size: number;
   readonly digest: Digest;
-  /** Path of the blob on Cairn, over HTTP. */
+  /** The blob's HTTP path on Cairn. */
   readonly path: string;
-  /** In hex; computed when it is first asked for. */
+  /** In hex; computed lazily. */
   readonly sha256: string;
 }
 
@@ -47,7 +47,7 @@ function sha256Of(pieces: readonly Uint8Array[]): string {
   return hash.digest('hex');
 }
 
-/** The messages of an Upload, in their envelopes. */
+/** The framed messages of an Upload call. */
 export function uploadMessages({ digest, pieces }: Pick<BigBlob, 'digest' | 'pieces'>): Uint8Array[] {
   const metadata = { digest: encodeDigest(digest) };
   return [
@@ -56,7 +56,7 @@ export function uploadMessages({ digest, pieces }: Pick<BigBlob, 'digest' | 'pie
   ].map((message) => envelope(toBinary(UploadRequestSchema, message)));
 }
 
-/** Writes a new file, which is on the disk when this resolves. */
+/** Writes a file and syncs its data. */
 export async function writeDurably(path: string, pieces: readonly Uint8Array[]): Promise<void> {
   const file = await open(path, 'w');
   for (const piece of pieces) await file.write(piece);

@@ -1,5 +1,5 @@
-// GETs of one path over HTTP/1.1, in a process of their own: `get-load.js URL PATH CONNECTIONS SECONDS`. One request after the
-// other on each connection, as fast as they are answered. Prints how many answers came.
+// A closed-loop HTTP/1.1 load generator: `get-load.js URL PATH CONNECTIONS SECONDS`. Each connection keeps one GET in
+// flight. Prints the number of responses.
 
 import { connect } from 'node:net';
 
@@ -8,25 +8,25 @@ const { hostname, port } = new URL(url);
 const request = Buffer.from(`GET ${path} HTTP/1.1\r\nhost: ${hostname}:${port}\r\n\r\n`);
 const headEnd = Buffer.from('\r\n\r\n');
 
-let answers = 0;
+let responses = 0;
 
 function start(): void {
   const socket = connect({ port: Number(port), host: hostname, noDelay: true });
-  /** Bytes of the answer under way that have not come; undefined while its head is not known. */
+  /** Body bytes still expected; undefined until the headers arrive. */
   let left: number | undefined;
   socket.on('data', (piece: Buffer) => {
     if (left === undefined) {
-      // A head comes in one piece on loopback.
+      // On loopback the headers arrive in one read.
       const end = piece.indexOf(headEnd) + headEnd.length;
       const length = /content-length: (\d+)/i.exec(piece.toString('latin1', 0, end))?.[1];
-      if (length === undefined) throw new Error(`no answer to a GET: ${piece.toString('latin1', 0, 80)}`);
+      if (length === undefined) throw new Error(`invalid response to GET: ${piece.toString('latin1', 0, 80)}`);
       left = Number(length) - (piece.length - end);
     } else {
       left -= piece.length;
     }
     if (left > 0) return;
     left = undefined;
-    answers++;
+    responses++;
     socket.write(request);
   });
   socket.write(request);
@@ -34,6 +34,6 @@ function start(): void {
 
 for (let i = 0; i < Number(connections); i++) start();
 setTimeout(() => {
-  console.log(answers);
+  console.log(responses);
   process.exit();
 }, 1000 * Number(seconds));

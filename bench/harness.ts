@@ -1,41 +1,41 @@
-// Runs subjects that do the same work in different ways, and compares them. Runs of the subjects alternate, so that a
-// machine that slows down slows all of them; a warm-up run of each is thrown away.
+// Compares subjects that do the same work in different ways. Their runs are interleaved, so that a slowdown of the
+// machine affects all of them. Warm-up runs are discarded.
 
 import { processorSeconds, type ServerProcess } from './processes.js';
 import type { Program } from './programs.js';
 
 export interface Subject {
   readonly name: string;
-  /** The least ratio to the yardstick that the project asks of itself. */
+  /** Target: the minimum ratio to the baseline. */
   readonly budget?: number;
-  /** The same for ratios to other subjects, by their names. */
+  /** Target: minimum ratios to other subjects, by name. */
   readonly atLeast?: Readonly<Record<string, number>>;
-  /** The same for the rate itself. */
+  /** Target: the minimum absolute rate. */
   readonly perSecond?: number;
-  /** Whose processor time is measured as well. */
+  /** The server whose CPU time is also measured. */
   readonly server?: ServerProcess | undefined;
-  /** How many times as much of it these others need for the same work, by their names. */
-  readonly spares?: Readonly<Record<string, number>>;
-  /** Before each run, outside the measured time. */
+  /** Target: minimum ratios of other subjects' CPU time per unit to this one's, by name. */
+  readonly cpuAtLeast?: Readonly<Record<string, number>>;
+  /** Called before each run; not timed. */
   prepare?(): Promise<void>;
-  /** Does the work and answers how much of it was done, in the scenario's unit. */
+  /** Does the work and returns the amount done, in the scenario's unit. */
   run(): Promise<number>;
 }
 
 export interface Scenario {
   readonly title: string;
-  /** What is measured, by which client, and what "written" means to each. */
+  /** Describes the workload, the client and each subject's durability. */
   readonly about?: string;
-  /** What is counted, per second. */
+  /** The unit of work. Rates are in units per second. */
   readonly unit: string;
-  /** Yardsticks first. Empty when the scenario cannot be measured here. */
+  /** Baselines first. Empty if the scenario cannot run on this machine. */
   readonly subjects: readonly Subject[];
-  /** Programs whose subjects are left out. */
+  /** Programs that are not installed; their subjects are omitted. */
   readonly missing?: readonly Program[];
-  /** How many of the subjects are yardsticks. */
-  readonly yardstickCount: number;
-  /** The yardstick that ratios are to; by default the slowest. */
-  readonly yardstick?: 'slowest' | 'fastest';
+  /** The number of leading subjects that are baselines. */
+  readonly baselineCount: number;
+  /** The baseline that ratios refer to; by default the slowest. */
+  readonly baseline?: 'slowest' | 'fastest';
   close(): Promise<void>;
 }
 
@@ -45,13 +45,13 @@ export interface Measurement {
   readonly median: number;
   readonly lowest: number;
   readonly highest: number;
-  /** Processor time of the subject's server for each unit of the work. */
+  /** CPU time of the subject's server per unit of work. */
   readonly microseconds: number | undefined;
 }
 
 /** How often each subject runs. */
 export interface Effort {
-  /** Runs whose results are thrown away. */
+  /** Runs whose results are discarded. */
   readonly warmUps: number;
   readonly runs: number;
 }
@@ -79,14 +79,13 @@ export async function measure(scenario: Scenario, { warmUps, runs }: Effort): Pr
   });
 }
 
-/** Of an even number of values the mean of the two in the middle. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = Math.floor(sorted.length / 2);
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/** Does `count` tasks, `width` at once. */
+/** Runs `count` tasks, at most `width` concurrently. */
 export async function concurrently(
   width: number,
   count: number,

@@ -1,18 +1,18 @@
-// Whole requests over HTTP/1.1, made beforehand, since `node:http` and `fetch` cost more than the server does. One at a time on
-// each connection.
+// An HTTP/1.1 client for pre-encoded requests, because `node:http` and `fetch` use more CPU than the server. No
+// pipelining.
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
 export interface Http1Client {
-  /** Sends the bytes of a request, and answers the body. Fails unless the status is 200. At most so many at once as connections. */
+  /** Sends a request and returns the response body. Fails unless the status is 200. Allows one call per connection. */
   send(request: Uint8Array): Promise<Buffer>;
   close(): void;
 }
 
 const headEnd = Buffer.from('\r\n\r\n');
 
-/** For use at once: the server closes connections on which nothing is said. */
+/** Use the client immediately: the server closes idle connections. */
 export async function openConnections(url: string, count: number): Promise<Http1Client> {
   const { hostname, port } = new URL(url);
   const sockets = new Set<Socket>();
@@ -27,7 +27,7 @@ export async function openConnections(url: string, count: number): Promise<Http1
     async send(request) {
       const socket = free.pop()!;
       socket.write(request);
-      const body = await answerOf(socket);
+      const body = await readResponse(socket);
       free.push(socket);
       return body;
     },
@@ -37,7 +37,7 @@ export async function openConnections(url: string, count: number): Promise<Http1
   };
 }
 
-/** The body of a POST of a form with these files, whose bytes are given. */
+/** Encodes a complete POST request that uploads the files as a multipart form. */
 export function formRequest(url: string, path: string, files: readonly (readonly [string, Uint8Array])[]): Buffer {
   const form = Buffer.concat([
     ...files.flatMap(([name, bytes]) => [
@@ -52,10 +52,10 @@ export function formRequest(url: string, path: string, files: readonly (readonly
   return Buffer.concat([Buffer.from(head), form]);
 }
 
-function answerOf(socket: Socket): Promise<Buffer> {
+function readResponse(socket: Socket): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const pieces: Buffer[] = [];
-    /** Bytes of head and body; undefined while the head has not come. */
+    /** Length of headers plus body; undefined until the headers arrive. */
     let whole: number | undefined;
     let bodyStart = 0;
     let received = 0;
@@ -67,7 +67,7 @@ function answerOf(socket: Socket): Promise<Buffer> {
         const end = so.indexOf(headEnd);
         if (end < 0) return;
         const head = so.toString('latin1', 0, end);
-        if (!head.startsWith('HTTP/1.1 200 ')) reject(new Error(`not answered: ${so}`));
+        if (!head.startsWith('HTTP/1.1 200 ')) reject(new Error(`request failed: ${so}`));
         bodyStart = end + headEnd.length;
         whole = bodyStart + Number(/content-length: (\d+)/i.exec(head)?.[1]);
       }
@@ -75,7 +75,7 @@ function answerOf(socket: Socket): Promise<Buffer> {
       socket.off('data', take).off('close', fail);
       resolve((pieces.length === 1 ? piece : Buffer.concat(pieces)).subarray(bodyStart));
     };
-    const fail = () => reject(new Error('the connection was closed before the answer'));
+    const fail = () => reject(new Error('the connection closed before the response arrived'));
     socket.on('data', take).once('close', fail);
   });
 }

@@ -1,5 +1,5 @@
-// A minimal client: it counts bytes, and parses nothing. The servers of a comparison are measured through the same client, so
-// that only the servers differ.
+// A minimal HTTP/2 client that counts response bytes without parsing them. All servers in a comparison get the same
+// client.
 
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type OutgoingHttpHeaders } from 'node:http2';
@@ -13,7 +13,7 @@ export async function openSession(url: string): Promise<ClientHttp2Session> {
   return session;
 }
 
-/** A gRPC message in its envelope: a flag byte, the length in big-endian, the message. */
+/** Frames a gRPC message: a flag byte, the big-endian length, the message. */
 export function envelope(message: Uint8Array): Uint8Array {
   const framed = new Uint8Array(5 + message.length);
   new DataView(framed.buffer).setUint32(1, message.length);
@@ -25,7 +25,7 @@ export function grpcHeaders(method: string): OutgoingHttpHeaders {
   return { ':method': 'POST', ':path': method, 'content-type': 'application/grpc', te: 'trailers' };
 }
 
-/** Sends all pieces, waits for the end, and answers how many bytes came back. Fails unless the call succeeded. */
+/** Makes one call and returns the number of response bytes. Throws if the call fails. */
 export async function exchange(
   session: ClientHttp2Session,
   headers: OutgoingHttpHeaders,
@@ -35,9 +35,9 @@ export async function exchange(
   const ended = once(stream, 'end');
   let received = 0;
   let grpcStatus: unknown;
-  stream.on('response', (answer) => {
-    grpcStatus = answer['grpc-status'];
-    if (answer[':status'] !== 200) stream.destroy(new Error(`status ${answer[':status']}`));
+  stream.on('response', (response) => {
+    grpcStatus = response['grpc-status'];
+    if (response[':status'] !== 200) stream.destroy(new Error(`status ${response[':status']}`));
   });
   stream.on('trailers', (trailers) => {
     grpcStatus = trailers['grpc-status'];

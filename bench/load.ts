@@ -1,5 +1,5 @@
-// Makes load with programs of the system, which take less of the machine than Node does; over HTTP/2 without h2load, with this
-// process.
+// Generates load with native tools, which use less CPU than Node. Without h2load, this process generates the HTTP/2
+// load.
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,16 +17,16 @@ const getLoad = fileURLToPath(new URL('./get-load.js', import.meta.url));
 export interface Http2Load {
   readonly url: string;
   readonly path: string;
-  /** Path of a file with the messages of a gRPC call, each in its envelope. Without it the calls are GETs. */
+  /** Path of a file with the framed messages of a gRPC call. Without it the calls are GETs. */
   readonly body?: string;
   readonly calls: number;
-  /** Calls at once. Up to 16 of them share a connection. */
+  /** Concurrent calls. Up to 16 share a connection. */
   readonly width: number;
 }
 
 /**
- * Makes so many equal calls, and answers how many bytes of data came back. Fails unless all are answered with status 200; a gRPC
- * call that failed has no data.
+ * Makes `calls` identical calls and returns the total response bytes. Fails unless every status is 200. A failed gRPC
+ * call contributes no bytes.
  */
 export async function http2Load({ url, path, body, calls, width }: Http2Load): Promise<number> {
   const h2load = findProgram('h2load');
@@ -34,9 +34,9 @@ export async function http2Load({ url, path, body, calls, width }: Http2Load): P
   const headers = ['content-type: application/grpc', 'te: trailers'].flatMap((header) => ['-H', header]);
   const size = [`-n${calls}`, `-c${Math.ceil(width / 16)}`, `-m${Math.min(width, 16)}`, '-t1'];
   const windows = ['-w20', '-W24', '--max-frame-size=1M'];
-  const question = body === undefined ? [] : [...headers, '-d', body];
-  const { stdout } = await run(h2load, [...size, ...windows, ...question, url + path]);
-  if (!stdout.includes(` ${calls} succeeded, 0 failed, 0 errored`)) throw new Error(`not all succeeded: ${stdout}`);
+  const bodyFlags = body === undefined ? [] : [...headers, '-d', body];
+  const { stdout } = await run(h2load, [...size, ...windows, ...bodyFlags, url + path]);
+  if (!stdout.includes(` ${calls} succeeded, 0 failed, 0 errored`)) throw new Error(`some requests failed: ${stdout}`);
   return Number(/\((\d+)\) data/.exec(stdout)?.[1]);
 }
 
@@ -46,7 +46,7 @@ async function ownLoad({ url, path, body, calls, width }: Http2Load): Promise<nu
   const pieces = body === undefined ? [] : [await readFile(body)];
   let received = 0;
   await concurrently(width, calls, async () => {
-    // Not `received += await …`, which would add to what it was before the wait.
+    // `received += await …` would read `received` before the await and lose updates.
     const bytes = await exchange(session, headers, pieces);
     received += bytes;
   });
@@ -54,7 +54,7 @@ async function ownLoad({ url, path, body, calls, width }: Http2Load): Promise<nu
   return received;
 }
 
-/** GETs or, with a file, PUTs over HTTP/1.1 and a connection of its own. Fails unless it succeeds; answers bytes received. */
+/** GETs the URL, or PUTs `file` to it, on a new HTTP/1.1 connection. Returns the bytes received; throws on failure. */
 export async function curl(url: string, file?: string): Promise<number> {
   const body = file === undefined ? [] : ['-T', file];
   const args = ['-sS', '--fail', '--http1.1', '-o', '/dev/null', '-w', '%{size_download}', ...body, url];
@@ -62,7 +62,7 @@ export async function curl(url: string, file?: string): Promise<number> {
   return Number(stdout);
 }
 
-/** Stores a file over the file API, and answers its id. */
+/** Uploads a file through the file API and returns its id. */
 export async function curlForm(url: string, file: string): Promise<string> {
   const { stdout } = await run(findProgram('curl')!, ['-sS', '--fail', '-F', `file=@${file}`, url]);
   return (JSON.parse(stdout) as { data: { file_id: string } }).data.file_id;
@@ -70,32 +70,31 @@ export async function curlForm(url: string, file: string): Promise<string> {
 
 /** PUTs from this process. */
 export async function put(url: string, body: Uint8Array): Promise<void> {
-  const answer = await fetch(url, { method: 'PUT', body: new Uint8Array(body) });
-  await answer.arrayBuffer();
-  if (!answer.ok) throw new Error(`PUT ${url}: ${answer.status}`);
+  const response = await fetch(url, { method: 'PUT', body: new Uint8Array(body) });
+  await response.arrayBuffer();
+  if (!response.ok) throw new Error(`PUT ${url}: ${response.status}`);
 }
 
 export interface Wrk {
   readonly url: string;
   readonly connections: number;
-  /** For less than one second, wrk is interrupted. */
+  /** wrk counts whole seconds, so a shorter run is ended by SIGINT. */
   readonly seconds: number;
-  /** A file of Lua that makes each request. */
+  /** Path of a Lua script that builds each request. */
   readonly script?: string | undefined;
 }
 
 export interface WrkResult {
   readonly requests: number;
-  /** 99 of 100 answers were there within so many milliseconds. */
   readonly p99Milliseconds: number;
 }
 
-/** A subject that counts the answers to wrk's requests. */
+/** A subject that counts wrk's completed requests. */
 export function wrkSubject(name: string, load: Wrk): Subject {
   return { name, run: async () => (await wrk(load)).requests };
 }
 
-/** Fails when a request was not answered with success. */
+/** Throws if a request fails. */
 export async function wrk({ url, connections, seconds, script }: Wrk): Promise<WrkResult> {
   const how = [
     '-t1',
@@ -107,15 +106,15 @@ export async function wrk({ url, connections, seconds, script }: Wrk): Promise<W
   const running = run(findProgram('wrk')!, [...how, url]);
   const timer = seconds < 1 ? setTimeout(() => running.child.kill('SIGINT'), 1000 * seconds) : undefined;
   const { stdout } = await running.finally(() => clearTimeout(timer));
-  if (/Non-2xx|Socket errors: connect [^0]/.test(stdout)) throw new Error(`not all succeeded: ${stdout}`);
+  if (/Non-2xx|Socket errors: connect [^0]/.test(stdout)) throw new Error(`some requests failed: ${stdout}`);
   const [, amount, unit] = /99%\s+([\d.]+)(us|ms|s)/.exec(stdout) ?? [];
   const factor = { us: 0.001, ms: 1, s: 1000 }[unit ?? 'ms'] ?? 1;
   return { requests: Number(/(\d+) requests in/.exec(stdout)?.[1]), p99Milliseconds: Number(amount) * factor };
 }
 
-/** How many GETs over HTTP/1.1 are answered. */
+/** Returns the number of HTTP/1.1 GETs completed in `seconds`. */
 export async function countGets(url: string, path: string, connections: number, seconds: number): Promise<number> {
-  // wrk takes less of the machine than Node does. A quick run tries the client that is always there.
+  // Prefer wrk, which uses less CPU than Node. A quick run exercises the fallback client.
   if (seconds >= 1 && findProgram('wrk') !== undefined) {
     return (await wrk({ url: url + path, connections, seconds })).requests;
   }

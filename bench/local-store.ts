@@ -1,4 +1,4 @@
-// A `LocalStore` as the server composes it.
+// Opens a `LocalStore` configured like the server's.
 
 import { join } from 'node:path';
 import { systemClock } from '../src/base/clock.js';

@@ -1,6 +1,5 @@
-// `npm run bench`: runs all parts and records each in RESULTS.md beside the sources as soon as it is done. `--only NAME` runs one
-// part. `--quick` runs each once with little data, in seconds, and records nothing: it tells that the bench works, not how
-// fast anything is.
+// `npm run bench` runs every scenario and records each in bench/RESULTS.md as it finishes. `--only NAME` runs one
+// scenario. `--quick` is a smoke test: it runs each scenario once with little data and records nothing.
 
 import { rmSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
@@ -8,7 +7,7 @@ import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { concurrently, type Effort } from './harness.js';
-import { compare, formatHeader, formatPart, record } from './report.js';
+import { compare, formatHeader, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
 import { blocksAndBlobs } from './scenarios/blocks.js';
 import { bucketNodes } from './scenarios/bucket-nodes.js';
@@ -46,7 +45,7 @@ const quick = process.argv.includes('--quick');
 const flag = (name: string) => (process.argv.includes(name) ? process.argv[process.argv.indexOf(name) + 1] : undefined);
 const only = flag('--only');
 const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: 5 };
-/** From dist-bench/bench/ to the checkout. */
+/** Relative to dist-bench/bench/. */
 const resultsPath = fileURLToPath(new URL('../../bench/RESULTS.md', import.meta.url));
 
 async function metadata(directory: string, scale: number): Promise<string> {
@@ -85,27 +84,27 @@ async function backupsAndRestore(directory: string, count: number): Promise<stri
   }
 }
 
-/** Files of the stores that are collected, with ten blobs each. */
+/** Store sizes for the GC scenario, in files of ten blobs each. */
 const files = flag('--files')?.split(',').map(Number) ?? [10_000, 100_000];
 const kept = flag('--kept');
-const aFewFiles = { files: [200], seconds: 0.1, waitsForLook: false };
-const few = { blobs: 4000, messages: 4, blobsBeforeKill: 1000, settleMilliseconds: 0, digestsAtOnce: 4096 };
+const aFewFiles = { files: [200], seconds: 0.1, waitsForScan: false };
+const few = { blobs: 4000, messages: 4, blobsBeforeKill: 1000, settleMilliseconds: 0, digestsPerLargeRequest: 4096 };
 const tenMillion = {
   blobs: 10_000_000,
   messages: 512,
   blobsBeforeKill: 100_000,
   settleMilliseconds: 6000,
-  digestsAtOnce: 65_536,
+  digestsPerLargeRequest: 65_536,
 };
-const aFewInBucket = { blobs: 5000, seconds: 0.2, mebibytes: 4, questions: 4, counted: 50 };
-// bazel-remote asks the object store about every blob that it lacks.
-const manyInBucket = { blobs: 20_000, seconds: 1, mebibytes: 256, questions: 20, counted: 2000 };
+const aFewInBucket = { blobs: 5000, seconds: 0.2, mebibytes: 4, requests: 4, counted: 50 };
+// bazel-remote queries the object store for every blob that it lacks.
+const manyInBucket = { blobs: 20_000, seconds: 1, mebibytes: 256, requests: 20, counted: 2000 };
 const briefly = { mebibytes: 4, seconds: 0.2 };
 const thoroughly = { mebibytes: 1024, seconds: 3 };
 const twenty = { clients: 20, blobMebibytes: 1, seconds: 1, isTogether: true };
 const thousand = { clients: 1000, blobMebibytes: 64, seconds: 10, isTogether: false };
 
-/** Each makes a section of the report in a directory of its own. */
+/** Each scenario runs in its own directory and returns its section of the report. */
 const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>> = {
   'small-writes': (directory) => compare(smallWrites(directory, quick ? 256 : 8192), effort),
   'small-files': (directory) => compare(smallFiles(directory, quick ? 256 : 16_000), effort),
@@ -121,7 +120,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   negotiate: (directory) => compare(negotiations(directory, quick ? 4096 : 200_000, quick ? 2 : 32), effort),
   'find-missing': (directory) => compare(findMissing(directory, quick ? 4 : 200), effort),
   'many-blobs': (directory) => manyBlobs(directory, quick ? few : tenMillion),
-  collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForLook: true, kept }),
+  collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
   'remote-cache': (directory) => remoteCaches(directory, quick ? 0.005 : 1),
   'cached-build': (directory) => compare(cachedBuild(directory, quick ? 10 : 5000), effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
@@ -144,10 +143,10 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
 };
 
 const workplace = await mkdtemp(join(tmpdir(), 'cairn-bench-'));
-// Removed however this process ends.
+// Also clean up after errors and signals.
 process.on('exit', () => rmSync(workplace, { recursive: true, force: true, maxRetries: 3 }));
 
-/** Runs a part, and answers what to print. */
+/** Runs a scenario and returns the text to print. */
 async function run(name: string): Promise<string> {
   const directory = join(workplace, name);
   await mkdir(directory);
@@ -156,7 +155,7 @@ async function run(name: string): Promise<string> {
     const start = performance.now();
     const section = await scenarios[name]!(directory);
     const seconds = (performance.now() - start) / 1000;
-    const part = formatPart(section, before, seconds);
+    const part = formatRecorded(section, before, seconds);
     if (!quick) await record(resultsPath, Object.keys(scenarios), name, part, formatHeader(effort));
     return `${section}\n${name}: ${seconds.toFixed(1)} s\n`;
   } finally {
@@ -165,10 +164,11 @@ async function run(name: string): Promise<string> {
 }
 
 const names = Object.keys(scenarios).filter((name) => only === undefined || only === name);
-if (names.length === 0) throw new Error(`no part ${only}; there are ${Object.keys(scenarios).join(', ')}`);
+if (names.length === 0) throw new Error(`unknown scenario ${only}; choose from ${Object.keys(scenarios).join(', ')}`);
 const texts: string[] = [];
 let printed = 0;
-// A quick run mostly waits for programs to start, so its parts run side by side. The longest parts are last, and begin first.
+// A quick run mostly waits for processes to start, so it runs scenarios concurrently. It starts with the last, which
+// take longest.
 if (quick) shareServers(join(workplace, 'shared'));
 await concurrently(quick ? 4 : 1, names.length, async (turn) => {
   const index = quick ? names.length - 1 - turn : turn;

@@ -1,6 +1,5 @@
-// Fills a data directory with many small files, as a server that was stopped would have left it: tiny chunks, the manifests that
-// list them, and the rows of the metadata. The blobs are written to the log in large batches; the store finds them there when it
-// is opened next, and then makes its index.
+// Builds the data directory of a stopped server with many small files: tiny chunks, their manifests and the metadata
+// rows. Blobs are appended directly to the log in large batches; the store indexes them when it is next opened.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -20,20 +19,20 @@ import { packedBlobRecord } from '../src/store/cas/rows/blob-records.js';
 import { concurrently } from './harness.js';
 import { openBenchStore } from './local-store.js';
 
-/** With its manifest, a file is ten blobs. */
+/** Nine chunks and a manifest. */
 export const blobsPerFile = 10;
 const chunkCount = blobsPerFile - 1;
 const chunkBytes = 32;
 const fileBytes = chunkBytes * chunkCount;
-/** A transaction has three rows for each of them. */
+/** Each file adds three rows to a transaction. */
 const filesPerTransaction = 32;
-const transactionsAtOnce = 16;
+const transactionsInFlight = 16;
 
-/** Answers the ids of the files. */
+/** Returns the file ids. */
 export async function fillWithFiles(data: string, count: number): Promise<string[]> {
   const store = await openBenchStore(data);
-  // With the first part, the directory gets the mark that it has some.
-  await store.write(Buffer.from('a part'), { collectable: true });
+  // The first collectable blob marks the directory as containing collectable blobs.
+  await store.write(Buffer.from('collectable'), { collectable: true });
   await store.close();
   const log = await Log.open(
     {
@@ -44,13 +43,13 @@ export async function fillWithFiles(data: string, count: number): Promise<string
     () => {},
   );
   const kv = await LevelKv.open({ directory: join(data, 'meta'), nodeId: 'bench' });
-  // They ascend, since LevelDB takes rows in order many times faster.
+  // Ascending ids, because LevelDB ingests sorted keys many times faster.
   const ids = Array.from({ length: count }, (_, index) => {
     const start = Math.floor((index / count) * 2 ** 32);
     return `f_${start.toString(16).padStart(8, '0')}${randomBytes(4).toString('hex')}`;
   });
   try {
-    await concurrently(transactionsAtOnce, Math.ceil(count / filesPerTransaction), async (turn) => {
+    await concurrently(transactionsInFlight, Math.ceil(count / filesPerTransaction), async (turn) => {
       const files = ids.slice(turn * filesPerTransaction, (turn + 1) * filesPerTransaction);
       const contents = await storeContents(log, files.length);
       await kv.txn({ success: files.flatMap((id, i) => fileRows(id, contents[i]!)) });
@@ -69,7 +68,7 @@ export async function fillWithFiles(data: string, count: number): Promise<string
   return ids;
 }
 
-/** Answers the roots of their manifests, when all is durable. */
+/** Stores the contents of `count` files durably and returns their manifest roots. */
 async function storeContents(log: Log, count: number): Promise<BlobHash[]> {
   await log.waitForRoom();
   const writes: Promise<void>[] = [];

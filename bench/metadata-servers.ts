@@ -1,4 +1,4 @@
-// `cairn serve` processes whose metadata is measured, one or a group of them: to be asked, killed and started again.
+// Starts, kills and restarts `cairn serve` processes, alone or as a Raft group, for the metadata scenarios.
 
 import { join } from 'node:path';
 import { connect } from '../src/client/client.js';
@@ -9,7 +9,7 @@ import { type ServerProcess, spawnCairn } from './processes.js';
 export interface MetadataServer {
   readonly process: ServerProcess;
   readonly kv: KvStore;
-  /** Starts the server again after its end, with the same data. */
+  /** Restarts the stopped server on the same data. */
   start(): Promise<MetadataServer>;
   close(): Promise<void>;
 }
@@ -28,7 +28,7 @@ export async function startServer(directory: string, flags: readonly string[] = 
   };
 }
 
-/** A Raft group. Resolves when all serve, which takes a leader. */
+/** Starts a Raft group. Resolves once it has a leader and every node serves. */
 export async function startGroup(directory: string, size: number): Promise<MetadataServer[]> {
   const peers = (await freePorts(size)).map((port, i) => ({ name: `node-${i}`, address: `127.0.0.1:${port}` }));
   const all = peers.map(({ name, address }) => `${name}=${address}`).join();
@@ -40,7 +40,7 @@ export async function startGroup(directory: string, size: number): Promise<Metad
   );
 }
 
-/** The server that leads, once there is one. */
+/** Polls until a server reports that it is the leader. */
 export async function leaderOf(servers: readonly MetadataServer[]): Promise<MetadataServer> {
   for (;;) {
     for (const server of servers) if ((await server.kv.status()).role === 'leader') return server;

@@ -1,6 +1,5 @@
-// The same calls to one node and to several. All share the machine's processors with one another and with the client, so the rates say
-// little about several machines. These have several times the processors, and therefore the processor time counts that all nodes
-// together take for each call.
+// Compares one node with several under the same workload. The nodes and the client share this machine's CPUs, so raw
+// throughput says little about a real cluster. The projected ratio uses the CPU time per call, summed over all nodes.
 
 import { randomBytes } from 'node:crypto';
 import type { Digest } from '../src/base/digest.js';
@@ -13,11 +12,11 @@ export interface Load {
   readonly name: string;
   readonly blobBytes: number;
   readonly count: number;
-  /** Calls at once. Nodes that share the work get so many each: who has several has more clients, too. */
+  /** Concurrent calls; per node if the nodes divide the work, since a larger cluster has more clients. */
   readonly width: number;
 }
 
-/** The least part of one machine's rate that the project asks of as many machines as there are nodes. */
+/** Targets: the minimum projected throughput with one machine per node, relative to a single machine. */
 export interface Budgets {
   readonly writes?: number | undefined;
   readonly reads?: number | undefined;
@@ -26,15 +25,15 @@ export interface Budgets {
 export interface Comparison {
   readonly one: ServerProcess;
   readonly several: readonly ServerProcess[];
-  /** Each write is answered when all nodes have the blob. */
-  readonly keepsCopies: boolean;
+  /** Whether a write is acknowledged only once every node has the blob. */
+  readonly isReplicated: boolean;
   readonly loads: readonly Load[];
   readonly budgets: Budgets;
 }
 
 interface Sample {
   readonly perSecond: number;
-  /** Processor time of one call on all nodes together, in microseconds. */
+  /** CPU time per call, summed over all nodes. */
   readonly microseconds: number;
 }
 
@@ -44,7 +43,7 @@ interface Subject {
 }
 
 export async function compareOneAndSeveral(
-  { one, several, keepsCopies, loads, budgets }: Comparison,
+  { one, several, isReplicated, loads, budgets }: Comparison,
   { warmUps, runs }: Effort,
 ): Promise<string> {
   const subjects = [[one], several].map(
@@ -58,7 +57,7 @@ export async function compareOneAndSeveral(
       const reads = subjects.map((): Sample[] => []);
       for (let round = -warmUps; round < runs; round++) {
         for (const [index, subject] of subjects.entries()) {
-          const { written, read } = await measure(subject, load, keepsCopies);
+          const { written, read } = await measure(subject, load, isReplicated);
           if (round < 0) continue;
           writes[index]!.push(written);
           reads[index]!.push(read);
@@ -70,7 +69,7 @@ export async function compareOneAndSeveral(
       );
     }
     return [
-      `| calls | one node, per second | ${nodes} nodes | ratio | µs of processor time, one node | ${nodes} together | ${nodes} machines beside one | budget |`,
+      `| calls | one node, per second | ${nodes} nodes | ratio | µs of CPU time, one node | ${nodes} together | ${nodes} machines relative to one | budget |`,
       '|---|---:|---:|---:|---:|---:|---:|---|',
       ...rows,
       '',
@@ -80,19 +79,19 @@ export async function compareOneAndSeveral(
   }
 }
 
-/** Each call goes to the next node. */
-async function measure({ servers, clients }: Subject, { blobBytes, count, width }: Load, keepsCopies: boolean) {
+/** Distributes the calls round-robin. */
+async function measure({ servers, clients }: Subject, { blobBytes, count, width }: Load, isReplicated: boolean) {
   const bytes = randomBytes(blobBytes * count);
   const digests: Digest[] = [];
   const clientFor = (index: number) => clients[index % clients.length]!;
-  const allAtOnce = keepsCopies ? width : width * servers.length;
-  const copiesMin = keepsCopies ? servers.length : undefined;
-  const written = await sample(servers, count, allAtOnce, async (index) => {
+  const totalWidth = isReplicated ? width : width * servers.length;
+  const copiesMin = isReplicated ? servers.length : undefined;
+  const written = await sample(servers, count, totalWidth, async (index) => {
     const blob = bytes.subarray(index * blobBytes, (index + 1) * blobBytes);
     digests[index] = (await clientFor(index).put(blob, { copiesMin })).digest;
   });
-  const read = await sample(servers, count, allAtOnce, async (index) => {
-    // By another node than the one that took it.
+  const read = await sample(servers, count, totalWidth, async (index) => {
+    // Read from a different node than the one that accepted the write.
     for await (const _ of clientFor(index + 1).get(digests[index]!));
   });
   return { written, read };

@@ -1,4 +1,4 @@
-// Servers in processes of their own, so that a client's work is not done on the server's thread.
+// Runs servers as child processes, so that client work does not run on a server's thread.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,22 +13,21 @@ export interface ServerProcess {
   readonly url: string;
   readonly pid: number;
   close(): Promise<void>;
-  /** Ends the process at once, by SIGKILL. */
+  /** Sends SIGKILL. */
   kill(): Promise<void>;
 }
 
 export interface SpawnOptions {
-  /** Flags of Node itself. */
   readonly nodeFlags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** The command that is measured: that of the checkout, as seen from dist-bench/bench/, or that of another installation. */
+/** The command under test: CAIRN_COMMAND, or this checkout's (relative to dist-bench/bench/). */
 export const cairn = process.env.CAIRN_COMMAND ?? fileURLToPath(new URL('../../bin/cairn', import.meta.url));
 const bareServer = fileURLToPath(new URL('./bare-server.js', import.meta.url));
 const bareFileServer = fileURLToPath(new URL('./bare-file-server.js', import.meta.url));
 
-/** With one thread, unless a flag says otherwise. */
+/** Single-threaded unless `flags` sets `--workers`. */
 export function spawnCairn(
   directory: string,
   flags: readonly string[] = [],
@@ -56,7 +55,7 @@ export function spawnBareFileServer(file: string): Promise<ServerProcess> {
   return start([bareFileServer, file]);
 }
 
-/** Starts a server of another project, which answers at this URL when it is ready; undefined where it is not installed. */
+/** Starts a third-party server and waits until `readyUrl` responds. Returns undefined if it is not installed. */
 export async function spawnPeer(
   name: Program,
   args: readonly string[],
@@ -64,12 +63,12 @@ export async function spawnPeer(
 ): Promise<ServerProcess | undefined> {
   const program = findProgram(name);
   if (program === undefined) return undefined;
-  // nginx has a child of its own, which a signal that cannot be caught would leave behind.
+  // SIGKILL would orphan nginx's worker process.
   const { child, ending } = launch(program, args, {}, 'SIGTERM');
   for (;;) {
-    const answer = await fetch(readyUrl).catch(() => undefined);
-    await answer?.arrayBuffer();
-    if (answer !== undefined) break;
+    const response = await fetch(readyUrl).catch(() => undefined);
+    await response?.arrayBuffer();
+    if (response !== undefined) break;
     if (hasEnded(child)) throw new Error(`${name} ended before it was ready, ${await ending}`);
     await sleep(20);
   }
@@ -83,7 +82,7 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
   return handleOf(child, url);
 }
 
-/** Starts a program. `ending` tells how it has ended, and the last that it wrote to standard error. */
+/** Starts a program. `ending` resolves with its exit status and the tail of its stderr. */
 function launch(
   program: string,
   args: readonly string[],
@@ -95,7 +94,7 @@ function launch(
   child.stderr.on('data', (text) => {
     said = (said + text).slice(-4096);
   });
-  endWithUs(child, signal);
+  killOnExit(child, signal);
   const ending = new Promise<string>((resolve) => {
     child.once('close', (code, fatal) =>
       resolve(`${fatal === null ? `with exit code ${code}` : `by ${fatal}`}: ${said}`),
@@ -110,8 +109,8 @@ process.on('exit', () => {
 });
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => process.exit(1));
 
-/** However this process ends, a signal that it cannot catch aside, the child does not outlive it. */
-export function endWithUs(child: ChildProcess, signal: NodeJS.Signals = 'SIGKILL'): void {
+/** Kills the child when this process exits, unless an uncatchable signal ends this process. */
+export function killOnExit(child: ChildProcess, signal: NodeJS.Signals = 'SIGKILL'): void {
   running.set(child, signal);
   child.once('exit', () => running.delete(child));
 }
@@ -133,7 +132,6 @@ async function readUrl(child: ChildProcess): Promise<string | undefined> {
   return undefined;
 }
 
-/** Closes all servers that are not undefined. */
 export async function closeAll(servers: readonly (ServerProcess | undefined)[]): Promise<void> {
   await Promise.all(servers.map((server) => server?.close()));
 }

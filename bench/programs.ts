@@ -1,5 +1,5 @@
-// Programs of other projects that the bench measures beside Cairn, or has as clients: where they are, and how to install them.
-// When a program is missing, the report has a line in place of its rows.
+// Locates the third-party programs that the benchmarks compare with or use as clients. If one is missing, the report
+// says how to install it instead of showing its rows.
 
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ export type Program =
   | 'weed'
   | 'wrk';
 
-/** Debian puts servers into a folder that is not on the PATH of a user. */
+/** Debian installs servers in /usr/sbin, which is not on a user's PATH. */
 const folders = [...(process.env.PATH ?? '').split(':').filter((folder) => folder !== ''), '/usr/sbin'];
 
 /** The path of the program; undefined when it is not installed. */
@@ -35,12 +35,11 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** The names of the programs that are not installed. */
 export function missingPrograms(names: readonly Program[]): Program[] {
   return names.filter((name) => findProgram(name) === undefined);
 }
 
 /** A line for the report. */
 export function describeMissing(name: Program): string {
-  return `Left out: ${name} is not on the PATH. \`bench/install-peers ${name}\` installs it.`;
+  return `Omitted: ${name} is not on the PATH. \`bench/install-peers ${name}\` installs it.`;
 }

@@ -1,5 +1,5 @@
-// A thousand clients that hardly move, in a process of their own: `slow-clients.js KIND COUNT URL PATH`. Readers take a
-// piece every few seconds; uploaders send the beginning of a blob and then nothing. Prints `ready` when all have begun.
+// Runs many slow clients: `slow-clients.js KIND COUNT URL PATH`. Readers take one piece every few seconds; uploaders
+// send the start of a blob and then stall. Prints `ready` once all have started.
 
 import { randomBytes } from 'node:crypto';
 import { type ClientHttp2Session, connect } from 'node:http2';
@@ -14,16 +14,16 @@ import { envelope, grpcHeaders } from './http2-client.js';
 
 const streamsPerSession = 50;
 const trickleMilliseconds = 4000;
-/** Time in which an uploader has sent all that the server takes. */
+/** Time for an uploader to send as much as the server accepts. */
 const sendMilliseconds = 2000;
 const mib = 1024 * 1024;
-/** What an uploader announces, and what it sends of it. */
+/** The size that an uploader declares, and the bytes that it actually sends. */
 const announcedBytes = 64 * mib;
 const sentBytes = mib + mib / 2;
 
 const [kind, count, url, path] = process.argv.slice(2) as [string, string, string, string];
 const { hostname, port } = new URL(url);
-const question = Buffer.from(process.env.CAIRN_BENCH_QUESTION ?? '', 'base64');
+const request = Buffer.from(process.env.CAIRN_BENCH_REQUEST ?? '', 'base64');
 const filler = randomBytes(sentBytes);
 
 const sessions: ClientHttp2Session[] = [];
@@ -40,7 +40,7 @@ function fail(error: Error): void {
   process.exit(1);
 }
 
-/** Resolves with the first piece; from then on takes one now and then. */
+/** Resolves on the first piece, then keeps reading one piece at a time with long pauses. */
 function trickle(readable: Readable): Promise<void> {
   return new Promise((resolve) => {
     readable.on('error', fail);
@@ -52,12 +52,12 @@ function trickle(readable: Readable): Promise<void> {
   });
 }
 
-/** The digest of a blob that is not stored, and will never be sent whole. */
+/** The digest of a blob that is not stored and is never sent in full. */
 function unknownDigest(index: number) {
   return { ...digestBlob(Buffer.from(`${process.pid} ${index}`)), size: announcedBytes };
 }
 
-/** Sends the beginning of a body, and nothing more. */
+/** Sends the start of a body, then stalls. */
 function sendSome(stream: Writable, pieces: readonly Uint8Array[]): Promise<void> {
   stream.on('error', fail);
   for (const piece of pieces) stream.write(piece);
@@ -67,7 +67,7 @@ function sendSome(stream: Writable, pieces: readonly Uint8Array[]): Promise<void
 const kinds: Record<string, (index: number) => Promise<void>> = {
   'grpc-download': () => {
     const stream = session().request(grpcHeaders(path));
-    stream.end(question);
+    stream.end(request);
     return trickle(stream);
   },
   'http2-get': () => trickle(session().request({ ':method': 'GET', ':path': path })),

@@ -1,9 +1,9 @@
-// What a store has to do by hand that keeps one file for each thing: write to a temporary name, sync, rename, sync the directory.
+// The durable write of a file-per-object store: write a temporary file, sync it, rename it, sync the directory.
 
 import { mkdir, open, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** The files are spread over folders by the first two letters of their names. */
+/** Files are sharded into folders by the first two characters of their names. */
 export async function writeSynced(directory: string, name: string, bytes: Uint8Array): Promise<void> {
   const folder = join(directory, name.slice(0, 2));
   await mkdir(folder, { recursive: true });

@@ -1,6 +1,6 @@
-// Preloaded into a server: how much processor time its main thread spends between two ticks of a timer, which is a turn of
-// its event loop, or a few short ones. Waiting for a processor does not count. SIGUSR2 begins a measurement; the next one
-// ends it and writes the longest, in milliseconds, to the file that CAIRN_BENCH_TURNS names.
+// Preloaded into a server to measure its longest event loop turn: the main thread's CPU time between two timer ticks,
+// which may span a few short turns. Time spent waiting for a CPU is excluded. One SIGUSR2 starts a measurement; the
+// next writes the maximum, in milliseconds, to the file named by CAIRN_BENCH_TURNS.
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 
@@ -9,8 +9,8 @@ let timer: NodeJS.Timeout | undefined;
 let longest = 0;
 
 /**
- * Milliseconds that the main thread has run, by the first field of proc(5)'s `schedstat`. The system brings that up to date at
- * its own ticks, up to 4 ms apart, or when the process asks for the time that it has used.
+ * The main thread's CPU time in milliseconds, from the first field of proc(5)'s `schedstat`. The kernel updates it on
+ * its ticks, up to 4 ms apart, and when the process queries its CPU usage.
  */
 function ran(): number {
   process.cpuUsage();

@@ -1,4 +1,4 @@
-// Does what lines on standard input ask, `up PATH` or `down ID`, and answers each with a line: an id, or a number of bytes.
+// Reads `up PATH` or `down ID` lines from stdin, and prints the file id or the byte count for each.
 package main
 
 import (

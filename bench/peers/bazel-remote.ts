@@ -1,18 +1,19 @@
-// bazel-remote, a build cache that names blobs by SHA-256 and keeps each in a file. It syncs the file before it answers, and not
-// the directory. Compression is off, since Cairn has none; gRPC and HTTP are on a port each. Undefined where it is not installed.
+// Starts bazel-remote, a build cache that stores each blob in a file named by SHA-256; undefined if it is not
+// installed. Before acknowledging a write it syncs the file but not the directory. Compression is off because Cairn has
+// none.
 
 import { mkdir } from 'node:fs/promises';
 import { freePorts } from '../../test/support/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 
 export interface BazelRemote extends ServerProcess {
-  /** `http://HOST:PORT` of gRPC; `url` is HTTP's. */
+  /** `http://HOST:PORT` for gRPC; `url` is for HTTP. */
   readonly grpcUrl: string;
 }
 
-export const bazelRemoteDurability = 'bazel-remote syncs the file and not its directory, and hashes with SHA-256';
+export const bazelRemoteDurability = 'bazel-remote syncs the file but not its directory, and hashes with SHA-256';
 
-/** `more`: other flags than the usual ones, by their names. */
+/** `more` adds or overrides flags, by name. */
 export async function spawnBazelRemote(
   directory: string,
   more: Readonly<Record<string, string | boolean>> = {},

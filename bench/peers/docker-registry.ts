@@ -1,16 +1,16 @@
-// docker-registry, which keeps the layers of images as blobs named by SHA-256, each in a file and with a link in its repository.
-// It syncs the files before it answers, and not the directories. Undefined where it is not installed.
+// Starts docker-registry, which stores each image layer in a file named by SHA-256, with a link in its repository;
+// undefined if it is not installed. Before acknowledging a write it syncs the files but not the directories.
 
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../test/support/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 
-export const registryDurability = 'docker-registry syncs the files and not their directories, and hashes with SHA-256';
+export const registryDurability = 'docker-registry syncs the files but not their directories, and hashes with SHA-256';
 
-/** URLs of blobs are under `blobs`. */
+/** `url` is the prefix of blob URLs. */
 export interface Registry extends ServerProcess {
-  /** Answers the URL at which the blob with this SHA-256, in hex, can be PUT once. */
+  /** Returns a single-use URL for a PUT of the blob with this hex SHA-256. */
   startUpload(sha256: string): Promise<string>;
 }
 
@@ -30,10 +30,10 @@ export async function spawnRegistry(directory: string): Promise<Registry | undef
       ...server,
       url: `http://${address}/${repository}`,
       async startUpload(sha256) {
-        const answer = await fetch(`http://${address}/${repository}/uploads/`, { method: 'POST' });
-        await answer.arrayBuffer();
-        const location = answer.headers.get('location');
-        if (location === null) throw new Error(`the registry begins no upload: ${answer.status}`);
+        const response = await fetch(`http://${address}/${repository}/uploads/`, { method: 'POST' });
+        await response.arrayBuffer();
+        const location = response.headers.get('location');
+        if (location === null) throw new Error(`the registry did not start an upload: ${response.status}`);
         return `${location}&digest=sha256:${sha256}`;
       },
     }

@@ -1,11 +1,12 @@
-// nginx over the files of a directory, with one worker, as Cairn has one thread; undefined where it is not installed.
+// Starts nginx as a static file server; undefined if it is not installed. It gets one worker, to match single-threaded
+// Cairn.
 
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../test/support/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 
-/** Keeps its own files in the directory; serves those of `root`, which it makes readable. */
+/** Serves `root`, which it makes world-readable. nginx's own files go into `directory`. */
 export async function spawnNginx(directory: string, root: string): Promise<ServerProcess | undefined> {
   await mkdir(directory, { recursive: true });
   // nginx may run as another user.

@@ -1,5 +1,5 @@
-// Messages of the remote-execution API and of google.bytestream, as bazel-remote speaks them, in their envelopes. Field numbers
-// are those of the published schemas.
+// Encodes framed messages of the Remote Execution API and google.bytestream. Field numbers follow the published
+// schemas.
 
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { envelope } from '../http2-client.js';

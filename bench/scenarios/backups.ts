@@ -1,5 +1,5 @@
-// A backup of all that a running server has, the first one and the next, and what it takes to get everything back on an empty machine.
-// The yardstick is restic with the same files, which are in a directory there: it compresses, and reads no server.
+// A full backup of a running server, an incremental backup, and a restore to an empty machine. The baseline is restic
+// with the same files; it compresses, and reads a directory rather than a server.
 
 import { execFile } from 'node:child_process';
 import { rm } from 'node:fs/promises';
@@ -13,15 +13,15 @@ import { makeFiles } from './sync.js';
 
 const run = promisify(execFile);
 
-interface Way {
+interface Tool {
   readonly name: string;
-  /** Forgets all backups. */
+  /** Deletes all backups. */
   empty(): Promise<void>;
   backUp(): Promise<void>;
   restore(to: string): Promise<void>;
 }
 
-function restic(directory: string, files: string): Way {
+function restic(directory: string, files: string): Tool {
   const repository = join(directory, 'restic');
   const cache = `${repository}-cache`;
   const env = { ...process.env, RESTIC_REPOSITORY: repository, RESTIC_PASSWORD: 'x', RESTIC_CACHE_DIR: cache };
@@ -36,7 +36,7 @@ function restic(directory: string, files: string): Way {
   };
 }
 
-function ours(directory: string, url: string): Way {
+function ours(directory: string, url: string): Tool {
   const place = join(directory, 'place');
   const command = async (...args: string[]) => void (await run(process.execPath, [cairn, ...args]));
   return {
@@ -57,45 +57,45 @@ export async function backups(directory: string, count: number): Promise<Backups
   await makeFiles(files, count);
   const server = await spawnCairn(join(directory, 'data'), [defaultThreads]);
   await run(process.execPath, [cairn, 'sync', files, '--name', 'files', '--server', server.url]);
-  const ways = [...(findProgram('restic') ? [restic(directory, files)] : []), ours(directory, server.url)];
+  const tools = [...(findProgram('restic') ? [restic(directory, files)] : []), ours(directory, server.url)];
   const target = join(directory, 'restored');
   const scenarioOf = (
     what: string,
-    prepare: (way: Way) => Promise<void>,
-    work: (way: Way) => Promise<void>,
+    prepare: (tool: Tool) => Promise<void>,
+    work: (tool: Tool) => Promise<void>,
   ): Scenario => ({
     title: `${what} of ${count.toLocaleString('en-US')} small files`,
     about:
-      'A process of its own each time. Both sync what they write. restic compresses, and reads a directory instead of a server.',
+      'Each run is a new process. Both sync what they write. restic compresses, and reads a directory instead of a server.',
     unit: 'files',
     missing: missingPrograms(['restic']),
-    subjects: ways.map((way) => ({
-      name: way.name,
-      prepare: () => prepare(way),
+    subjects: tools.map((tool) => ({
+      name: tool.name,
+      prepare: () => prepare(tool),
       async run() {
-        await work(way);
+        await work(tool);
         return count;
       },
     })),
-    yardstickCount: 1,
+    baselineCount: 1,
     close: async () => {},
   });
   return {
     scenarios: [
       scenarioOf(
         'First backup',
-        (way) => way.empty(),
-        (way) => way.backUp(),
+        (tool) => tool.empty(),
+        (tool) => tool.backUp(),
       ),
       scenarioOf(
         'Next backup, without changes,',
         async () => {},
-        (way) => way.backUp(),
+        (tool) => tool.backUp(),
       ),
       scenarioOf(
         'Restore',
         () => rm(target, { recursive: true, force: true }),
-        (way) => way.restore(target),
+        (tool) => tool.restore(target),
       ),
     ],
     close: () => server.close(),

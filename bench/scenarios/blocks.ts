@@ -1,4 +1,4 @@
-// Blocks of numbered files beside plain blobs of the same size. The client is this process.
+// Compares blocks of numbered files with plain blobs of the same size. The client is this process.
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { openCairn } from '../servers.js';
 
 const blockBytes = 64 * 1024;
 
-/** Two scenarios over one server, which the second one closes. */
+/** Returns two scenarios that share a server. The second closes it. */
 export async function blocksAndBlobs(directory: string, count: number): Promise<Scenario[]> {
   const server = await openCairn(join(directory, 'served'));
   const client = connect(server.url);
@@ -21,12 +21,12 @@ export async function blocksAndBlobs(directory: string, count: number): Promise<
     const bytes = randomBytes(blockBytes * count);
     blocks = Array.from({ length: count }, (_, i) => bytes.subarray(i * blockBytes, (i + 1) * blockBytes));
   };
-  const common = { unit: 'blocks', yardstickCount: 1 };
+  const common = { unit: 'blocks', baselineCount: 1 };
   return [
     {
       ...common,
       title: `Blocks of ${blockBytes / 1024} KiB: durable writes`,
-      about: 'A version of a numbered file is stored with all its blocks by one call; blobs are stored 8 at once.',
+      about: 'A version of a numbered file is stored with all its blocks by one call; blobs are stored 8 in flight.',
       subjects: [
         {
           name: 'blobs',

@@ -1,4 +1,4 @@
-// Three nodes in front of an object store and etcd, beside one in front of the same.
+// Compares three nodes with one, all backed by the same object store and etcd.
 
 import { join } from 'node:path';
 import {
@@ -14,9 +14,9 @@ import { closeAll, type ServerProcess, spawnCairn } from '../processes.js';
 import { describeMissing, findProgram } from '../programs.js';
 
 const kib = 1024;
-const title = '## Bucket: three nodes beside one';
+const title = '## Bucket: three nodes compared with one';
 
-/** A section of the report. `scale` is 1 for the full number of calls. */
+/** Returns the report section. `scale` is 1 for a full run. */
 export async function bucketNodes(directory: string, scale: number, effort: Effort): Promise<string> {
   const [weed, etcd] = [findProgram('weed'), findProgram('etcd')];
   if (weed === undefined) return `${title}\n\n${describeMissing('weed')}\n`;
@@ -37,17 +37,17 @@ export async function bucketNodes(directory: string, scale: number, effort: Effo
     const comparison = {
       one: await start('one', 'alone'),
       several: [await start('three', 'a'), await start('three', 'b'), await start('three', 'c')],
-      keepsCopies: false,
+      isReplicated: false,
       loads: [
-        { name: '4 KiB, 64 at once to each node', blobBytes: 4 * kib, count: Math.ceil(4096 * scale), width: 64 },
-        { name: '4 MiB, 4 at once to each node', blobBytes: 4096 * kib, count: Math.ceil(32 * scale), width: 4 },
+        { name: '4 KiB, 64 in flight per node', blobBytes: 4 * kib, count: Math.ceil(4096 * scale), width: 64 },
+        { name: '4 MiB, 4 in flight per node', blobBytes: 4096 * kib, count: Math.ceil(32 * scale), width: 4 },
       ],
       budgets: { writes: 1, reads: 1 },
     };
     return [
       title,
       '',
-      "All are in front of the same SeaweedFS and etcd. A write is answered when the object store has the blob. A read goes to another node than the write, which then fetches the blob; one node has it on its disk. The client is this process, and all share its processors. Three machines have three times as many: the last ratio is how much of one machine's rate they reach together, by the processor time of each call.",
+      'All nodes are backed by the same SeaweedFS and etcd. A write is acknowledged once the object store has the blob. With three nodes, a read goes to a different node than the write, which must fetch the blob; a single node has it on disk. The client is this process, and shares the CPUs with all nodes. The last ratio projects the throughput of three machines relative to one, from the CPU time per call.',
       '',
       await compareOneAndSeveral(comparison, effort),
     ].join('\n');

@@ -1,5 +1,5 @@
-// One server in front of an object store, beside bazel-remote with its S3 backend, on the same SeaweedFS. Both keep what they have read or
-// written lately on their disk. Cairn answers a write when the object store has it, bazel-remote when its own disk has it.
+// Compares one bucket-backed server with bazel-remote's S3 backend, on the same SeaweedFS. Both cache recently used
+// blobs on disk. Cairn acknowledges a write once the object store has it, bazel-remote once its local disk has it.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
@@ -29,11 +29,11 @@ export interface BucketWork {
   /** See `SmallPuts`. */
   readonly blobs: number;
   readonly seconds: number;
-  /** Of the large blob. */
+  /** Size of the large blob. */
   readonly mebibytes: number;
-  /** Each of 4,096 digests. */
-  readonly questions: number;
-  /** Small blobs whose requests are counted. */
+  /** Find-missing calls, of 4,096 digests each. */
+  readonly requests: number;
+  /** Number of small blobs for which object store requests are counted. */
   readonly counted: number;
 }
 
@@ -42,12 +42,12 @@ interface Servers {
   readonly bazelRemote: BazelRemote | undefined;
 }
 
-/** Node compiles what runs often, which takes each of its threads some gigabytes. */
+/** Each server thread must send a few gigabytes before the JIT has compiled the hot path. */
 const warmUpsCount = 60;
 const titles = ['small writes', 'one large blob up', 'one large blob down', 'find missing', 'requests'] as const;
 const about =
-  'Both servers are in front of the same SeaweedFS, which syncs what it answers. Cairn answers when that has the blob, bazel-remote before.';
-/** Where bazel-remote has its objects. */
+  'Both servers are backed by the same SeaweedFS, which syncs before it acknowledges. Cairn acknowledges a write once SeaweedFS has the blob; bazel-remote does so earlier.';
+/** The prefix of bazel-remote's objects. */
 const bazelRemoteFolder = (directory: string) => `bazel-remote-${basename(directory)}`;
 
 async function openServers(directory: string, url: string): Promise<Servers> {
@@ -92,8 +92,8 @@ export async function buckets(directory: string, work: BucketWork, effort: Effor
       await compare(await downloads(directory, servers, large), effort),
     ];
     // Closes the servers.
-    const questions = await findMissing(directory, work.questions, servers);
-    sections.push(await compare({ ...questions, title: `Bucket: ${titles[3]}`, about }, effort));
+    const requests = await findMissing(directory, work.requests, servers);
+    sections.push(await compare({ ...requests, title: `Bucket: ${titles[3]}`, about }, effort));
     return [...sections, counted].join('\n');
   } finally {
     await bucket.kill();
@@ -102,7 +102,7 @@ export async function buckets(directory: string, work: BucketWork, effort: Effor
 
 function scenarioOf(title: string, unit: string, subjects: readonly Subject[]): Scenario {
   const missing = missingPrograms(['bazel-remote']);
-  return { title: `Bucket: ${title}`, about, unit, yardstickCount: 1, subjects, missing, close: async () => {} };
+  return { title: `Bucket: ${title}`, about, unit, baselineCount: 1, subjects, missing, close: async () => {} };
 }
 
 function smallWrites(
@@ -120,7 +120,7 @@ function smallWrites(
   ]);
 }
 
-/** The same with the time that it takes until the object store has one more object for each blob that was written. */
+/** Extends each run until the object store has one new object per blob written. */
 function untilCounted(subject: Subject, copies: ObjectStore): Subject {
   const count = async () => {
     let found = 0;
@@ -135,7 +135,7 @@ function untilCounted(subject: Subject, copies: ObjectStore): Subject {
       for (;;) {
         const start = performance.now();
         if ((await count()) >= before + written) return written;
-        // To count keeps the object store busy, which has other things to do.
+        // Pause as long as the listing took, so that polling does not starve the uploads.
         await sleep(performance.now() - start);
       }
     },
@@ -190,18 +190,18 @@ async function downloads(directory: string, { cairn, bazelRemote }: Servers, blo
       },
     };
   };
-  return scenarioOf(`${titles[2]}, ${blob.pieces.length} MiB, from the disks of servers that are warm`, 'MiB', [
+  return scenarioOf(`${titles[2]}, ${blob.pieces.length} MiB, from the local caches of warm servers`, 'MiB', [
     ...(bazelRemote ? [await get('bazel-remote', `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
     { ...(await get('GET', cairn.url + blob.path)), budget: 1 },
   ]);
 }
 
-/** Counts what each server asks of the object store, through a proxy, with servers of its own. */
+/** Counts each server's object store requests through a proxy. Starts separate servers. */
 async function countRequests(directory: string, url: string, count: number): Promise<string> {
   const proxy = await startFaultyProxy(url, seededRandom(1));
   const { cairn, bazelRemote } = await openServers(directory, proxy.url);
   const blobs = Array.from({ length: count }, () => randomBytes(4096));
-  /** Requests until the object store is left alone. */
+  /** Counts the requests made during `work` and until the object store is idle again. */
   const during = async (work: () => Promise<void>): Promise<number> => {
     const before = proxy.requestsCount;
     await work();
@@ -212,8 +212,8 @@ async function countRequests(directory: string, url: string, count: number): Pro
     const send = (method: string, some: readonly Uint8Array[]) =>
       concurrently(16, some.length, async (at) => {
         const body = method === 'PUT' ? new Uint8Array(some[at]!) : null;
-        const answer = await fetch(base + nameOf(some[at]!), { method, body });
-        await answer.arrayBuffer();
+        const response = await fetch(base + nameOf(some[at]!), { method, body });
+        await response.arrayBuffer();
       });
     const writing = await during(() => send('PUT', blobs));
     const asking = await during(() =>
@@ -238,9 +238,9 @@ async function countRequests(directory: string, url: string, count: number): Pro
     return [
       `## Bucket: ${titles[4]} to the object store for each blob`,
       '',
-      `${count} blobs of 4 KiB, 16 at once, and as many questions for blobs that nobody has stored.`,
+      `${count} blobs of 4 KiB, 16 in flight, and as many lookups of absent blobs.`,
       '',
-      '| | to write one | to ask whether one is there |',
+      '| | per write | per lookup |',
       '|---|---:|---:|',
       ...rows,
       '',

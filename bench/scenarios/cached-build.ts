@@ -1,5 +1,5 @@
-// A clean build by Bazel of many small actions whose results are all in the cache, which is Cairn's or bazel-remote's, each as it starts
-// by default. Bazel asks for each result, and fetches its output.
+// A clean Bazel build of many small, fully cached actions, against Cairn and bazel-remote with default settings. Bazel
+// looks up each result and downloads its output.
 
 import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -32,7 +32,7 @@ export async function cachedBuild(directory: string, actions: number): Promise<S
   const missing = missingPrograms(['bazel', 'bazel-remote']);
   const title = `Build: ${actions.toLocaleString('en')} actions from the cache`;
   if (program === undefined) {
-    return { title, unit: 'actions', subjects: [], missing, yardstickCount: 1, close: async () => {} };
+    return { title, unit: 'actions', subjects: [], missing, baselineCount: 1, close: async () => {} };
   }
   const workspace = join(directory, 'workspace');
   await makeWorkspace(workspace, actions);
@@ -54,7 +54,8 @@ export async function cachedBuild(directory: string, actions: number): Promise<S
       prepare: async () => void (await bazel('clean')),
       async run() {
         const said = await build();
-        if (!said.includes(` ${actions} remote cache hit`)) throw new Error(`not all came from the cache: ${said}`);
+        if (!said.includes(` ${actions} remote cache hit`))
+          throw new Error(`not every action was a cache hit: ${said}`);
         return actions;
       },
     };
@@ -66,7 +67,7 @@ export async function cachedBuild(directory: string, actions: number): Promise<S
     about:
       'After `bazel clean`. Bazel 2.1 finds every result in the cache, fetches every output, and takes most of the time itself.',
     unit: 'actions',
-    yardstickCount: 1,
+    baselineCount: 1,
     missing,
     subjects: [...(theirs ? [theirs] : []), { ...ours, ...(theirs && { budget: 1 }) }],
     async close() {

@@ -1,5 +1,5 @@
-// What it takes to collect what deleted files leave behind, and what readers lose meanwhile, in stores of several sizes: so one sees
-// how it grows. The server collects by itself, in the background.
+// Measures background garbage collection after files are deleted, and its impact on readers. Several store sizes show
+// how the cost scales.
 
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -19,28 +19,28 @@ import { defaultThreads } from '../servers.js';
 
 const readBytes = 4096;
 const connections = 16;
-const deletesAtOnce = 32;
-const looksCount = 10;
-/** From the time at which the server begins to look at all parts. */
+const deletesInFlight = 32;
+const samplesCount = 10;
+/** Delay between the start of the full GC scan and the first sample. */
 const settleMilliseconds = 1000;
-/** One file of so many is deleted. */
+/** One file in this many is deleted. */
 const filesPerDeletion = 10;
 
 export interface CollectionOptions {
-  /** A store is made for each number, one after the other. */
+  /** Store sizes in files, measured in sequence. */
   readonly files: readonly number[];
-  /** Of one look at the readers. */
+  /** Duration of one read sample. */
   readonly seconds: number;
-  /** Wait until the server looks at all parts by itself, which takes a minute. */
-  readonly waitsForLook: boolean;
-  /** Where filled stores stay for the next time, since to fill a large one takes longer than to measure it. */
+  /** Whether to wait for the server's first full GC scan, a minute after startup. */
+  readonly waitsForScan: boolean;
+  /** A directory that caches filled stores between runs, since filling a large one takes longer than measuring it. */
   readonly kept?: string | undefined;
 }
 
 /** A section of the report. */
 export async function collection(
   directory: string,
-  { files, seconds, waitsForLook, kept }: CollectionOptions,
+  { files, seconds, waitsForScan, kept }: CollectionOptions,
 ): Promise<string> {
   const columns: string[][] = [];
   for (const count of files) {
@@ -48,13 +48,13 @@ export async function collection(
     const ids = await (kept === undefined
       ? fillWithFiles(data, count)
       : copyOfFilled(join(kept, String(count)), data, count));
-    columns.push(await collect(data, ids, { seconds, waitsForLook }));
+    columns.push(await collect(data, ids, { seconds, waitsForScan }));
   }
   const row = (name: string, cells: readonly string[]) => `| ${name} | ${cells.join(' | ')} |`;
   return [
-    `## Collection: one file in ${filesPerDeletion} is deleted, each of ${blobsPerFile} blobs`,
+    `## Garbage collection: one file in ${filesPerDeletion} is deleted, each of ${blobsPerFile} blobs`,
     '',
-    `Tiny blobs in a real store. A minute after its start the server looks at all parts; others GET ${readBytes} bytes before and meanwhile, on ${connections} connections, in turns from it and from an empty server, whose rate tells how fast the machine is just then. Then files are deleted over HTTP, ${deletesAtOnce} at once, and the server collects what they had needed.`,
+    `Tiny blobs in a real store. A minute after startup the server runs a full GC scan. Clients GET ${readBytes} bytes before and during the scan, on ${connections} connections, alternating with an empty server to correct for the machine's current speed. Then files are deleted over HTTP, ${deletesInFlight} in flight, and the server collects their blobs.`,
     '',
     row('files', files.map(formatNumber)),
     `|---|${'---:|'.repeat(files.length)}`,
@@ -69,36 +69,36 @@ export async function collection(
 }
 
 const rowNames = [
-  'GETs per second while the server looks at all parts, part of those without',
-  'part of all processors that this look takes',
+  'GET throughput during the full scan, relative to before',
+  'share of all CPUs that the scan uses',
   'first deletion of a blob after a start, seconds',
   'files deleted per second',
-  'seconds from then until a thousandth of what they had needed is left',
-  'memory for all that, MiB',
+  'seconds from then until 99.9 % of their blobs are collected',
+  'memory growth, MiB',
 ];
 
 interface Reading {
-  readonly answers: number;
-  /** Processor time of the server. */
+  readonly responses: number;
+  /** CPU seconds used by the server. */
   readonly processor: number;
   readonly seconds: number;
 }
 
-/** Beside an empty server, right after, since a machine is not always equally fast. */
-interface Look {
+/** A read sample, paired with one of an empty server taken right after it, to cancel drift in the machine's speed. */
+interface Sample {
   readonly own: Reading;
-  /** Answers as a part of what the empty server gives. */
-  readonly besideEmpty: number;
-  /** Processor time that the empty server takes for each. */
-  readonly answerTime: number;
+  /** Response count relative to the empty server's. */
+  readonly relativeToEmpty: number;
+  /** The empty server's CPU seconds per response. */
+  readonly responseCpu: number;
 }
 
 async function reading(server: ServerProcess, path: string, seconds: number): Promise<Reading> {
   const processor = await processorSeconds(server);
   const begun = performance.now();
-  const answers = await countGets(server.url, path, connections, seconds);
+  const responses = await countGets(server.url, path, connections, seconds);
   return {
-    answers,
+    responses,
     processor: (await processorSeconds(server)) - processor,
     seconds: (performance.now() - begun) / 1000,
   };
@@ -108,7 +108,7 @@ async function copyOfFilled(kept: string, data: string, count: number): Promise<
   const idsPath = `${kept}.ids.json`;
   if (!existsSync(idsPath)) {
     await mkdir(dirname(kept), { recursive: true });
-    // Fails for what is there already, such as a store that was not filled to its end.
+    // Fails if the directory exists, for example after an interrupted fill.
     await mkdir(kept);
     await writeFile(idsPath, JSON.stringify(await fillWithFiles(kept, count)));
   }
@@ -119,7 +119,7 @@ async function copyOfFilled(kept: string, data: string, count: number): Promise<
 async function collect(
   data: string,
   ids: readonly string[],
-  { seconds, waitsForLook }: Pick<CollectionOptions, 'seconds' | 'waitsForLook'>,
+  { seconds, waitsForScan }: Pick<CollectionOptions, 'seconds' | 'waitsForScan'>,
 ): Promise<string[]> {
   const first = await firstDeletion(data);
   const start = performance.now();
@@ -131,47 +131,51 @@ async function collect(
     const bytes = randomBytes(readBytes);
     const path = pathOf(bytes);
     for (const { url } of [server, empty]) await put(url + path, bytes);
-    const look = async (): Promise<Look> => {
+    const sample = async (): Promise<Sample> => {
       const [own, others] = [await reading(server, path, seconds), await reading(empty, path, seconds)];
-      return { own, besideEmpty: own.answers / others.answers, answerTime: others.processor / others.answers };
+      return {
+        own,
+        relativeToEmpty: own.responses / others.responses,
+        responseCpu: others.processor / others.responses,
+      };
     };
-    const severalLooks = async () => {
-      const looks: Look[] = [];
-      for (let i = 0; i < looksCount; i++) looks.push(await look());
-      return looks;
+    const takeSamples = async () => {
+      const samples: Sample[] = [];
+      for (let i = 0; i < samplesCount; i++) samples.push(await sample());
+      return samples;
     };
     const until = async (milliseconds: number) => {
-      if (waitsForLook) await sleep(start + limits.firstCollectionMilliseconds + milliseconds - performance.now());
+      if (waitsForScan) await sleep(start + limits.firstCollectionMilliseconds + milliseconds - performance.now());
     };
-    await severalLooks();
-    await until(-1000 * (2 * looksCount + 1) * seconds);
-    const alone = await severalLooks();
+    await takeSamples();
+    await until(-1000 * (2 * samplesCount + 1) * seconds);
+    const alone = await takeSamples();
     await until(settleMilliseconds);
-    const beside = await severalLooks();
+    const beside = await takeSamples();
 
-    // In no order, since files whose ids begin alike have a row in common, for which deletions would wait.
-    const goes = ids.filter((_, index) => index % filesPerDeletion === 0).sort(byEnd);
-    // A few parts are found only by the next look at all of them.
-    const left = (await blobCount(server)) - Math.floor(0.999 * goes.length * blobsPerFile);
+    // Shuffle: files with the same id prefix share a counter row, on which deletions would contend.
+    const deleted = ids.filter((_, index) => index % filesPerDeletion === 0).sort(byEnd);
+    // A few unreachable blobs are found only by the next full scan.
+    const left = (await blobCount(server)) - Math.floor(0.999 * deleted.length * blobsPerFile);
     const deleting = await secondsFor(() =>
-      concurrently(deletesAtOnce, goes.length, (index) => deleteFile(server, goes[index]!)),
+      concurrently(deletesInFlight, deleted.length, (index) => deleteFile(server, deleted[index]!)),
     );
     const collecting = await secondsFor(async () => {
       while ((await blobCount(server)) > left) await sleep(100);
     });
     most = Math.max(most, await residentMib(server));
 
-    const answerPart = median(alone.map(({ own, answerTime }) => own.processor / own.answers / answerTime));
+    const cpuFactor = median(alone.map(({ own, responseCpu }) => own.processor / own.responses / responseCpu));
     const taken = beside.map(
-      ({ own, answerTime }) => (own.processor - answerPart * answerTime * own.answers) / own.seconds,
+      ({ own, responseCpu }) => (own.processor - cpuFactor * responseCpu * own.responses) / own.seconds,
     );
-    const rate = (looks: readonly Look[]) => median(looks.map(({ besideEmpty }) => besideEmpty));
+    const rate = (samples: readonly Sample[]) => median(samples.map(({ relativeToEmpty }) => relativeToEmpty));
     const kept = rate(beside) / rate(alone);
     return [
       `${kept.toFixed(2)}, ${formatBudget(kept, 0.9)}`,
       (median(taken) / availableParallelism()).toFixed(2),
       formatNumber(first),
-      formatNumber(goes.length / deleting),
+      formatNumber(deleted.length / deleting),
       formatNumber(collecting),
       formatNumber(most - before),
     ];
@@ -180,7 +184,7 @@ async function collect(
   }
 }
 
-/** Seconds for the first deletion of a blob after a start, which has to find out what is needed. */
+/** Times the first blob deletion after startup, which must first compute reachability. */
 async function firstDeletion(data: string): Promise<number> {
   const server = await spawnCairn(data, [defaultThreads]);
   try {
@@ -211,9 +215,9 @@ function deleteFile({ url }: ServerProcess, id: string): Promise<void> {
 }
 
 async function remove(url: string): Promise<void> {
-  const answer = await fetch(url, { method: 'DELETE' });
-  await answer.arrayBuffer();
-  if (!answer.ok) throw new Error(`DELETE ${url}: ${answer.status}`);
+  const response = await fetch(url, { method: 'DELETE' });
+  await response.arrayBuffer();
+  if (!response.ok) throw new Error(`DELETE ${url}: ${response.status}`);
 }
 
 async function blobCount({ url }: ServerProcess): Promise<number> {

@@ -1,6 +1,6 @@
-// What workers gain: small GETs from a server with none, one and two of them. The load shares the machine's processors with the
-// server, so on two processors the number of answers says little. Therefore the processor time that the server takes for each
-// answer is measured, too: it tells how many answers the threads could give if each had a processor of its own.
+// Measures how small GETs scale with 0, 1 and 2 worker threads. The load generator shares the CPUs with the server, so
+// on two cores raw throughput says little. CPU time per response gives the projected throughput with one core per
+// thread.
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ const budgetRatio = 1.6;
 
 interface Sample {
   readonly perSecond: number;
-  /** Processor time of one answer, in microseconds. */
+  /** CPU time per response. */
   readonly microseconds: number;
 }
 
@@ -45,9 +45,9 @@ export async function cores(directory: string, seconds: number, { warmUps, runs 
 
 async function measure(server: ServerProcess, path: string, seconds: number): Promise<Sample> {
   const before = await processorSeconds(server);
-  const answers = await countGets(server.url, path, connections, seconds);
+  const responses = await countGets(server.url, path, connections, seconds);
   const processor = (await processorSeconds(server)) - before;
-  return { perSecond: answers / seconds, microseconds: (1e6 * processor) / answers };
+  return { perSecond: responses / seconds, microseconds: (1e6 * processor) / responses };
 }
 
 function report(counts: readonly number[], samples: readonly Sample[][]): string {
@@ -66,9 +66,9 @@ function report(counts: readonly number[], samples: readonly Sample[][]): string
   return [
     `## Workers: GETs of ${blobBytes} bytes over HTTP/1.1, ${connections} connections`,
     '',
-    'One blob again and again, from the page cache. The client is wrk, or a Node process where that is missing.',
+    'Repeated reads of one blob, from the page cache. The client is wrk, or a Node process if wrk is missing.',
     '',
-    '| workers | answers per second beside the load | µs of processor time each | answers per second, client load aside | ratio to one | budget |',
+    '| workers | responses per second, measured | µs of CPU time each | projected, one core per thread | ratio to one worker | budget |',
     '|---:|---:|---:|---:|---:|---|',
     ...rows,
     '',

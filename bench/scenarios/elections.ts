@@ -1,5 +1,5 @@
-// How long writes are interrupted when the leader of a group of three is killed: from SIGKILL to the first answer, by either of
-// the other nodes, to a write that was sent after it. Clients write all the time.
+// Measures write unavailability when the leader of a three-node Raft group is killed under continuous writes: from
+// SIGKILL until either survivor acknowledges a write sent after it.
 
 import { limits } from '../../src/base/limits.js';
 import { textKey } from '../../src/meta/keys.js';
@@ -7,7 +7,7 @@ import type { KvStore } from '../../src/meta/kv.js';
 import { leaderOf, type MetadataServer, startGroup } from '../metadata-servers.js';
 
 const writersPerServer = 2;
-/** The longest interruption that the project allows itself, in election timeouts. */
+/** Target: the longest interruption, in election timeouts. */
 const budget = 2;
 
 export async function elections(directory: string, rounds: number): Promise<string> {
@@ -27,19 +27,19 @@ export async function elections(directory: string, rounds: number): Promise<stri
   }
 }
 
-/** Kills the leader, and answers for how many milliseconds writes were interrupted. */
+/** Kills the leader and returns the length of the interruption in milliseconds. */
 async function interruption(leader: MetadataServer, others: readonly MetadataServer[]): Promise<number> {
   let killedAt = Number.POSITIVE_INFINITY;
-  let answeredAt: number | undefined;
+  let acknowledgedAt: number | undefined;
   let before = 0;
   const write = async (kv: KvStore, key: Uint8Array) => {
-    while (answeredAt === undefined) {
-      const askedAt = performance.now();
+    while (acknowledgedAt === undefined) {
+      const sentAt = performance.now();
       const isDone = await kv.txn({ success: [{ kind: 'put', key, value: key }] }).then(
         () => true,
         () => false,
       );
-      if (isDone && askedAt >= killedAt) answeredAt ??= performance.now();
+      if (isDone && sentAt >= killedAt) acknowledgedAt ??= performance.now();
       else if (isDone) before++;
       else await new Promise((resolve) => setImmediate(resolve));
     }
@@ -51,7 +51,7 @@ async function interruption(leader: MetadataServer, others: readonly MetadataSer
   const killed = leader.process.kill();
   killedAt = performance.now();
   await Promise.all([killed, ...writers]);
-  return answeredAt! - killedAt;
+  return acknowledgedAt! - killedAt;
 }
 
 function section(times: readonly number[]): string {
@@ -61,15 +61,15 @@ function section(times: readonly number[]): string {
     `| ${name} | ${milliseconds.toFixed(0)} | ${(milliseconds / timeout).toFixed(2)} | ${verdict} |`;
   const longest = sorted.at(-1)!;
   return [
-    `## Elections: writes interrupted by the death of the leader, ${times.length} times`,
+    `## Elections: writes interrupted by killing the leader, ${times.length} times`,
     '',
-    `Three nodes, ${2 * writersPerServer} clients. The election timeout is ${timeout} ms; each node adds up to half as much by chance.`,
+    `Three nodes, ${2 * writersPerServer} clients. The election timeout is ${timeout} ms; each node adds a random jitter of up to half of that.`,
     '',
-    '| from SIGKILL to the next answered write | ms | election timeouts | budget |',
+    '| from SIGKILL to the next acknowledged write | ms | election timeouts | budget |',
     '|---|---:|---:|---|',
     row('shortest', sorted[0]!),
     row('median', sorted[Math.floor(sorted.length / 2)]!),
-    row('nine of ten within', sorted[Math.ceil(sorted.length * 0.9) - 1]!),
+    row('90th percentile', sorted[Math.ceil(sorted.length * 0.9) - 1]!),
     row('longest', longest, `≤ ${budget}${longest > budget * timeout ? ' **missed**' : ''}`),
     '',
   ].join('\n');

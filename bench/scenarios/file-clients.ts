@@ -1,5 +1,5 @@
-// A large file over the file API, down and up: the clients for TypeScript, Go and Python beside curl. They are processes that have
-// started before, so that only the transfer is measured.
+// Compares the TypeScript, Go and Python clients with curl, on a large file through the file API. The client processes
+// are started in advance, so that only the transfer is timed.
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { makeBigBlob, writeDurably } from '../big-blob.js';
 import type { Effort, Scenario, Subject } from '../harness.js';
 import { curl, curlForm } from '../load.js';
-import { endWithUs } from '../processes.js';
+import { killOnExit } from '../processes.js';
 import { findProgram } from '../programs.js';
 import { compare } from '../report.js';
 import { defaultThreads, openCairn } from '../servers.js';
@@ -20,7 +20,7 @@ const budget = 0.8;
 
 interface FileClient {
   readonly name: string;
-  /** `up PATH` answers an id, `down ID` a number of bytes. */
+  /** `up PATH` returns a file id, `down ID` a byte count. */
   ask(line: string): Promise<string>;
   close(): void;
 }
@@ -29,7 +29,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
   const size = mebibytes * 2 ** 20;
   const title = (verb: string) => `Files: ${mebibytes.toLocaleString('en-US')} MiB ${verb} over the file API`;
   if (findProgram('curl') === undefined) {
-    const nothing = { unit: 'MiB', yardstickCount: 0, subjects: [], missing: ['curl'], close: async () => {} } as const;
+    const nothing = { unit: 'MiB', baselineCount: 0, subjects: [], missing: ['curl'], close: async () => {} } as const;
     const sections = ['down', 'up'].map((verb) => compare({ ...nothing, title: title(verb) }, effort));
     return (await Promise.all(sections)).join('\n');
   }
@@ -37,7 +37,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
   const started = [await startOwn(cairn.url), await startGo(directory, cairn.url), await startPython(cairn.url)];
   const clients = started.filter((client) => client !== undefined);
   const file = join(directory, 'file');
-  /** Nobody has seen it. */
+  /** Writes new contents, so that the upload is not deduplicated. */
   const prepare = () => writeDurably(file, makeBigBlob(mebibytes).pieces);
   const files = `${cairn.url}/api/v1/files`;
   await prepare();
@@ -46,7 +46,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
   const get = (name: string, received: () => Promise<number>): Subject => ({
     name,
     async run() {
-      if ((await received()) !== size) throw new Error(`${name}: not all of ${size} bytes came`);
+      if ((await received()) !== size) throw new Error(`${name}: did not receive all ${size} bytes`);
       return mebibytes;
     },
   });
@@ -58,8 +58,8 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
       return mebibytes;
     },
   });
-  const about = `The server is started as it is by default. The Go client needs Go, the Python client Python with httpx; what is missing has no row.`;
-  const common = { about, unit: 'MiB', yardstickCount: 1, close: async () => {} };
+  const about = `The server runs with default settings. The Go client needs Go, the Python client Python with httpx; a client that cannot run has no row.`;
+  const common = { about, unit: 'MiB', baselineCount: 1, close: async () => {} };
   const down: Scenario = {
     ...common,
     title: title('down'),
@@ -77,7 +77,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
     ],
   };
   try {
-    // A download takes less than a second, in which a busy moment counts much.
+    // A download takes under a second and is sensitive to noise, so it gets more runs.
     const often = { ...effort, runs: 3 * effort.runs };
     return `${await compare(down, often)}\n${await compare(up, effort)}`;
   } finally {
@@ -104,7 +104,7 @@ function startPython(url: string): Promise<FileClient | undefined> {
   return start('Python', 'python3', [join(root, 'bench/clients/file_client.py'), url]);
 }
 
-/** Undefined where the program cannot be had. */
+/** Returns undefined if the program is missing or fails to start. */
 async function start(name: string, program: string, args: readonly string[]): Promise<FileClient | undefined> {
   const env = { ...process.env, PYTHONPATH: join(root, 'sdk/python/src'), PYTHONDONTWRITEBYTECODE: '1' };
   const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'ignore'] });
@@ -112,7 +112,7 @@ async function start(name: string, program: string, args: readonly string[]): Pr
     await once(child, 'error');
     return undefined;
   }
-  endWithUs(child);
+  killOnExit(child);
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   if ((await lines.next()).value !== 'ready') return undefined;
   return {

@@ -1,4 +1,4 @@
-// Small files that were stored together are deleted, each by a request of its own. The yardstick removes a file for each, durably.
+// Deletes small files that were uploaded in batches, one request each. The baseline is one durable unlink per file.
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -15,16 +15,16 @@ export async function fileDeletions(directory: string, fileCount: number): Promi
   const cairn = await openCairn(join(directory, 'served'), defaultThreads);
   const plain = join(directory, 'files');
 
-  /** Answers their ids, in the order of the forms. */
+  /** Returns the file ids in upload order. */
   const storeFiles = async () => {
     const client = await openConnections(cairn.url, 1);
     const ids: string[] = [];
     while (ids.length < fileCount) {
       const length = Math.min(filesPerForm, fileCount - ids.length);
       const files = Array.from({ length }, (_, i) => [`file ${ids.length + i}`, randomBytes(fileBytes)] as const);
-      const answer = String(await client.send(formRequest(cairn.url, '/api/v1/files/batch', files)));
-      if (!answer.includes('"failed":0,')) throw new Error(`not stored: ${answer}`);
-      ids.push(...Array.from(answer.matchAll(/"file_id":"(\w+)"/g), ([, id]) => id!));
+      const response = String(await client.send(formRequest(cairn.url, '/api/v1/files/batch', files)));
+      if (!response.includes('"failed":0,')) throw new Error(`not stored: ${response}`);
+      ids.push(...Array.from(response.matchAll(/"file_id":"(\w+)"/g), ([, id]) => id!));
     }
     client.close();
     return ids;
@@ -51,12 +51,12 @@ export async function fileDeletions(directory: string, fileCount: number): Promi
   let names: string[] = [];
   return {
     title: 'Small files by name: deleted, durably',
-    about: `The client is this process, over HTTP/1.1. The server runs as it does ${byDefault}, and collects the blobs of the files meanwhile and afterwards.`,
+    about: `The client is this process, over HTTP/1.1. The server runs as ${byDefault}, and garbage-collects the files' blobs during and after the run.`,
     unit: 'files',
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: [
       {
-        name: `one removed file each, with its directory synced, ${clients} at once`,
+        name: `one removed file each, with its directory synced, ${clients} in flight`,
         async prepare() {
           names = Array.from({ length: fileCount }, () => randomBytes(16).toString('hex'));
           await concurrently(clients, fileCount, (index) => writeSynced(plain, names[index]!, randomBytes(fileBytes)));
@@ -66,9 +66,9 @@ export async function fileDeletions(directory: string, fileCount: number): Promi
           return fileCount;
         },
       },
-      deleting('in the order in which they came', (ids) => ids),
-      // The ends of ids are random.
-      deleting('in any order', (ids) => ids.toSorted((a, b) => a.slice(-8).localeCompare(b.slice(-8)))),
+      deleting('in upload order', (ids) => ids),
+      // Id suffixes are random, so this shuffles.
+      deleting('in random order', (ids) => ids.toSorted((a, b) => a.slice(-8).localeCompare(b.slice(-8)))),
     ],
     close: cairn.close,
   };

@@ -1,5 +1,5 @@
-// What an edit of a large file costs when it is uploaded again: bytes that the store did not have, and time. Chunks cut by
-// contents beside chunks of a fixed length.
+// Measures the new bytes stored and the CPU time when a large file is uploaded again after an edit. Compares
+// content-defined chunking with fixed-size chunks.
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ function replaced(bytes: Buffer, at: number, removed: number, added: Buffer): Bu
 
 const middle = ({ length }: Buffer) => Math.floor(length / 2);
 
-/** Each edit changes the file that the one before it has made. */
+/** Each edit applies to the result of the previous one. */
 const edits: readonly Edit[] = [
   { name: 'the first upload', apply: (bytes) => bytes },
   { name: 'nothing changed', apply: (bytes) => bytes },
@@ -38,7 +38,7 @@ const edits: readonly Edit[] = [
 ];
 
 interface Outcome {
-  /** Per second of processor time, hashing, cutting and storing together. */
+  /** Per second of CPU time, including hashing, chunking and storing. */
   readonly mibPerSecond: number;
   readonly storedBytes: number;
   readonly fileBytes: number;
@@ -88,7 +88,7 @@ export async function fileEdits(directory: string, mebibytes: number): Promise<s
     '',
     'Random bytes, one upload, in this process. Manifests count as stored.',
     '',
-    '| edit | stored, FastCDC of 512 KiB | MiB | MiB uploaded per second of processor time | stored, fixed 512 KiB |',
+    '| edit | stored, FastCDC of 512 KiB | MiB | MiB uploaded per second of CPU time | stored, fixed 512 KiB |',
     '|---|---:|---:|---:|---:|',
     ...rows,
     '',

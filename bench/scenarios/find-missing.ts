@@ -1,5 +1,5 @@
-// Which of 4,096 blobs are missing, asked by one unary call, as a build asks its cache: Cairn's FindMissing and bazel-remote's
-// FindMissingBlobs, whose digests are SHA-256 in hex. Half of the blobs asked for are stored.
+// Unary find-missing calls of 4,096 digests, as a build sends them: Cairn's FindMissing and bazel-remote's
+// FindMissingBlobs, whose digests are hex SHA-256. Half of the blobs are stored.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -27,18 +27,18 @@ const digestsPerCall = 4096;
 const blobBytes = 64;
 const width = 4;
 
-interface AskedServers {
+interface Servers {
   readonly cairn: ServerProcess;
   readonly bazelRemote: BazelRemote | undefined;
 }
 
-async function openServers(directory: string): Promise<AskedServers> {
+async function openServers(directory: string): Promise<Servers> {
   const cairn = await openCairn(join(directory, 'cairn'));
   return { cairn, bazelRemote: await spawnBazelRemote(join(directory, 'bazel-remote')) };
 }
 
-/** Closes the servers. */
-export async function findMissing(directory: string, calls: number, servers?: AskedServers): Promise<Scenario> {
+/** Closing the scenario closes the servers, including those passed in. */
+export async function findMissing(directory: string, calls: number, servers?: Servers): Promise<Scenario> {
   const { cairn, bazelRemote } = servers ?? (await openServers(directory));
   const all = Array.from({ length: digestsPerCall }, () => {
     const data = randomBytes(blobBytes);
@@ -56,12 +56,12 @@ export async function findMissing(directory: string, calls: number, servers?: As
   }
 
   const ask = async (name: string, url: string, path: string, message: Uint8Array): Promise<Subject> => {
-    const question = join(directory, name);
-    await writeFile(question, message);
+    const requestPath = join(directory, name);
+    await writeFile(requestPath, message);
     return {
       name,
       async run() {
-        const received = await http2Load({ url, path, body: question, calls, width });
+        const received = await http2Load({ url, path, body: requestPath, calls, width });
         const expected = (calls * message.length) / 2;
         if (Math.abs(received - expected) > expected / 50) throw new Error(`${name}: got ${received} bytes`);
         return calls * digestsPerCall;
@@ -76,9 +76,9 @@ export async function findMissing(directory: string, calls: number, servers?: As
     (await ask('bazel-remote, FindMissingBlobs', bazelRemote.grpcUrl, findMissingBlobs, findMissingMessage(all)));
   return {
     title: `Find missing: unary calls of ${digestsPerCall.toLocaleString('en-US')} digests, half of them stored`,
-    about: `${width} calls at once on one connection. ${grpcClient}. Nothing is read from the disk by either.`,
+    about: `${width} calls in flight on one connection. ${grpcClient}. Neither server reads from disk.`,
     unit: 'digests',
-    yardstickCount: 1,
+    baselineCount: 1,
     missing: missingPrograms(['bazel-remote']),
     subjects: [...(theirs ? [theirs] : []), ours],
     close: () => closeAll([cairn, bazelRemote]),

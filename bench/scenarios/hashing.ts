@@ -1,5 +1,5 @@
-// How fast a large file gets its name: b3sum, our hasher, and `cairn put` of a file that the server has, which is a hash and a
-// question, and of one that it lacks, which is written durably besides.
+// Hashing throughput for a large file: b3sum, our hasher, `cairn put` of a file that the server has (a hash and a
+// lookup), and `cairn put` of a new file (also a durable write).
 
 import { execFile } from 'node:child_process';
 import { open } from 'node:fs/promises';
@@ -34,16 +34,16 @@ export async function hashing(directory: string, mebibytes: number): Promise<Sce
   const newFile = join(directory, 'new');
   return {
     title: `Hash: one file of ${mebibytes.toLocaleString('en-US')} MiB`,
-    about: `From the page cache. b3sum maps the file into its memory and is a process for each run, as \`cairn put\` is; our hasher (${hashEngine.name}) reads it with positioned reads in a warm process. \`cairn put\` of a new file answers when it is synced.`,
+    about: `From the page cache. b3sum memory-maps the file and starts a new process for each run, as \`cairn put\` does; our hasher (${hashEngine.name}) reads it with positioned reads in a warm process. \`cairn put\` of a new file returns once it is synced.`,
     unit: 'MiB',
-    yardstickCount: 1,
+    baselineCount: 1,
     missing: missingPrograms(['b3sum']),
     subjects: [
       ...(b3sum === undefined
         ? []
         : [
             subject('b3sum, one thread', () => run(b3sum, ['--num-threads', '1', file])),
-            subject('b3sum, all processors', () => run(b3sum, [file])),
+            subject('b3sum, all cores', () => run(b3sum, [file])),
           ]),
       subject('our hasher, one thread', () => hashFile(file)),
       subject('cairn put, the server has it', () => put(file)),

@@ -1,6 +1,6 @@
-// Reads over HTTP/1.1, from wrk with 64 connections: small blobs, and ranges of 64 KiB anywhere in a large one. Beside Cairn a
-// bare Node file server, and where it is installed nginx over the same file, with one worker as Cairn has one thread; and
-// what small reads wait while six uploads are written and synced.
+// HTTP/1.1 reads from wrk on 64 connections: small blobs, and random 64 KiB ranges of a large blob. Compares Cairn with
+// a bare Node file server and, if installed, single-worker nginx. Also measures read latency during six durable
+// uploads.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -28,7 +28,7 @@ export interface HttpReadsSize {
   readonly seconds: number;
 }
 
-/** A section of the report for each kind of reads. */
+/** Returns one report section per kind of read. */
 export async function httpReads(directory: string, size: HttpReadsSize, effort: Effort): Promise<string> {
   const hasWrk = findProgram('wrk') !== undefined;
   const web = join(directory, 'web');
@@ -56,19 +56,19 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
     await writeFile(script, rangeScript(size.mebibytes));
     const load = (name: string, server: ServerProcess, path: string, script?: string): Subject => ({
       ...wrkSubject(name, { url: server.url + path, connections, seconds: size.seconds, script }),
-      // The processor time of nginx is that of its child.
+      // nginx spends its CPU time in a child process, which is not measured.
       server: server === nginx ? undefined : server,
     });
     const section = (title: string, about: string, peers: readonly Program[], subjects: readonly Subject[]) => {
       const missing = missingPrograms(['wrk', ...peers]);
       const measured = hasWrk ? subjects : [];
       const close = async () => {};
-      return compare({ title, about, unit: 'answers', yardstickCount: 1, missing, subjects: measured, close }, effort);
+      return compare({ title, about, unit: 'responses', baselineCount: 1, missing, subjects: measured, close }, effort);
     };
     return [
       await section(
         `Small reads over HTTP/1.1: 4 KiB each, ${connections} connections`,
-        'One blob again and again, from the page cache. The client is wrk.',
+        'Repeated reads of one blob, from the page cache. The client is wrk.',
         ['nginx', 'bazel-remote'],
         [
           load('bare node:http', bareSmall, '/'),
@@ -83,8 +83,8 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
       ),
       await section(
         `Ranges over HTTP/1.1: 64 KiB anywhere in ${size.mebibytes} MiB, ${connections} connections`,
-        'From the page cache. The client is wrk. The bare server reads in a thread beside the one that sends; Cairn with one thread ' +
-          'reads, checks and sends in it. It checks all that it sends, and what lies around it in pieces of 4 KiB.',
+        'From the page cache. The client is wrk. The bare server reads and sends on different threads; single-threaded Cairn ' +
+          'reads, verifies and sends on one. It verifies every 4 KiB block that a range touches.',
         ['nginx'],
         [
           load('bare node:http', bareLarge, '/', script),

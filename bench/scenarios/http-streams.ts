@@ -1,6 +1,6 @@
-// One large blob over HTTP/1.1, down and up, as a user of curl has it: Cairn, nginx, bazel-remote and docker-registry. The yardstick
-// down is a bare `node:http` server that sends a file unchecked; up, the slower of such a server that throws the bytes away and
-// a plain write with a sync.
+// Downloads and uploads one large blob with curl over HTTP/1.1: Cairn, nginx, bazel-remote and docker-registry. The
+// download baseline is a bare `node:http` server that sends a file unverified. The upload baseline is the slower of
+// that server discarding the bytes and a plain synced write.
 
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -42,9 +42,9 @@ export async function httpDownloads(directory: string, mebibytes: number): Promi
   return {
     title,
     about:
-      'From the page cache. The client is curl, a connection for each GET. Cairn checks the bytes as it reads them; the others send what the file has.',
+      'From the page cache. The client is curl, a connection for each GET. Cairn verifies the bytes as it reads them; the others do not.',
     unit: 'MiB',
-    yardstickCount: 1,
+    baselineCount: 1,
     missing: missingPrograms(['nginx', 'bazel-remote', 'docker-registry']),
     subjects: [
       get('bare node:http, positioned reads of 256 KiB', bare.url),
@@ -79,12 +79,12 @@ export async function httpUploads(directory: string, mebibytes: number): Promise
   });
   return {
     title,
-    about: `A blob nobody has seen. The client is curl, a connection for each PUT. Cairn hashes with BLAKE3 and answers when file, directory and record are synced; ${bazelRemoteDurability}; ${registryDurability}, and takes two requests.`,
+    about: `A new blob. The client is curl, a connection for each PUT. Cairn hashes with BLAKE3 and acknowledges once the file, directory and record are synced; ${bazelRemoteDurability}; ${registryDurability}, and takes two requests.`,
     unit: 'MiB',
-    yardstickCount: 2,
+    baselineCount: 2,
     missing: missingPrograms(['bazel-remote', 'docker-registry']),
     subjects: [
-      put('bare node:http, bytes thrown away', () => bare.url),
+      put('bare node:http, bytes discarded', () => bare.url),
       plainWrite(join(directory, 'plain'), mebibytes),
       put('PUT', () => cairn.url + blob.path),
       ...(bazelRemote ? [put('bazel-remote', () => `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
@@ -95,5 +95,5 @@ export async function httpUploads(directory: string, mebibytes: number): Promise
 }
 
 function withoutCurl(title: string): Scenario {
-  return { title, unit: 'MiB', yardstickCount: 0, subjects: [], missing: ['curl'], close: async () => {} };
+  return { title, unit: 'MiB', baselineCount: 0, subjects: [], missing: ['curl'], close: async () => {} };
 }

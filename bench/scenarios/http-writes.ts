@@ -1,5 +1,5 @@
-// Small durable writes over HTTP/1.1, one PUT for each blob, by 16 writers at once: Cairn and bazel-remote, from wrk. Each server
-// gets the same blobs, under the names that it knows them by, and in each run new ones.
+// Small durable PUTs over HTTP/1.1 from 16 concurrent wrk connections, to Cairn and bazel-remote. Each run uses new
+// blobs.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -17,14 +17,14 @@ const blobBytes = 4096;
 const writers = 16;
 
 export interface SmallPuts {
-  /** For the blobs of a run. */
+  /** Scratch directory for a run's blobs. */
   readonly directory: string;
-  /** Are made for each run, and must be more than can be written in its time. */
+  /** Blobs generated per run; must exceed the number that can be written in `seconds`. */
   readonly blobs: number;
   readonly seconds: number;
 }
 
-/** Writes blobs to a server that knows them by these names, below this path. */
+/** A subject that PUTs each blob to `path` followed by `nameOf(blob)`. */
 function smallPuts(
   { directory, blobs, seconds }: SmallPuts,
   { name, url, path }: { readonly name: string; readonly url: string; readonly path: string },
@@ -69,16 +69,16 @@ export async function httpWrites(directory: string, blobs: number, seconds: numb
   ];
   return {
     title: `Small writes over HTTP/1.1: durable PUTs of ${blobBytes} bytes, ${writers} connections`,
-    about: `The client is wrk. Cairn answers when the record is synced; ${bazelRemoteDurability}.`,
+    about: `The client is wrk. Cairn acknowledges a write once its record is synced; ${bazelRemoteDurability}.`,
     unit: 'blobs',
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: findProgram('wrk') === undefined ? [] : subjects,
     missing: missingPrograms(['wrk', 'bazel-remote']),
     close: () => closeAll([cairn, withWorkers, bazelRemote]),
   };
 }
 
-/** A PUT for each record of a name and a blob, the last one again when there are no more. */
+/** A wrk script that PUTs each (name, blob) record of the file, and repeats the last one at the end. */
 function scriptOf(records: string, path: string): string {
   return `local file = io.open("${records}", "rb")
 local record

@@ -1,11 +1,11 @@
-// What a server costs before its first request, with no worker threads and with some.
+// Startup time and memory of an idle server, by number of worker threads.
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Effort, median } from '../harness.js';
 import { processorSeconds, residentMib, spawnCairn } from '../processes.js';
 
-/** Time after which a started server is idle. */
+/** Time for a server to become idle after startup. */
 const restMilliseconds = 1000;
 
 interface Sample {
@@ -28,9 +28,9 @@ export async function idle(directory: string, counts: readonly number[], { warmU
     return `| ${count} | ${of('seconds').toFixed(2)} | ${of('processor').toFixed(2)} | ${Math.round(of('mebibytes'))} |`;
   });
   return [
-    '## Idle: an empty server that nobody asks',
+    '## Idle: an empty server without requests',
     '',
-    '| workers | seconds to start | of processor time | MiB of memory |',
+    '| workers | seconds to start | CPU seconds | MiB of memory |',
     '|---:|---:|---:|---:|',
     ...rows,
     '',

@@ -1,6 +1,6 @@
-// A server with ten million blobs: how fast it says which are missing, what each costs in memory, how soon it starts after
-// a clean stop and after `kill -9`, and how long it holds its event loop at most. The blobs are rows without bytes: table,
-// index and log are those of a real store, but no blob is read. Rates are by processor time of the server's process.
+// A server with ten million blobs: find-missing throughput, memory per blob, startup time after a clean stop and after
+// `kill -9`, and the longest event loop turn. The table, index and log are real, but the rows have no data behind them.
+// Rates are per second of the server's CPU time.
 
 import { randomBytes } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
@@ -41,14 +41,14 @@ const turnMeter = fileURLToPath(new URL('../turn-meter.js', import.meta.url));
 
 export interface ManyBlobsOptions {
   readonly blobs: number;
-  /** Messages of a measured run. */
+  /** Messages per measured run. */
   readonly messages: number;
   /** Blobs that are stored before the kill. */
   readonly blobsBeforeKill: number;
-  /** Time that these blobs are given to reach the index. */
+  /** Time allowed for those blobs to reach the index. */
   readonly settleMilliseconds: number;
-  /** Digests in each of the long questions, which could hold up the event loop. */
-  readonly digestsAtOnce: number;
+  /** Digests in each of the large requests that could block the event loop. */
+  readonly digestsPerLargeRequest: number;
 }
 
 /** A section of the report. */
@@ -57,7 +57,7 @@ export async function manyBlobs(directory: string, options: ManyBlobsOptions): P
   const row = (what: string, measured: string, budget = '') => rows.push(`| ${what} | ${measured} | ${budget} |`);
   const atMost = (value: number, most: number) => `≤ ${most}${value > most ? ' **missed**' : ''}`;
 
-  const asked = formatNumber(options.digestsAtOnce);
+  const asked = formatNumber(options.digestsPerLargeRequest);
   const empty = await openCairn(join(directory, 'empty'));
   const emptyMib = await residentMib(empty);
   await empty.close();
@@ -68,7 +68,7 @@ export async function manyBlobs(directory: string, options: ManyBlobsOptions): P
 
   let { server, seconds, elapsed } = await started();
   try {
-    row('start after a clean stop, seconds (of processor time)', seconds, atMost(elapsed, 10));
+    row('start after a clean stop, seconds (CPU seconds)', seconds, atMost(elapsed, 10));
     const negotiated = await negotiate(server, present, options.messages);
     row(
       'digests per second and core, half of them missing',
@@ -79,8 +79,10 @@ export async function manyBlobs(directory: string, options: ManyBlobsOptions): P
     row('table, bytes of memory for each blob', bytes.toFixed(1), atMost(bytes, 64));
     const resident = (((await residentMib(server)) - emptyMib) * 2 ** 20) / options.blobs;
     row('resident memory above that of an empty server, bytes for each blob', resident.toFixed(1));
-    const longest = await longestTurn(server, data, () => negotiateAtOnce(server, present, options.digestsAtOnce));
-    row(`longest turn while questions of ${asked} digests are answered, ms`, longest.toFixed(1), atMost(longest, 10));
+    const longest = await longestTurn(server, data, () =>
+      negotiateLarge(server, present, options.digestsPerLargeRequest),
+    );
+    row(`longest turn during requests of ${asked} digests, ms`, longest.toFixed(1), atMost(longest, 10));
     const writing = await longestTurn(server, data, async () => {
       await write(server, options.blobsBeforeKill);
       await sleep(options.settleMilliseconds);
@@ -92,7 +94,7 @@ export async function manyBlobs(directory: string, options: ManyBlobsOptions): P
 
   ({ server, seconds, elapsed } = await started());
   row(
-    `start after ${formatNumber(options.blobsBeforeKill)} more blobs and kill -9, seconds (of processor time)`,
+    `start after ${formatNumber(options.blobsBeforeKill)} more blobs and kill -9, seconds (CPU seconds)`,
     seconds,
     atMost(elapsed, 10),
   );
@@ -101,22 +103,20 @@ export async function manyBlobs(directory: string, options: ManyBlobsOptions): P
   await rm(tablePath(data, 'clean'));
   ({ server, seconds } = await startMetered(data, ['--index-memory', `${Math.ceil(options.blobs / 2 ** 15)}MiB`]));
   try {
-    row('start without a saved table, memory for four in ten rows, seconds (of processor time)', seconds);
+    row('start without a saved table, memory for four in ten rows, seconds (CPU seconds)', seconds);
     const negotiated = await negotiate(server, present, Math.ceil(options.messages / 8));
     row('then digests per second and core, half of them missing', formatNumber(negotiated));
-    const longest = await longestTurn(server, data, () => negotiateAtOnce(server, present, options.digestsAtOnce));
-    row(
-      `then longest turn while questions of ${asked} digests are answered, ms`,
-      longest.toFixed(1),
-      atMost(longest, 10),
+    const longest = await longestTurn(server, data, () =>
+      negotiateLarge(server, present, options.digestsPerLargeRequest),
     );
+    row(`then longest turn during requests of ${asked} digests, ms`, longest.toFixed(1), atMost(longest, 10));
   } finally {
     await server.close();
   }
   return [
     `## Many: ${formatNumber(options.blobs)} blobs`,
     '',
-    'Rows without bytes, in a real table, index and log. Questions come from this process, one stream; rates and turns are by processor time of the server. The log is synced before an answer.',
+    'Rows without data, in a real table, index and log. This process sends the requests on one stream. Rates and event loop turns are in server CPU time. Writes are acknowledged once the log is synced.',
     '',
     '| | measured | budget |',
     '|---|---:|---|',
@@ -125,7 +125,7 @@ export async function manyBlobs(directory: string, options: ManyBlobsOptions): P
   ].join('\n');
 }
 
-/** Makes a cleanly stopped store with so many rows that point into its first segment. Answers some of the hashes. */
+/** Builds a cleanly stopped store whose rows all point into its first segment. Returns a sample of the hashes. */
 async function fill(data: string, blobs: number): Promise<{ present: BlobHash[]; tableBytes: number }> {
   const store = await openBenchStore(data);
   await store.write(randomBytes(blobBytes));
@@ -139,14 +139,15 @@ async function fill(data: string, blobs: number): Promise<{ present: BlobHash[];
   await index.close();
   table.set(first!.hash, first!.row);
   let sum = rowChecksum(encodeRow(encodeRowKey(first!.hash), first!.row));
-  // Rows are not written through `LevelIndex`, which looks for the old row before each new one.
+  // Bypass `LevelIndex`, which reads the old row before each write.
   const db = new Level<Uint8Array, Uint8Array>(join(data, 'index'), { keyEncoding: 'view', valueEncoding: 'view' });
   await db.open();
   for (let done = 0; done < blobs; done += rowsPerBatch) {
     const bytes = randomBytes(32 * rowsPerBatch);
     const batch = db.batch();
     for (let i = 0; i < Math.min(rowsPerBatch, blobs - done); i++) {
-      // Hashes ascend, since LevelDB takes rows in order many times faster. Table and filter use only the last bytes.
+      // Ascending hashes, because LevelDB ingests sorted keys many times faster. The table and filter use only the last
+      // bytes.
       bytes.writeUInt32BE(Math.floor(((done + i) / blobs) * 2 ** 32), 32 * i);
       const hash = toHash(new Uint8Array(bytes.buffer, bytes.byteOffset + 32 * i, 32));
       const row = { size: blobBytes, segment: 1, offset: 8 * (done + i), large: false };
@@ -195,7 +196,7 @@ function turnsPath(data: string): string {
   return `${data}.turns`;
 }
 
-function question(present: readonly BlobHash[], count: number): Uint8Array {
+function makeRequest(present: readonly BlobHash[], count: number): Uint8Array {
   const digests: Digest[] = Array.from({ length: count }, (_, i) => {
     const hash = i % 2 === 0 ? present[Math.floor(Math.random() * present.length)]! : toHash(randomBytes(32));
     return toDigest(hash, blobBytes);
@@ -203,12 +204,12 @@ function question(present: readonly BlobHash[], count: number): Uint8Array {
   return encodeDigests(digests);
 }
 
-/** Digests per second of processor time. */
+/** Returns digests per second of CPU time. */
 async function negotiate(server: ServerProcess, present: readonly BlobHash[], messages: number): Promise<number> {
-  const questions = Array.from({ length: Math.min(messages, 32) }, () => question(present, digestsPerMessage));
-  // Not before: who opens a connection and then computes for ten seconds is taken for a stranger who says nothing.
+  const requests = Array.from({ length: Math.min(messages, 32) }, () => makeRequest(present, digestsPerMessage));
+  // Connect only now: building the requests can take ten seconds, after which the server drops a silent connection.
   const session = await openSession(server.url);
-  const asked = Array.from({ length: messages }, (_, i) => questions[i % questions.length]!);
+  const asked = Array.from({ length: messages }, (_, i) => requests[i % requests.length]!);
   await exchange(session, grpcHeaders(method), asked.slice(0, Math.ceil(messages / 2)));
   const before = await processorSeconds(server);
   await exchange(session, grpcHeaders(method), asked);
@@ -217,15 +218,14 @@ async function negotiate(server: ServerProcess, present: readonly BlobHash[], me
   return rate;
 }
 
-/** Long questions, four at once. */
-async function negotiateAtOnce(server: ServerProcess, present: readonly BlobHash[], digests: number): Promise<void> {
-  const questions = Array.from({ length: 4 }, () => question(present, digests));
+/** Sends large requests on four concurrent streams. */
+async function negotiateLarge(server: ServerProcess, present: readonly BlobHash[], digests: number): Promise<void> {
+  const requests = Array.from({ length: 4 }, () => makeRequest(present, digests));
   const session = await openSession(server.url);
-  await Promise.all(questions.map((asked) => exchange(session, grpcHeaders(method), [asked, asked, asked])));
+  await Promise.all(requests.map((asked) => exchange(session, grpcHeaders(method), [asked, asked, asked])));
   session.close();
 }
 
-/** Stores so many small blobs. */
 async function write(server: ServerProcess, count: number): Promise<void> {
   const client = connect(server.url);
   function* blobs() {

@@ -1,5 +1,5 @@
-// What a thousand clients that hardly move make the server hold, and what they leave of a fast reader's speed. The load runs
-// in a process of its own; the server's resident memory is read from /proc, before the load begins and at its highest.
+// Measures the server's memory under a thousand slow clients, and their impact on a fast reader. The load runs in a
+// separate process. Resident memory is read from /proc, when idle and at its peak.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -14,7 +14,7 @@ import { DownloadRequestSchema } from '../../src/gen/zako/v1/transport/transport
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { concurrently } from '../harness.js';
 import { envelope, exchange, grpcHeaders, openSession } from '../http2-client.js';
-import { endWithUs, processorSeconds, residentMib, type ServerProcess } from '../processes.js';
+import { killOnExit, processorSeconds, residentMib, type ServerProcess } from '../processes.js';
 import { byDefault, defaultThreads, openCairn } from '../servers.js';
 
 const mib = 1024 * 1024;
@@ -35,9 +35,9 @@ type Kind = keyof typeof kinds;
 export interface MemoryOptions {
   readonly clients: number;
   readonly blobMebibytes: number;
-  /** How long the load is watched. */
+  /** How long memory is sampled under load. */
   readonly seconds: number;
-  /** All kinds of clients at the same time. */
+  /** Whether all kinds of clients run concurrently. */
   readonly isTogether: boolean;
 }
 
@@ -51,11 +51,11 @@ export async function memoryUnderLoad(directory: string, options: MemoryOptions)
     await server.close();
   });
   return [
-    `## Memory: ${options.clients} clients that hardly move, blobs of ${options.blobMebibytes} MiB`,
+    `## Memory: ${options.clients} slow clients, blobs of ${options.blobMebibytes} MiB`,
     '',
-    `The server runs as it does ${byDefault}. The load is a process of its own; the fast reader is this one, eight Downloads in turn.`,
+    `The server runs as ${byDefault}. The load runs in a separate process. The fast reader is this process, with eight sequential Downloads.`,
     '',
-    '| clients | MiB above idle | budget | a fast reader beside them, MiB per second | alone | part of its processor time kept |',
+    '| clients | MiB above idle | budget | fast reader under load, MiB per second | alone | its server CPU time, alone ÷ under load |',
     '|---|---:|---|---:|---:|---:|',
     ...rows,
     '',
@@ -75,12 +75,12 @@ async function row(
     const path = `/blobs/${Buffer.from(digest.hash).toString('hex')}`;
     await fetch(server.url + path, { method: 'PUT', body: bytes });
     const metadata = { digest: encodeDigest(digest) };
-    const question = envelope(toBinary(DownloadRequestSchema, create(DownloadRequestSchema, { metadata })));
+    const request = envelope(toBinary(DownloadRequestSchema, create(DownloadRequestSchema, { metadata })));
 
     const readFast = async () => {
       const cpu = await processorSeconds(server);
       const start = performance.now();
-      for (let i = 0; i < 8; i++) await exchange(session, grpcHeaders(`${transport}/Download`), [question]);
+      for (let i = 0; i < 8; i++) await exchange(session, grpcHeaders(`${transport}/Download`), [request]);
       const rate = (8 * blobMebibytes * 1000) / (performance.now() - start);
       return { rate, cpu: (await processorSeconds(server)) - cpu };
     };
@@ -95,7 +95,7 @@ async function row(
       'http2-put': '/blobs/',
       'http1-put': '/blobs/',
     };
-    load = await startLoad([kind, String(clients), server.url, paths[kind]], question);
+    load = await startLoad([kind, String(clients), server.url, paths[kind]], request);
     let highest = 0;
     for (let i = 0; i < 10 * seconds; i++) {
       highest = Math.max(highest, await residentMib(server));
@@ -112,13 +112,13 @@ async function row(
   }
 }
 
-/** Resolves when every client of the load has begun. */
-async function startLoad(args: readonly string[], question: Uint8Array): Promise<ChildProcess> {
+/** Resolves once every slow client has started. */
+async function startLoad(args: readonly string[], request: Uint8Array): Promise<ChildProcess> {
   const child = spawn(process.execPath, [slowClients, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
-    env: { ...process.env, CAIRN_BENCH_QUESTION: Buffer.from(question).toString('base64') },
+    env: { ...process.env, CAIRN_BENCH_REQUEST: Buffer.from(request).toString('base64') },
   });
-  endWithUs(child);
+  killOnExit(child);
   const lines = createInterface({ input: child.stdout! });
   const ready = once(lines, 'line');
   const ended = once(child, 'exit').then(() => {

@@ -1,6 +1,6 @@
-// Metadata: how many writes the engines make durable, and how soon they answer. The yardstick is LevelDB by itself, which has no
-// revisions, no conditions and no history. Groups of three have all their nodes on this machine and its disk. "Over MetaService"
-// means that a Cairn server is in between, the same for each engine; the others are called in the client's own process.
+// Write throughput and latency of the metadata engines. The baseline is bare LevelDB, without revisions, conditions or
+// history. Three-node groups run on this machine and share its disk. "Over MetaService" rows go through a Cairn server;
+// the others call the engine from the client's process.
 
 import { join } from 'node:path';
 import { Level } from 'level';
@@ -16,9 +16,9 @@ import { leaderOf, type MetadataServer, startGroup, startServer } from '../metad
 const valueBytes = 256;
 const keyCountMax = 1000;
 
-export const aboutMetadata = `A put is answered when it is durable: synced to LevelDB, or to the logs of a majority of the nodes. All nodes share one disk and
-the same processors with the client, which spends less on our servers than on etcd at hand. A linearizable read over raft or etcd asks
-whether the leader still leads; a stale one does not.`;
+export const aboutMetadata = `A put is acknowledged once it is synced to LevelDB, or to the logs of a majority of the nodes. All nodes share one disk and
+the CPUs with the client, which uses less CPU to call our servers than to call etcd directly. A linearizable read over raft or etcd
+confirms that the leader still leads; a stale read does not.`;
 
 interface Engine {
   readonly name: string;
@@ -32,7 +32,7 @@ export interface MetadataScenarios {
   close(): Promise<void>;
 }
 
-/** All scenarios use the same engines, one after the other. `scale` is 1 for a real run, less for a quick one. */
+/** The scenarios share the engines and must run in sequence. `scale` is 1 for a full run. */
 export async function metadataScenarios(directory: string, scale: number): Promise<MetadataScenarios> {
   const engines = await openEngines(directory, scale === 1);
   const some = (count: number) => Math.ceil(count * scale);
@@ -41,13 +41,13 @@ export async function metadataScenarios(directory: string, scale: number): Promi
   for (const { put } of engines) await concurrently(64, keyCount, (i) => put(keys[i]!, keys[i]!));
   const value = new Uint8Array(valueBytes).fill(7);
   const puts = (width: number, count: number) =>
-    scenario(`durable puts of ${valueBytes} bytes, ${width} at once`, 'puts', engines, ({ put }) => async () => {
+    scenario(`durable puts of ${valueBytes} bytes, ${width} in flight`, 'puts', engines, ({ put }) => async () => {
       await concurrently(width, count, (i) => put(keys[i % keyCount]!, value));
       return count;
     });
-  // With one read at once, the number of reads in a second tells how long one takes.
+  // With one read in flight, the rate is the inverse of the latency.
   const reads = (kind: 'linearizable' | 'stale', width: number, count: number) =>
-    scenario(`${kind} reads of one key, ${width} at once`, 'reads', engines, ({ get }) => async () => {
+    scenario(`${kind} reads of one key, ${width} in flight`, 'reads', engines, ({ get }) => async () => {
       const options = { stale: kind === 'stale' };
       await concurrently(width, count, async (i) => void (await get(keys[i % keyCount]!, options)));
       return count;
@@ -66,7 +66,7 @@ export async function metadataScenarios(directory: string, scale: number): Promi
   };
 }
 
-/** `inEverySize`: also raft with one node, and etcd with three members. */
+/** `inEverySize` adds single-node Raft and three-member etcd. */
 async function openEngines(directory: string, inEverySize: boolean): Promise<Engine[]> {
   const bare = new Level<Uint8Array, Uint8Array>(join(directory, 'bare'), {
     keyEncoding: 'view',
@@ -78,7 +78,7 @@ async function openEngines(directory: string, inEverySize: boolean): Promise<Eng
   const [follower, third] = group.filter((server) => server !== leader) as [MetadataServer, MetadataServer];
   const engines: Engine[] = [
     {
-      name: 'LevelDB by itself, synced puts',
+      name: 'bare LevelDB, synced puts',
       put: (key, value) => bare.batch([{ type: 'put', key, value }], { sync: true }),
       get: (key) => bare.get(key),
       close: () => bare.close(),
@@ -86,7 +86,10 @@ async function openEngines(directory: string, inEverySize: boolean): Promise<Eng
     engine('level', await LevelKv.open({ directory: join(directory, 'level'), nodeId: 'bench' })),
     served('level, over MetaService', await startServer(join(directory, 'served'))),
     served('raft, 3 nodes, over MetaService of the leader', leader),
-    served('raft, 3 nodes, of a follower', { ...follower, close: () => follower.close().then(() => third.close()) }),
+    served('raft, 3 nodes, through a follower', {
+      ...follower,
+      close: () => follower.close().then(() => third.close()),
+    }),
   ];
   if (inEverySize) {
     const [alone] = await startGroup(join(directory, 'alone'), 1);
@@ -133,7 +136,7 @@ function scenario(
   return {
     title: `Metadata: ${title}`,
     unit,
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: engines.map((engine) => ({ name: engine.name, run: runOf(engine) })),
     close: async () => {},
   };

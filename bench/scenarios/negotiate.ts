@@ -1,5 +1,5 @@
-// How many digests a second the server can say "have it" or "missing" to: half of each, 8,192 in a message, on one
-// NegotiateBlobs stream with two messages under way. The yardstick is the store itself, asked in this process.
+// NegotiateBlobs throughput: one stream, two messages in flight, 8,192 digests per message, half of them missing. The
+// baseline calls the store directly in this process.
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -37,29 +37,29 @@ export async function negotiations(directory: string, blobCount: number, message
   });
   transport.close();
 
-  const questions = Array.from({ length: messageCount }, (_, message) =>
+  const requests = Array.from({ length: messageCount }, (_, message) =>
     Array.from({ length: digestsPerMessage }, (_, i) =>
       i % 2 === 0
         ? present[(message * digestsPerMessage + i) % present.length]!
         : toDigest(toHash(randomBytes(32)), blobBytes),
     ),
   );
-  const messages = questions.map((digests) => {
+  const messages = requests.map((digests) => {
     const request = create(NegotiateBlobsRequestSchema, { blobDigests: digests.map(encodeDigest) });
     return envelope(toBinary(NegotiateBlobsRequestSchema, request));
   });
   const session = await openSession(server.url);
   const asked = messageCount * digestsPerMessage;
   return {
-    title: `Negotiate: ${present.length.toLocaleString('en-US')} blobs stored, half of the digests asked are among them`,
+    title: `Negotiate: ${present.length.toLocaleString('en-US')} blobs stored, half of the requested digests present`,
     about: 'The client is this process, with one stream of HTTP/2. Nothing is read from the disk.',
     unit: 'digests',
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: [
       {
         name: 'LocalStore.stat',
         run: async () => {
-          for (const digests of questions) await store.stat(digests.map(({ hash }) => hash));
+          for (const digests of requests) await store.stat(digests.map(({ hash }) => hash));
           return asked;
         },
       },

@@ -1,5 +1,5 @@
-// Where copies lie in clusters of ten to thousands of nodes: how even the nodes are, what moves when one comes or is lost, and how likely
-// data is lost when several die at once. Nothing is stored: only placements are made.
+// Simulates replica placement on ten to thousands of nodes: balance, data moved when a node joins or is lost, and the
+// probability of data loss when several nodes fail simultaneously. No data is stored.
 
 import { nextPlacement } from '../../src/store/replicated/placement/next-placement.js';
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
@@ -8,7 +8,7 @@ import type { DataNode, PlacementTarget } from '../../src/store/replicated/place
 import { type SeededRandom, seededRandom } from '../../test/support/random.js';
 
 const copies = 3;
-/** For comparison: if all copies lay in few sets of nodes, to how many of these each node would belong. */
+/** For the comparison with copyset replication: the number of copysets that each node belongs to. */
 const limitedSetsPerNode = 5;
 
 /** A section of the report. */
@@ -18,7 +18,7 @@ export function placements(nodeCounts: readonly number[], trials: number): strin
   const losses: string[] = [];
   for (const count of nodeCounts) {
     const nodes = Array.from({ length: count }, (_, i) => dataNode(i));
-    const placement = settled(firstPlacement(aimsOf(nodes), []), nodes);
+    const placement = settled(firstPlacement(targetOf(nodes), []), nodes);
     const groups = placement.groups.length;
     const mean = (groups * copies) / count;
     const loads = [...loadsOf(placement, nodes).values()];
@@ -50,19 +50,19 @@ export function placements(nodeCounts: readonly number[], trials: number): strin
     }
   }
   return [
-    `## Placement: ${copies} copies on ${nodeCounts[0]} to ${nodeCounts.at(-1)!.toLocaleString('en-US')} nodes`,
+    `## Placement: ${copies} replicas on ${nodeCounts[0]} to ${nodeCounts.at(-1)!.toLocaleString('en-US')} nodes`,
     '',
-    'Simulated, with equal nodes. The load of a node is the number of groups it has. Moved are copies of groups; the least that is',
-    'possible stands in brackets.',
+    'Simulated, with equal nodes. The load of a node is the number of partitions it has. Moves count partition replicas; the minimum',
+    'possible is in parentheses.',
     '',
-    '| nodes | groups | highest load ÷ mean | by hashing alone | moved when a node joins | when one is lost |',
+    '| nodes | partitions | highest load ÷ mean | by hashing alone | moved when a node joins | when one is lost |',
     '|---:|---:|---:|---:|---:|---:|',
     ...shares,
     '',
-    'The chance that some blobs lose all copies when so many nodes die at once, chosen at random. Beside it the same if each node belonged',
-    `to only ${limitedSetsPerNode} sets of nodes that have copies of the same blobs: data is lost more rarely, and then more of it.`,
+    'The probability that some blobs lose all replicas when random nodes fail simultaneously. The last column assumes that each node belongs',
+    `to only ${limitedSetsPerNode} copysets: losses are then rarer, but larger.`,
     '',
-    '| nodes | die at once | chance of loss | with few sets |',
+    '| nodes | simultaneous failures | probability of loss | with copysets |',
     '|---:|---:|---:|---:|',
     ...losses,
     '',
@@ -73,14 +73,14 @@ function dataNode(number: number): DataNode {
   return { nodeId: `node-${number}`, zone: '', weight: 1, use: 'open' };
 }
 
-function aimsOf(nodes: readonly DataNode[]): PlacementTarget {
+function targetOf(nodes: readonly DataNode[]): PlacementTarget {
   return { nodes, copies, isBehind: () => false, fillsPerNodeMax: Number.POSITIVE_INFINITY };
 }
 
-/** Takes steps until nothing is left to do. Nodes fill and leave groups at once. */
+/** Iterates the placement until it converges. Backfills and hand-offs complete instantly. */
 function settled(placement: Placement, nodes: readonly DataNode[]): Placement {
   for (let now = placement; ; ) {
-    const next = nextPlacement(now, aimsOf(nodes));
+    const next = nextPlacement(now, targetOf(nodes));
     if (next === now) return now;
     const groups = next.groups.map((group) =>
       group.joining.length + group.leaving.length === 0
@@ -99,7 +99,7 @@ function loadsOf({ groups }: Placement, nodes: readonly DataNode[]): Map<string,
   return loads;
 }
 
-/** What rendezvous hashing or a ring with many points comes to. */
+/** Approximates rendezvous hashing, or a hash ring with many virtual nodes. */
 function chosenAtRandom(nodes: readonly DataNode[], count: number, random: SeededRandom): Placement['groups'] {
   return Array.from({ length: count }, () => {
     const replicas = new Set<string>();
@@ -115,14 +115,14 @@ function copied(before: Placement, after: Placement): number {
   return added.reduce((sum, count) => sum + count, 0);
 }
 
-/** Each set of nodes, by their numbers, that has all copies of something. */
+/** The distinct replica sets, as node numbers. */
 function distinctSets({ groups }: Placement, nodes: readonly DataNode[]): readonly (readonly number[])[] {
   const numbers = new Map(nodes.map(({ nodeId }, i) => [nodeId, i]));
   const sets = groups.map(({ replicas }) => replicas.map((nodeId) => numbers.get(nodeId)!).sort((a, b) => a - b));
   return [...new Map(sets.map((set) => [set.join(), set])).values()];
 }
 
-/** Cuts several random orders of the nodes into sets, as copyset replication does. */
+/** Splits several random permutations of the nodes into sets, as copyset replication does. */
 function limitedSets(nodeCount: number, random: SeededRandom): readonly (readonly number[])[] {
   return Array.from({ length: limitedSetsPerNode }, () => {
     const order = sample(nodeCount, nodeCount, random);
@@ -139,7 +139,7 @@ function chanceOfLoss(
 ): number {
   let expected = sets.length;
   for (let i = 0; i < copies; i++) expected *= (deadCount - i) / (nodeCount - i);
-  // So many sets are lost on average. Where that is rare, or no two can be lost together, it is the chance as well.
+  // The expected number of lost sets equals the probability of loss if it is small, or if at most one set can be lost.
   if (expected < 0.01 || deadCount === copies) return expected;
   let lost = 0;
   for (let trial = 0; trial < trials; trial++) {
@@ -150,7 +150,7 @@ function chanceOfLoss(
   return lost / trials;
 }
 
-/** Some of the numbers below `end`, in random order. */
+/** Returns `count` distinct numbers below `end`, in random order. */
 function sample(end: number, count: number, random: SeededRandom): readonly number[] {
   const numbers = Array.from({ length: end }, (_, i) => i);
   for (let i = 0; i < count; i++) {

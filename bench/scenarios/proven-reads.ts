@@ -1,4 +1,4 @@
-// What it costs to have ranges proven: the library's plain reads, which believe the server, beside those with `verify`.
+// The cost of verified reads: the library's plain range reads, which trust the server, against reads with `verify`.
 
 import { join } from 'node:path';
 import { connect } from '../../src/client/connect.js';
@@ -8,7 +8,7 @@ import { compare } from '../report.js';
 import { openCairn } from '../servers.js';
 
 const smallBytes = 64 * 1024;
-const readsAtOnce = 16;
+const readsInFlight = 16;
 
 export async function provenReads(
   directory: string,
@@ -29,7 +29,7 @@ export async function provenReads(
   const large = (name: string, verify: boolean): Subject => ({
     name,
     async run() {
-      // All but a byte: a whole blob would be hashed by plain reads, too.
+      // Skip one byte, since a plain read of a whole blob is hashed too.
       await read(1, blob.size - 1, verify);
       return mebibytes;
     },
@@ -48,18 +48,18 @@ export async function provenReads(
   const small = (name: string, verify: boolean): Subject => ({
     name,
     async run() {
-      await concurrently(readsAtOnce, smallCount, (index) =>
+      await concurrently(readsInFlight, smallCount, (index) =>
         read((index * 7_654_321) % (blob.size - smallBytes), smallBytes, verify),
       );
       return smallCount;
     },
   });
-  const shared = { yardstickCount: 1, close: async () => {} };
+  const shared = { baselineCount: 1, close: async () => {} };
   try {
     return [
       await compare(
         {
-          title: `Proven reads: one range of ${mebibytes} MiB`,
+          title: `Verified reads: one range of ${mebibytes} MiB`,
           about: 'From the page cache, by the library over gRPC, in this process.',
           unit: 'MiB',
           subjects: [large('plain', false), { ...large('with verify', true), budget: 0.5 }],
@@ -69,7 +69,7 @@ export async function provenReads(
       ),
       await compare(
         {
-          title: `Proven reads: ranges of 64 KiB anywhere in ${mebibytes} MiB, ${readsAtOnce} at once`,
+          title: `Verified reads: ranges of 64 KiB anywhere in ${mebibytes} MiB, ${readsInFlight} in flight`,
           about: 'The same client.',
           unit: 'ranges',
           subjects: [small('plain', false), { ...small('with verify', true), budget: 0.5 }],
@@ -79,8 +79,8 @@ export async function provenReads(
       ),
       await compare(
         {
-          title: `Proven reads: the first of a new blob of ${mebibytes / 4} MiB`,
-          about: 'Before it answers, the server reads the whole blob and keeps the parents of its hash tree.',
+          title: `Verified reads: the first read of a new blob of ${mebibytes / 4} MiB`,
+          about: 'Before it responds, the server reads the whole blob and stores the parent nodes of its hash tree.',
           unit: 'MiB of the blob',
           subjects: [first],
           ...shared,

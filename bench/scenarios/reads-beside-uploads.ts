@@ -1,19 +1,19 @@
-// How long small reads over HTTP/1.1 wait while six uploads are written and synced, at Cairn and at bazel-remote.
+// Latency of small HTTP/1.1 reads during six durable uploads, on Cairn and bazel-remote.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type Effort, median } from '../harness.js';
 import { wrk } from '../load.js';
-import { endWithUs } from '../processes.js';
+import { killOnExit } from '../processes.js';
 import { describeMissing, findProgram } from '../programs.js';
 import { byDefault } from '../servers.js';
 
-const uploadsAtOnce = 6;
+const uploadsInFlight = 6;
 const uploadMebibytes = 16;
 const ratioMax = 3;
-const title = `## Waiting: small reads while ${uploadsAtOnce} uploads are written and synced`;
+const title = `## Latency: small reads while ${uploadsInFlight} uploads are written and synced`;
 
-/** A section of the report. The addresses are those of a small blob at each server. */
+/** `ours` and `theirs` are the URLs of a small blob on each server. */
 export async function readsBesideUploads(
   ours: string,
   theirs: string | undefined,
@@ -45,16 +45,16 @@ export async function readsBesideUploads(
     '',
     `GETs of 4 KiB from wrk, 4 connections; new blobs of ${uploadMebibytes} MiB from a Node process, durable.`,
     '',
-    '| milliseconds for 99 of 100 | alone | beside uploads | ratio | budget |',
+    '| p99 latency, ms | alone | during uploads | ratio | budget |',
     '|---|---:|---:|---:|---|',
     ...rows,
     '',
   ].join('\n');
 }
 
-/** Uploads new blobs, in a process of its own, until that is ended. Resolves when the first is stored. */
+/** Starts a process that uploads new blobs until it is killed. Resolves once the first is stored. */
 async function startUploads(origin: string, bySha256: boolean): Promise<ChildProcess> {
-  // Only the end of a blob is new, so that its SHA-256 costs the client nothing.
+  // Only the last bytes of each blob change, so that the client's SHA-256 is cheap.
   const program = `
     const { createHash, randomBytes } = require('node:crypto');
     const start = randomBytes(${uploadMebibytes * 2 ** 20 - 32});
@@ -63,16 +63,16 @@ async function startUploads(origin: string, bySha256: boolean): Promise<ChildPro
       for (;;) {
         const end = randomBytes(32);
         const [method, path] = ${bySha256} ? ['PUT', '/cas/' + ofStart.copy().update(end).digest('hex')] : ['POST', '/blobs'];
-        const answer = await fetch(${JSON.stringify(origin)} + path, { method, body: Buffer.concat([start, end]) });
-        if (!answer.ok) throw new Error(await answer.text());
-        await answer.text();
+        const response = await fetch(${JSON.stringify(origin)} + path, { method, body: Buffer.concat([start, end]) });
+        if (!response.ok) throw new Error(await response.text());
+        await response.text();
         process.send('stored');
       }
     }
-    for (let i = 0; i < ${uploadsAtOnce}; i++) upload();
+    for (let i = 0; i < ${uploadsInFlight}; i++) upload();
   `;
   const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
-  endWithUs(child);
+  killOnExit(child);
   await Promise.race([once(child, 'message'), once(child, 'exit')]);
   return child;
 }

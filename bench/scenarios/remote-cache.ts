@@ -1,4 +1,4 @@
-// What Bazel asks of a cache, of Cairn and of bazel-remote, each as it starts by default. Everything that is written is new.
+// Bazel's remote cache calls, against Cairn and bazel-remote with default settings. Every written blob is new.
 
 import { createHash, randomBytes } from 'node:crypto';
 import type { ClientHttp2Session } from 'node:http2';
@@ -39,22 +39,22 @@ interface Call {
   readonly messages: readonly Uint8Array[];
 }
 
-/** One row for each server. */
+/** A workload; it yields one row per server. */
 interface Work {
   readonly title: string;
   readonly about?: string;
   readonly unit: string;
-  /** What the calls of one run do, in the unit. */
+  /** Work per run, in `unit`. */
   readonly amount: number;
   readonly width: number;
-  /** Called before each run, outside the measured time. */
+  /** Called before each run; not timed. */
   calls(): readonly Call[];
-  /** Stores what the calls ask for. */
+  /** Setup calls that store the data which `calls` read. */
   readonly stored?: readonly Call[];
 }
 
 function makeBlob(size: number): Blob {
-  // Only the beginning is new: to make random bytes takes longer than to store them.
+  // Repeat a random prefix: generating random bytes is slower than storing them.
   const data = Buffer.alloc(size, randomBytes(Math.min(size, 4 * kib)));
   return { data, size, sha256: createHash('sha256').update(data).digest('hex') };
 }
@@ -156,12 +156,12 @@ export async function remoteCache(directory: string, work: Work): Promise<Scenar
   };
   const theirs = bazelRemote && (await subject('bazel-remote', bazelRemote.grpcUrl));
   const ours = await subject(`Cairn, ${byDefault}`, cairn.url);
-  const about = `${work.about === undefined ? '' : `${work.about}. `}The client is this process, ${work.width} at once.`;
+  const about = `${work.about === undefined ? '' : `${work.about}. `}The client is this process, ${work.width} in flight.`;
   return {
     title: `Remote cache: ${work.title}`,
     about,
     unit: work.unit,
-    yardstickCount: 1,
+    baselineCount: 1,
     missing: missingPrograms(['bazel-remote']),
     subjects: [...(theirs ? [theirs] : []), { ...ours, ...(theirs && { budget: 1 }) }],
     async close() {

@@ -1,5 +1,5 @@
-// Small files by name over the file API: many in one form, and each in a form of its own from 64 clients at once. The yardstick is
-// one synced file for each.
+// Small files through the file API: many per form, and one per form from 64 concurrent clients. The baseline writes and
+// syncs one file each.
 
 import { randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
@@ -12,14 +12,14 @@ import { writeSynced } from '../synced-file.js';
 const fileBytes = 4096;
 const clients = 64;
 const filesPerForm = 1000;
-const formsAtOnce = 4;
+const formsInFlight = 4;
 
 export async function smallFiles(directory: string, fileCount: number): Promise<Scenario> {
   const cairn = await openCairn(join(directory, 'served'), defaultThreads);
   const plain = join(directory, 'files');
   await mkdir(plain);
 
-  // New files for every run, with requests that are made before it.
+  // Each run gets new files, and its requests are encoded in advance.
   let files: (readonly [string, Uint8Array])[] = [];
   const prepare = async () => {
     const bytes = randomBytes(fileBytes * fileCount);
@@ -42,8 +42,9 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
       async run() {
         const client = await openConnections(cairn.url, width);
         await concurrently(width, requests.length, async (index) => {
-          const answer = await client.send(requests[index]!);
-          if (answer.includes('"failed":') && !answer.includes('"failed":0,')) throw new Error(`not stored: ${answer}`);
+          const response = await client.send(requests[index]!);
+          if (response.includes('"failed":') && !response.includes('"failed":0,'))
+            throw new Error(`not stored: ${response}`);
         }).finally(client.close);
         return fileCount;
       },
@@ -52,12 +53,12 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
 
   return {
     title: `Small files by name: ${fileBytes} bytes each, durable`,
-    about: `The client is this process, over HTTP/1.1; it makes its requests beforehand. The server runs as it does ${byDefault}. Each file has a name, a version and a list of its chunks when it is answered.`,
+    about: `The client is this process, over HTTP/1.1; it encodes its requests in advance. The server runs as ${byDefault}. Each file has a name, a version and a chunk list by the time it is acknowledged.`,
     unit: 'files',
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: [
       {
-        name: `one synced file each, with its directory, ${clients} at once`,
+        name: `one synced file each, with its directory, ${clients} in flight`,
         prepare,
         async run() {
           await concurrently(clients, fileCount, (index) => writeSynced(plain, ...files[index]!));
@@ -65,10 +66,10 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
         },
       },
       posting(
-        `POST /files/batch, ${filesPerForm} files a form, ${formsAtOnce} forms at once`,
+        `POST /files/batch, ${filesPerForm} files a form, ${formsInFlight} forms in flight`,
         '/api/v1/files/batch',
         filesPerForm,
-        formsAtOnce,
+        formsInFlight,
       ),
       posting(`POST /files, one file a form, ${clients} connections`, '/api/v1/files', 1, clients),
     ],

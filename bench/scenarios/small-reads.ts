@@ -1,5 +1,5 @@
-// Small blobs over gRPC, one call each: the lane, the general handler, bazel-remote's ByteStream, and a bare `node:http2` stream
-// that reads 4 KiB from a file and frames them.
+// Small gRPC downloads, one call each: the RPC fast path, the generic handler, bazel-remote's ByteStream, and a bare
+// `node:http2` server that reads and frames 4 KiB of a file.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -23,26 +23,26 @@ const blobBytes = 4096;
 const method = '/zako.v1.transport.Transport/Download';
 const theirName = 'bazel-remote, ByteStream.Read';
 
-/** The general handler gets a fifth of the calls, so that its runs do not take much longer than the others. */
+/** The generic handler gets a fifth of the calls, so that its runs take about as long as the others. */
 export async function smallDownloads(directory: string, calls: number): Promise<Scenario> {
   const bytes = randomBytes(blobBytes);
   const file = join(directory, 'blob');
   await writeFile(file, bytes);
   const bare = await spawnBareServer(file);
-  const lane = await openCairn(join(directory, 'lane'));
+  const fastPath = await openCairn(join(directory, 'fast-path'));
   const withWorkers = await openCairn(join(directory, 'by-default'), defaultThreads);
-  const stock = await openCairn(join(directory, 'stock'), '--no-lane');
+  const stock = await openCairn(join(directory, 'stock'), '--no-fast-path');
   const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
   const digest = digestBlob(bytes);
   const sha256 = createHash('sha256').update(bytes).digest('hex');
-  for (const { url } of [lane, withWorkers, stock]) await put(`${url}/blobs/${hashHex(digest.hash)}`, bytes);
+  for (const { url } of [fastPath, withWorkers, stock]) await put(`${url}/blobs/${hashHex(digest.hash)}`, bytes);
   if (bazelRemote) await put(`${bazelRemote.url}/cas/${sha256}`, bytes);
 
   const request = create(DownloadRequestSchema, { metadata: { digest: encodeDigest(digest) } });
-  const question = join(directory, 'question');
-  await writeFile(question, envelope(toBinary(DownloadRequestSchema, request)));
-  const theirQuestion = join(directory, 'their-question');
-  await writeFile(theirQuestion, readMessage({ sha256, size: blobBytes }));
+  const encodedRequest = join(directory, 'request');
+  await writeFile(encodedRequest, envelope(toBinary(DownloadRequestSchema, request)));
+  const theirRequest = join(directory, 'their-request');
+  await writeFile(theirRequest, readMessage({ sha256, size: blobBytes }));
   const calling = (name: string, server: ServerProcess, path: string, body: string, count = calls): Subject => ({
     name,
     server,
@@ -53,27 +53,27 @@ export async function smallDownloads(directory: string, calls: number): Promise<
     },
   });
   return {
-    title: 'Small downloads over gRPC: 4 KiB each, 64 at once',
-    about: `One blob again and again, from the page cache; 4 connections. ${grpcClient}.`,
+    title: 'Small downloads over gRPC: 4 KiB each, 64 in flight',
+    about: `Repeated reads of one blob, from the page cache; 4 connections. ${grpcClient}.`,
     unit: 'downloads',
-    yardstickCount: 1,
+    baselineCount: 1,
     missing: missingPrograms(['bazel-remote']),
     subjects: [
-      calling('bare node:http2, framed by hand', bare, method, question),
-      calling(stockName, stock, method, question, Math.ceil(calls / 5)),
+      calling('bare node:http2, framed by hand', bare, method, encodedRequest),
+      calling(stockName, stock, method, encodedRequest, Math.ceil(calls / 5)),
       {
-        ...calling('Download over gRPC, one thread', lane, method, question),
+        ...calling('Download over gRPC, one thread', fastPath, method, encodedRequest),
         budget: 0.7,
         atLeast: { [stockName]: 5 },
       },
       {
-        ...calling(`Download over gRPC, ${byDefault}`, withWorkers, method, question),
-        ...(bazelRemote && { atLeast: { [theirName]: 1 }, spares: { [theirName]: 1.5 } }),
+        ...calling(`Download over gRPC, ${byDefault}`, withWorkers, method, encodedRequest),
+        ...(bazelRemote && { atLeast: { [theirName]: 1 }, cpuAtLeast: { [theirName]: 1.5 } }),
       },
       ...(bazelRemote
-        ? [calling(theirName, { ...bazelRemote, url: bazelRemote.grpcUrl }, byteStreamRead, theirQuestion)]
+        ? [calling(theirName, { ...bazelRemote, url: bazelRemote.grpcUrl }, byteStreamRead, theirRequest)]
         : []),
     ],
-    close: () => closeAll([bare, lane, withWorkers, stock, bazelRemote]),
+    close: () => closeAll([bare, fastPath, withWorkers, stock, bazelRemote]),
   };
 }

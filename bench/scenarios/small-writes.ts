@@ -1,4 +1,4 @@
-// Durable writes of small blobs by 16 writers at once. The yardstick is one synced file for each.
+// Durable writes of small blobs from 16 concurrent writers. The baseline writes and syncs one file per blob.
 
 import { randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
@@ -26,13 +26,13 @@ export async function smallWrites(directory: string, blobCount: number): Promise
   const files = join(directory, 'files');
   await mkdir(files);
 
-  // New blobs for every run: writing what is there already costs nothing.
+  // Each run gets new blobs, since duplicates would cost nothing.
   let blobs: Uint8Array[] = [];
   const prepare = async () => {
     const bytes = randomBytes(blobBytes * blobCount);
     blobs = Array.from({ length: blobCount }, (_, i) => bytes.subarray(i * blobBytes, (i + 1) * blobBytes));
   };
-  // Requests are made before the run, since the client is not what is measured.
+  // Encode the requests in advance, so that the client is not measured.
   let requests: Uint8Array[][] = [];
   const prepareBatches = async () => {
     await prepare();
@@ -47,8 +47,8 @@ export async function smallWrites(directory: string, blobCount: number): Promise
 
   const writeFile = (index: number) => writeSynced(files, hashHex(hashBytes(blobs[index]!)), blobs[index]!);
   const writeBatch = async (index: number) => {
-    const answerBytes = await exchange(session, grpcHeaders('/cairn.v1.BlobService/BatchWrite'), requests[index]);
-    if (answerBytes !== answerBytesOfSuccess) throw new Error('a blob of a batch was not stored');
+    const responseBytes = await exchange(session, grpcHeaders('/cairn.v1.BlobService/BatchWrite'), requests[index]);
+    if (responseBytes !== successResponseBytes) throw new Error('a blob of a batch was not stored');
   };
   const uploadOne = async (index: number) => {
     await exchange(session, grpcHeaders('/zako.v1.transport.Transport/Upload'), requests[index]);
@@ -59,10 +59,10 @@ export async function smallWrites(directory: string, blobCount: number): Promise
   };
 
   return {
-    title: `Small blobs: durable writes of ${blobBytes} bytes, ${writers} at once`,
-    about: `The client is this process, over HTTP/2; it makes its requests beforehand. Every way answers when the blob is synced: Cairn's with its log's next sync, which others wait for, too.`,
+    title: `Small blobs: durable writes of ${blobBytes} bytes, ${writers} in flight`,
+    about: `The client is this process, over HTTP/2; it encodes its requests in advance. Every subject acknowledges a blob once it is synced; Cairn uses group commit on its log.`,
     unit: 'blobs',
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: [
       { name: 'one synced file for each blob, with its directory', prepare, run: times(blobCount, writeFile) },
       {
@@ -91,8 +91,8 @@ function batchWriteRequest(blobs: readonly Uint8Array[]): Uint8Array {
   return envelope(toBinary(BatchWriteRequestSchema, create(BatchWriteRequestSchema, { items })));
 }
 
-/** Length of the answer when every blob of a batch is new and stored. Any other outcome takes more bytes. */
-const answerBytesOfSuccess = envelope(
+/** The response length if every blob of a batch is new and stored. Any other outcome is longer. */
+const successResponseBytes = envelope(
   toBinary(
     BatchWriteResponseSchema,
     create(BatchWriteResponseSchema, {

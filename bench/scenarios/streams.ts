@@ -1,4 +1,4 @@
-// Live streams: what one publisher brings, and what reaches readers who follow meanwhile. The client is this process for both.
+// Live stream throughput for one publisher, and for readers that follow it. This process is both publisher and readers.
 
 import { randomBytes } from 'node:crypto';
 import { request } from 'node:http';
@@ -28,18 +28,18 @@ export async function liveStreams(directory: string, mebibytes: number): Promise
     new Promise<number>((resolve, reject) => {
       let received = 0;
       const reading = request(`${server.url}/streams/${key}`, { agent: false }).on('error', reject).end();
-      reading.on('response', (answer) => {
-        answer.on('data', (piece: Buffer) => {
+      reading.on('response', (response) => {
+        response.on('data', (piece: Buffer) => {
           received += piece.length;
         });
-        answer.on('end', () => resolve(received)).on('error', reject);
+        response.on('end', () => resolve(received)).on('error', reject);
       });
     });
   const withReaders = (count: number): Subject => ({
     name: `received by ${count} ${count === 1 ? 'reader' : 'readers'} over HTTP`,
     async run() {
       const key = `bench-${++runs}`;
-      // All together receive about as much, whatever their number.
+      // Keep the total received about the same for any number of readers.
       const amount = Math.max(1, Math.round(mebibytes / count));
       await streams.publish(key, none());
       const readers = Array.from({ length: count }, () => follow(key));
@@ -50,10 +50,10 @@ export async function liveStreams(directory: string, mebibytes: number): Promise
     },
   });
   return {
-    title: `Live streams: records of ${recordBytes / 1024} KiB, durable before anybody reads them`,
-    about: 'What readers receive is the sum for all of them.',
+    title: `Live streams: records of ${recordBytes / 1024} KiB, durable before they are read`,
+    about: 'Read throughput is summed over all readers.',
     unit: 'MiB',
-    yardstickCount: 1,
+    baselineCount: 1,
     subjects: [
       {
         name: 'published, without a reader',

@@ -1,8 +1,7 @@
-// A directory of small files into a store: the first time, and again when nothing has changed. The yardstick is the faster
-// of two tools that people use for it, where they are installed: restic (into a local repository) and casync (into a
-// local store, with its cache, and zstd, the fastest of its compressions). Both compress, which Cairn does not; Cairn sends
-// to a server process, and like restic, but not casync, has the bytes synced to the disk when it ends. Each sync finds
-// the files in the page cache. For each first sync Cairn's server is a new process, whose code is not compiled yet.
+// Syncs a directory of small files, first cold and then unchanged. The baseline is the faster of restic (local
+// repository) and casync (local store, with its cache and zstd, its fastest compression), if installed. Both compress;
+// Cairn does not, and sends to a server process. Cairn and restic fsync before they exit; casync does not. The files
+// are in the page cache. Each cold sync gets a new Cairn server with a cold JIT.
 
 import { execFile } from 'node:child_process';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -16,7 +15,7 @@ import { defaultThreads } from '../servers.js';
 const run = promisify(execFile);
 const filesPerDirectory = 100;
 
-/** Numbers from 0 up to below 1, the same ones every time: a linear congruential generator. */
+/** A seeded linear congruential generator of numbers in [0, 1). */
 function numbers(seed: number): () => number {
   let state = seed;
   return () => {
@@ -26,8 +25,8 @@ function numbers(seed: number): () => number {
 }
 
 /**
- * Files of 200 bytes to 8 KiB, each with words of its own: a few are frequent, most are rare, so that they compress to about a
- * third. Files with the same bytes would cost a tool nothing that compresses many of them together.
+ * Writes distinct text files of 200 bytes to 8 KiB. Word frequencies are skewed, so that they compress to about a
+ * third. Identical files would be free for a tool that compresses many files together.
  */
 export async function makeFiles(directory: string, count: number): Promise<void> {
   const random = numbers(1);
@@ -51,15 +50,15 @@ export async function makeFiles(directory: string, count: number): Promise<void>
   }
 }
 
-/** One way to bring the files into a store, and to make that store empty. */
-interface Way {
+/** A tool that syncs the files into a store, and can empty that store. */
+interface Tool {
   readonly name: string;
   empty(): Promise<void>;
   sync(): Promise<void>;
   close?(): Promise<void>;
 }
 
-function restic(directory: string, files: string): Way {
+function restic(directory: string, files: string): Tool {
   const repository = join(directory, 'restic');
   const env = {
     ...process.env,
@@ -79,7 +78,7 @@ function restic(directory: string, files: string): Way {
   };
 }
 
-function casync(directory: string, files: string): Way {
+function casync(directory: string, files: string): Tool {
   const store = join(directory, 'store.castr');
   const cache = join(directory, 'store.cache');
   return {
@@ -100,7 +99,7 @@ function casync(directory: string, files: string): Way {
   };
 }
 
-function cairnSync(directory: string, files: string): Way {
+function cairnSync(directory: string, files: string): Tool {
   const data = join(directory, 'cairn');
   const memory = join(directory, 'cairn-cache');
   let server: ServerProcess | undefined;
@@ -124,37 +123,37 @@ function cairnSync(directory: string, files: string): Way {
 export async function syncs(directory: string, count: number, again: boolean): Promise<Scenario> {
   const files = join(directory, 'files');
   await makeFiles(files, count);
-  const others: Way[] = [];
+  const others: Tool[] = [];
   if (findProgram('restic')) others.push(restic(directory, files));
   if (findProgram('casync')) others.push(casync(directory, files));
   const ours = cairnSync(directory, files);
-  const ways = [...others, ours];
+  const tools = [...others, ours];
   if (again) {
-    for (const way of ways) {
-      await way.empty();
-      await way.sync();
+    for (const tool of tools) {
+      await tool.empty();
+      await tool.sync();
     }
   }
-  const subjectOf = (way: Way): Subject => ({
-    name: way.name,
-    ...(way === ours && others.length > 0 ? { budget: 1 } : {}),
-    ...(again ? {} : { prepare: () => way.empty() }),
+  const subjectOf = (tool: Tool): Subject => ({
+    name: tool.name,
+    ...(tool === ours && others.length > 0 ? { budget: 1 } : {}),
+    ...(again ? {} : { prepare: () => tool.empty() }),
     async run() {
-      await way.sync();
+      await tool.sync();
       return count;
     },
   });
   return {
     title: `Sync of ${count.toLocaleString('en-US')} small files, ${again ? 'when nothing has changed' : 'the first time'}`,
     about:
-      "Cairn's server is started as it is by default. Each tool is a process of its own for each sync, and finds the files in the page cache. restic and Cairn sync what they write, casync does not; restic and casync compress.",
+      "Cairn's server runs with default settings. Each tool starts a new process for each sync, and finds the files in the page cache. restic and Cairn sync what they write, casync does not; restic and casync compress.",
     unit: 'files',
     missing: missingPrograms(['restic', 'casync']),
-    subjects: ways.map(subjectOf),
-    yardstickCount: Math.max(1, others.length),
-    yardstick: 'fastest',
+    subjects: tools.map(subjectOf),
+    baselineCount: Math.max(1, others.length),
+    baseline: 'fastest',
     close: async () => {
-      for (const way of ways) await way.close?.();
+      for (const tool of tools) await tool.close?.();
     },
   };
 }

@@ -1,4 +1,4 @@
-// The bench still runs. How fast it is says nothing here.
+// Smoke test of the benchmarks. It does not check performance.
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -24,14 +24,14 @@ it('runs every scenario to its end', async () => {
     'Small',
     'Small',
     'Ranges',
-    'Waiting',
-    'Proven',
-    'Proven',
-    'Proven',
+    'Latency',
+    'Verified',
+    'Verified',
+    'Verified',
     'Negotiate',
     'Find',
     'Many',
-    'Collection',
+    'Garbage',
     ...Array(9).fill('Remote'),
     'Build',
     ...Array(6).fill('Bucket'),
@@ -50,7 +50,7 @@ it('runs every scenario to its end', async () => {
     ...Array(5).fill('Metadata'),
     'Elections',
     'Placement',
-    'Copies',
+    'Replication',
     'Idle',
     'Workers',
     'Memory',

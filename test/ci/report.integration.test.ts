@@ -76,7 +76,7 @@ it('fails a synchronous loop, and prints its seed', async () => {
   expect(stderr).toContain('\ntest/a.test.ts | spins | 2\n');
 });
 
-it('finds no report where vitest has left none, or a part of one', () =>
+it('treats a missing or truncated report as no report', () =>
   withDirectory(async (root) => {
     const path = join(root, 'report.json');
     expect(readReport(path, root)).toBeUndefined();

@@ -1,5 +1,4 @@
-// What the parts of the blob store suite share: how a store is opened, which differences it declares, and sources that
-// behave badly on purpose.
+// Shared helpers of the blob store suite: opening a store, its declared capabilities, and misbehaving sources.
 
 import { expect, it } from 'vitest';
 import type { BlobHandle, BlobStore, Durability } from '../../src/base/blob-store.js';
@@ -10,29 +9,29 @@ import { seededRandom } from '../support/random.js';
 
 export interface OpenedStore {
   readonly store: BlobStore;
-  /** Closes the store and opens what it left behind again. The store given before is not used after it. */
+  /** Closes the store and reopens its data. The previous store must not be used afterwards. */
   reopen?(): Promise<BlobStore>;
-  /** Closes the newest store, which may be closed already, and clears away all it kept. */
+  /** Closes the latest store, which may already be closed, and deletes its data. */
   close(): Promise<void>;
 }
 
-/** How implementations may differ. Everything not named here is the same for all. */
+/** The ways in which implementations may differ. All other behaviour must be identical. */
 export interface StoreSupports {
-  /** What an answered write is said to be. */
+  /** The durability that an acknowledged write reports. */
   readonly durability: Durability;
   /** A blob larger than `packedBlobBytesMax` has a file of its own, which `localPath` names. */
   readonly localPath: boolean;
-  /** A writer that said which digest it brings, and stalls, is answered when another commits that digest. */
+  /** A stalled write with an expected digest completes when another writer commits that digest. */
   readonly answersOvertaken: boolean;
-  /** Of several writers of one digest at once, all but the one that committed learn `existed`. */
+  /** Of concurrent writers of one digest, all but the one that committed get `existed`. */
   readonly existedInRaces: boolean;
-  /** A write that was answered with `canceled` does not commit afterwards, as it may behind a network. */
+  /** A write that failed with `canceled` never commits afterwards. Over a network it might. */
   readonly cancelIsFinal: boolean;
-  /** A handle reads on after the blob was deleted. */
+  /** An open handle stays readable after its blob is deleted. */
   readonly readsAfterDelete: boolean;
-  /** An error that a source throws comes out itself; otherwise as the cause of a `CairnError`, unless it is one. */
+  /** A source's error is rethrown as is. Otherwise it becomes the cause of a `CairnError`, unless it is one. */
   readonly sourceErrorsAsTheyAre: boolean;
-  /** `usage` counts exactly; otherwise it is not asked. */
+  /** `usage` is exact. Otherwise it is not tested. */
   readonly usage: boolean;
 }
 
@@ -42,7 +41,10 @@ export interface StoreUnderTest extends StoreSupports {
   readonly emptied: EmptiedStore;
 }
 
-/** One test over an empty store: that of the test before, emptied, unless that test closed it or failed. */
+/**
+ * Declares a test on an empty store. The previous test's store is emptied and reused, unless that test closed it or
+ * failed.
+ */
 export function itOn(subject: StoreUnderTest, name: string, body: (opened: OpenedStore) => Promise<void>): void {
   it(name, async () => {
     const opened = await subject.emptied.take();
@@ -82,7 +84,7 @@ export class EmptiedStore {
   }
 }
 
-/** Over a store of its own. */
+/** Runs on a dedicated store. */
 export async function onStore(subject: StoreUnderTest, body: (opened: OpenedStore) => Promise<void>): Promise<void> {
   const opened = await subject.open();
   try {
@@ -94,7 +96,7 @@ export async function onStore(subject: StoreUnderTest, body: (opened: OpenedStor
 
 const blobs = new Map<string, Uint8Array>();
 
-/** The same bytes for the same size and salt, unlike those of any other. A fresh copy each time. */
+/** Deterministic bytes, unique to the size and salt. Returns a fresh copy each time. */
 export function blobOf(size: number, salt = 0): Uint8Array {
   const key = `${size}/${salt}`;
   let bytes = blobs.get(key);
@@ -107,7 +109,7 @@ export function blobOf(size: number, salt = 0): Uint8Array {
 
 const kib = 1024;
 
-/** Sizes at which something changes in one store or another. */
+/** Sizes at the thresholds of the various stores. */
 export const edgeSizes = [
   ...new Set([
     0,
@@ -137,7 +139,10 @@ export const edgeSizes = [
 
 export const largeSize = 3 * limits.readBytesMax + 12_345;
 
-/** Equality of large arrays without a difference of a million lines. This and what follows compare first: `expect` takes longer. */
+/**
+ * Asserts that large arrays are equal, without a huge diff. This and the helpers below compare first, since `expect` is
+ * slow.
+ */
 export function expectSameBytes(actual: Uint8Array, want: Uint8Array): void {
   if (Buffer.compare(actual, want) === 0) return;
   expect(actual.length).toBe(want.length);
@@ -187,7 +192,7 @@ export async function expectBlob(store: BlobStore, digest: Digest, want: Uint8Ar
   }
 }
 
-/** Nothing of the blob is there to be seen, by any question. */
+/** Asserts that no operation can see the blob. */
 export async function expectAbsent(store: BlobStore, ...digests: Digest[]): Promise<void> {
   const hashes = digests.map(({ hash }) => hash);
   expect(await store.stat(hashes)).toEqual(hashes.map(() => undefined));
@@ -213,8 +218,8 @@ export async function* piecesOf(pieces: Iterable<Uint8Array>): AsyncGenerator<Ui
 }
 
 /**
- * Pieces in one buffer that is overwritten as soon as the next piece is asked for. As files give them, it can be a
- * `Buffer`, whose `slice` makes no copy.
+ * Yields pieces in one buffer that is overwritten on the next read. It can be a `Buffer`, as from a file, whose `slice`
+ * does not copy.
  */
 export async function* reusedBuffer(
   bytes: Uint8Array,
@@ -231,7 +236,7 @@ export async function* reusedBuffer(
   }
 }
 
-/** What a source threw is what its write fails with. */
+/** Asserts that a write failed with its source's error. */
 export async function expectSourceError(
   { sourceErrorsAsTheyAre }: StoreSupports,
   write: Promise<unknown>,
@@ -253,13 +258,13 @@ export async function* failingSource(pieces: Iterable<Uint8Array>, error: Error)
 
 export interface StalledSource {
   readonly source: AsyncIterable<Uint8Array>;
-  /** Resolves when the store waits for what does not come. */
+  /** Resolves once the store is waiting on the stalled source. */
   readonly stalled: Promise<void>;
-  /** Lets the source go on to the rest of its pieces. */
+  /** Lets the source yield its remaining pieces. */
   release(): void;
 }
 
-/** Some pieces, then a silence that only `release` ends, then the rest. */
+/** Yields some pieces, stalls until `release`, then yields the rest. */
 export function stalledSource(first: readonly Uint8Array[], rest: readonly Uint8Array[] = []): StalledSource {
   let reached = () => {};
   let release = () => {};

@@ -1,4 +1,4 @@
-// Deleting, closing and coming back.
+// Deleting, closing and reopening.
 
 import { expect } from 'vitest';
 import { emptyDigest } from '../../src/base/digest.js';
@@ -28,7 +28,7 @@ export function lifecycleTests(subject: StoreUnderTest): void {
 }
 
 function deleteTests(subject: StoreUnderTest): void {
-  itOn(subject, 'deletes at once, in the order asked', async ({ store }) => {
+  itOn(subject, 'deletes immediately, with results in request order', async ({ store }) => {
     for (const size of [10, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 500_000]) {
       const [gone, kept] = [blobOf(size), blobOf(size, 1)];
       await store.write(gone);
@@ -47,8 +47,8 @@ function deleteTests(subject: StoreUnderTest): void {
     for (let i = 0; i < 10; i++) digests.push((await store.write(blobOf(50 + i))).digest);
     const padding = Array(limits.batchItemsCountMax).fill(digestBlob(blobOf(9)).hash);
     const asked = [...digests.slice(0, 5).map(({ hash }) => hash), ...padding, digests[7]!.hash];
-    const answers = await store.delete(asked);
-    expect(answers).toEqual(asked.map((_, i) => i < 5 || i === asked.length - 1));
+    const results = await store.delete(asked);
+    expect(results).toEqual(asked.map((_, i) => i < 5 || i === asked.length - 1));
     expect(await listAll(store)).toHaveLength(4);
   });
 
@@ -57,7 +57,7 @@ function deleteTests(subject: StoreUnderTest): void {
     await expectBlob(store, emptyDigest, new Uint8Array(0));
   });
 
-  itOn(subject, 'takes a deleted blob again', async ({ store }) => {
+  itOn(subject, 'stores a deleted blob again', async ({ store }) => {
     for (const size of [10, limits.packedBlobBytesMax + 1]) {
       const bytes = blobOf(size);
       const digest = digestBlob(bytes);
@@ -71,16 +71,16 @@ function deleteTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'answers one deletion of many at once', async ({ store }) => {
+  itOn(subject, 'reports success for only one of several concurrent deletes', async ({ store }) => {
     for (const size of [10, 100_000]) {
       const { digest } = await store.write(blobOf(size));
-      const answers = await Promise.all(Array.from({ length: 8 }, () => store.delete([digest.hash])));
-      expect(answers.flat().filter(Boolean)).toHaveLength(1);
+      const results = await Promise.all(Array.from({ length: 8 }, () => store.delete([digest.hash])));
+      expect(results.flat().filter(Boolean)).toHaveLength(1);
       await expectAbsent(store, digest);
     }
   });
 
-  itOn(subject, 'stays in order when one blob is written and deleted at once', async ({ store }) => {
+  itOn(subject, 'stays consistent under concurrent writes and deletes of one blob', async ({ store }) => {
     for (const size of [1000, 100_000]) {
       const bytes = blobOf(size);
       const { digest } = await store.write(bytes);
@@ -96,7 +96,7 @@ function deleteTests(subject: StoreUnderTest): void {
   });
 
   if (!subject.readsAfterDelete) return;
-  itOn(subject, 'reads on from an open handle, also when the blob is written again', async ({ store }) => {
+  itOn(subject, 'keeps an open handle readable, even if the blob is written again', async ({ store }) => {
     for (const size of [10, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, largeSize]) {
       const bytes = blobOf(size);
       const { digest } = await store.write(bytes);
@@ -116,7 +116,7 @@ function deleteTests(subject: StoreUnderTest): void {
 }
 
 function closeTests(subject: StoreUnderTest): void {
-  itOn(subject, 'answers unavailable once closed', async ({ store }) => {
+  itOn(subject, 'fails with unavailable once closed', async ({ store }) => {
     const { digest } = await store.write(blobOf(10));
     await store.close();
     const calls = [
@@ -133,7 +133,7 @@ function closeTests(subject: StoreUnderTest): void {
     expect(await Promise.all(calls.map(codeOf))).toEqual(calls.map(() => 'unavailable'));
   });
 
-  itOn(subject, 'waits for writes under way when it closes', async (opened) => {
+  itOn(subject, 'waits for writes in flight when it closes', async (opened) => {
     const { store } = opened;
     for (const [i, size] of [1000, 200_000].entries()) {
       const current = i === 0 ? store : await opened.reopen?.();
@@ -154,7 +154,7 @@ function closeTests(subject: StoreUnderTest): void {
 }
 
 function reopenTests(subject: StoreUnderTest): void {
-  itOn(subject, 'keeps everything, and only that, when closed and opened again', async (opened) => {
+  itOn(subject, 'has exactly the same contents after reopening', async (opened) => {
     if (opened.reopen === undefined) return;
     const sizes = [...edgeSizes.filter((size) => size > 0), largeSize];
     let { store } = opened;

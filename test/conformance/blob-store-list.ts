@@ -1,4 +1,4 @@
-// Questions about many blobs: stat, list and usage.
+// Queries over many blobs: stat, list and usage.
 
 import { expect } from 'vitest';
 import { type BlobHash, emptyDigest, hashHex, toHash } from '../../src/base/digest.js';
@@ -10,7 +10,7 @@ const lowest = toHash(new Uint8Array(32));
 const highest = toHash(new Uint8Array(32).fill(0xff));
 
 export function listTests(subject: StoreUnderTest): void {
-  itOn(subject, 'stats in the order asked, each time asked', async ({ store }) => {
+  itOn(subject, 'stats in request order, including duplicates', async ({ store }) => {
     const [a, b] = [digestBlob(blobOf(10)), digestBlob(blobOf(100_000))];
     const absent = digestBlob(blobOf(11));
     await store.write(blobOf(10));
@@ -30,7 +30,7 @@ export function listTests(subject: StoreUnderTest): void {
     expect(stats.map((stat) => stat?.size)).toEqual(hashes.map((hash) => (hash === digest.hash ? 10 : undefined)));
   });
 
-  itOn(subject, 'knows no hash that differs in one bit', async ({ store }) => {
+  itOn(subject, 'does not match a hash that differs in one bit', async ({ store }) => {
     const { digest } = await store.write(blobOf(10));
     const near = Array.from({ length: 256 }, (_, bit) => {
       const hash = digest.hash.slice();
@@ -50,7 +50,7 @@ export function listTests(subject: StoreUnderTest): void {
     expect(await store.list({ limit: 10 })).toEqual([]);
   });
 
-  itOn(subject, 'lists in order of hash, from any place, up to the limit', async ({ store }) => {
+  itOn(subject, 'lists in hash order, from any position, up to the limit', async ({ store }) => {
     const digests = Array.from({ length: 60 }, (_, i) => digestBlob(blobOf(20 + i)));
     await Promise.all(digests.map((_, i) => store.write(blobOf(20 + i))));
     const sorted = [...digests].sort((a, b) => Buffer.compare(a.hash, b.hash));
@@ -71,7 +71,7 @@ export function listTests(subject: StoreUnderTest): void {
     expect(await list(2, toHash(between))).toEqual(want.slice(first, first + 2));
   });
 
-  itOn(subject, 'lists each blob once while others come and go', async ({ store }) => {
+  itOn(subject, 'lists each blob once during concurrent writes and deletes', async ({ store }) => {
     const kept = Array.from({ length: 50 }, (_, i) => digestBlob(blobOf(30 + i, 1)));
     await Promise.all(kept.map((_, i) => store.write(blobOf(30 + i, 1))));
     let paging = true;

@@ -50,7 +50,7 @@ export function modelTests(subject: StoreUnderTest): void {
     onStore(subject, (opened) => new ModelRun(subject, opened.store, random).run(150, opened.reopen?.bind(opened))),
   );
 
-  itRandom('leave a store that agrees with itself, many at once', 1, (random) =>
+  itRandom('leave the store consistent when run concurrently', 1, (random) =>
     onStore(subject, async (opened) => {
       const samples = samplesOf(random).slice(0, 12);
       let { store } = opened;
@@ -64,7 +64,7 @@ export function modelTests(subject: StoreUnderTest): void {
   );
 }
 
-/** One operation whose answer depends on what runs beside it, so only what holds in any order is checked. */
+/** One operation that races with others, so only order-independent properties are checked. */
 async function disturb(
   subject: StoreUnderTest,
   store: BlobStore,
@@ -172,7 +172,7 @@ class ModelRun {
     if (!existed) this.#model.set(hex, { ...sample, collectable });
   }
 
-  /** Wrong bytes for a blob that is not there, or a source that breaks: no trace either way. */
+  /** Writes wrong bytes for an absent blob, or from a failing source. Neither may leave a trace. */
   async #writeBadly(sample: Sample): Promise<void> {
     const damaged = sample.bytes.slice();
     damaged[this.random.below(damaged.length)]! ^= 1;
@@ -216,7 +216,7 @@ class ModelRun {
     await handle.close();
   }
 
-  /** Keeps a handle open over what comes next, deletions too where the store can. */
+  /** Keeps a handle open across later operations, including deletes if the store supports that. */
   async #hold(sample: Sample, hex: string): Promise<void> {
     if (!this.subject.readsAfterDelete || !this.#model.has(hex)) return;
     this.#held.push({ handle: await openBlob(this.#store, sample.digest.hash), bytes: sample.bytes });

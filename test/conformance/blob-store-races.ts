@@ -1,5 +1,4 @@
-// Several writers at once, above all of one and the same blob: the first to commit wins, and nobody waits for a writer
-// that stalls.
+// Concurrent writers, mostly of the same blob: the first commit wins, and a stalled writer blocks no other.
 
 import { expect } from 'vitest';
 import { limits } from '../../src/base/limits.js';
@@ -22,7 +21,7 @@ import {
 const sizes = [1000, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 700_000];
 
 export function raceTests(subject: StoreUnderTest): void {
-  itOn(subject, 'keeps different blobs written at once', async ({ store }) => {
+  itOn(subject, 'stores different blobs written concurrently', async ({ store }) => {
     const blobs = Array.from({ length: 60 }, (_, i) => blobOf(i % 4 === 0 ? 70_000 + i : 50 + i, 3));
     const results = await Promise.all(
       blobs.map((blob, i) => store.write(i % 2 === 0 ? blob : piecesOf([blob.subarray(0, 20), blob.subarray(20)]))),
@@ -35,7 +34,7 @@ export function raceTests(subject: StoreUnderTest): void {
     expect((await listAll(store)).length).toBe(blobs.length);
   });
 
-  itOn(subject, 'keeps one blob that many write at once', async ({ store }) => {
+  itOn(subject, 'stores one blob that many write concurrently', async ({ store }) => {
     for (const size of sizes) {
       const bytes = blobOf(size);
       const digest = digestBlob(bytes);
@@ -48,7 +47,7 @@ export function raceTests(subject: StoreUnderTest): void {
       const results = await Promise.all(writes);
       for (const result of results) expectSameDigest(result.digest, digest);
       const first = results.filter(({ existed }) => !existed).length;
-      if (subject.existedInRaces) expect(first, 'writers told they were first').toBe(1);
+      if (subject.existedInRaces) expect(first, 'writers that created the blob').toBe(1);
       else expect(first).toBeGreaterThanOrEqual(1);
       await expectBlob(store, digest, bytes);
       if (subject.usage) expect(await store.usage()).toEqual({ blobs: 1, bytes: size });
@@ -86,7 +85,7 @@ export function raceTests(subject: StoreUnderTest): void {
       }
     });
 
-    itOn(subject, `tells a writer that goes on late that the blob exists (${how})`, async ({ store }) => {
+    itOn(subject, `reports to a writer that resumes late that the blob exists (${how})`, async ({ store }) => {
       for (const size of sizes) {
         const bytes = blobOf(size);
         const digest = digestBlob(bytes);
@@ -106,7 +105,7 @@ export function raceTests(subject: StoreUnderTest): void {
       }
     });
 
-    itOn(subject, `commits the one that is whole, whatever happens to the others (${how})`, async ({ store }) => {
+    itOn(subject, `commits the complete write, whatever happens to the others (${how})`, async ({ store }) => {
       for (const size of sizes) {
         const bytes = blobOf(size);
         const digest = digestBlob(bytes);
@@ -131,7 +130,7 @@ export function raceTests(subject: StoreUnderTest): void {
     });
   }
 
-  itOn(subject, 'holds many stalled writers while others work', async ({ store }) => {
+  itOn(subject, 'serves other writers while many are stalled', async ({ store }) => {
     const stalled = Array.from({ length: 40 }, (_, i) => {
       const bytes = blobOf(100_000 + i);
       const controller = new AbortController();

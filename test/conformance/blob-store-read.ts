@@ -1,4 +1,4 @@
-// Reading: every class of range against the bytes themselves, many handles at once, and what a reader may do to its buffer.
+// Reads: every class of range, concurrent handles, and ownership of the returned buffers.
 
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
@@ -18,7 +18,7 @@ import {
   type StoreUnderTest,
 } from './blob-store-kit.js';
 
-/** Starts and ends near every edge of a blob of this size; only ranges that one read may ask for. */
+/** Ranges that start and end near every boundary of a blob of this size, within the limit of one read. */
 function rangesOf(size: number): [number, number][] {
   const block = limits.blockBytes;
   const edges = [0, 1, block - 1, block, block + 1, 2 * block, size >> 1, size - block, size - 1, size];
@@ -34,7 +34,7 @@ async function expectRange(handle: BlobHandle, whole: Uint8Array, start: number,
 }
 
 export function readTests(subject: StoreUnderTest): void {
-  itOn(subject, 'answers undefined for a blob that is not there', async ({ store }) => {
+  itOn(subject, 'returns undefined for an absent blob', async ({ store }) => {
     expect(await store.open(digestBlob(blobOf(10)).hash)).toBeUndefined();
   });
 
@@ -60,7 +60,7 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'reads random ranges, many at once', async ({ store }) => {
+  itOn(subject, 'reads random ranges concurrently', async ({ store }) => {
     const random = seededRandom(11);
     for (const size of [50_000, largeSize]) {
       const whole = blobOf(size);
@@ -78,7 +78,7 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'gives each reader bytes of its own', async ({ store }) => {
+  itOn(subject, 'gives each reader its own buffer', async ({ store }) => {
     for (const size of [100, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1]) {
       const whole = blobOf(size);
       const { digest } = await store.write(whole);
@@ -94,11 +94,11 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'reads small blobs at once, or leaves them to a handle', async ({ store }) => {
+  itOn(subject, 'reads small blobs synchronously, or defers to a handle', async ({ store }) => {
     for (const size of [0, 1, 4096, limits.packedBlobBytesMax]) {
       const whole = blobOf(size);
       const { digest } = await store.write(whole);
-      // What lies around the blob may have to be opened first.
+      // The file that contains the blob may have to be opened first.
       await expectBlob(store, digest, whole);
       const target = new Uint8Array(size + 1);
       const length = store.readNow?.(digest.hash, target);
@@ -110,7 +110,7 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'keeps two handles of a blob apart', async ({ store }) => {
+  itOn(subject, 'keeps two handles of a blob independent', async ({ store }) => {
     for (const size of [100, 200_000]) {
       const whole = blobOf(size);
       const { digest } = await store.write(whole);
@@ -124,7 +124,7 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'reads many blobs at once', async ({ store }) => {
+  itOn(subject, 'reads many blobs concurrently', async ({ store }) => {
     const blobs = Array.from({ length: 40 }, (_, i) => blobOf(2000 + 5000 * i));
     await Promise.all(blobs.map((blob) => store.write(blob)));
     await Promise.all(blobs.map((blob) => expectBlob(store, digestBlob(blob), blob)));
@@ -140,7 +140,7 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'rejects reads that only a wrong program makes', async ({ store }) => {
+  itOn(subject, 'rejects reads that are programming errors', async ({ store }) => {
     const size = limits.readBytesMax + 10;
     const { digest } = await store.write(blobOf(size));
     const handle = await openBlob(store, digest.hash);
@@ -152,7 +152,7 @@ export function readTests(subject: StoreUnderTest): void {
     await expect(handle.read({ start: 0, end: 1 })).rejects.toThrow();
   });
 
-  itOn(subject, 'names the file of a blob that has one of its own', async ({ store }) => {
+  itOn(subject, 'exposes the path of a blob that has its own file', async ({ store }) => {
     for (const size of [0, 10, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 500_000]) {
       const bytes = blobOf(size);
       const { digest } = await store.write(bytes);

@@ -1,4 +1,4 @@
-// Writing many blobs at hand in one call: each fares as if it had been written alone.
+// Batch writes of in-memory blobs: each has the same outcome as if written alone.
 
 import { expect } from 'vitest';
 import type { BlobStore, NamedBlob } from '../../src/base/blob-store.js';
@@ -23,30 +23,30 @@ function named(size: number, salt = 0): NamedBlob {
   return { digest: digestBlob(bytes), bytes };
 }
 
-/** What became of each: 'new', 'existed', or the code of its error. */
+/** The outcome for each blob: 'new', 'existed', or its error code. */
 async function fates(store: BlobStore, blobs: readonly NamedBlob[], signal?: AbortSignal): Promise<string[]> {
-  const answers = await store.writeMany(blobs, { signal });
-  return answers.map((answer) => (answer instanceof Error ? errorCode(answer) : answer.existed ? 'existed' : 'new'));
+  const results = await store.writeMany(blobs, { signal });
+  return results.map((result) => (result instanceof Error ? errorCode(result) : result.existed ? 'existed' : 'new'));
 }
 
 export function writeManyTests(subject: StoreUnderTest): void {
-  itOn(subject, 'keeps blobs of all sizes, and answers in order', async ({ store }) => {
+  itOn(subject, 'stores blobs of all sizes, with results in order', async ({ store }) => {
     const sizes = [1, 0, 1000, large, 1024, 2048, limits.coalescedPayloadBytesMax, limits.coalescedPayloadBytesMax + 1];
     const blobs = [...sizes, limits.packedBlobBytesMax, 300_000, 31].map((size) => named(size));
-    const answers = await store.writeMany(blobs);
-    expect(answers).toHaveLength(blobs.length);
+    const results = await store.writeMany(blobs);
+    expect(results).toHaveLength(blobs.length);
     for (const [i, { digest, bytes }] of blobs.entries()) {
-      const answer = answers[i]!;
-      if (answer instanceof Error) throw answer;
-      expectSameDigest(answer.digest, digest);
-      expect(answer).toMatchObject({ existed: digest.size === 0, durability: subject.durability });
+      const result = results[i]!;
+      if (result instanceof Error) throw result;
+      expectSameDigest(result.digest, digest);
+      expect(result).toMatchObject({ existed: digest.size === 0, durability: subject.durability });
       await expectBlob(store, digest, bytes);
     }
     expect(await fates(store, blobs)).toEqual(blobs.map(() => 'existed'));
     expect(await store.writeMany([])).toEqual([]);
   });
 
-  itOn(subject, 'keeps more blobs than fit into one step', async ({ store }) => {
+  itOn(subject, 'stores more blobs than fit into one step', async ({ store }) => {
     const count = 2 * limits.writeSliceCountMax + 10;
     const blobs = Array.from({ length: count }, (_, i) => named(50 + (i % 7), i));
     expect(await fates(store, blobs)).toEqual(blobs.map(() => 'new'));
@@ -58,7 +58,7 @@ export function writeManyTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'refuses those that are not what they are called, and no others', async ({ store }) => {
+  itOn(subject, 'rejects only the blobs that do not match their digests', async ({ store }) => {
     const good = [named(1000), named(large), named(70)];
     const other = named(999);
     const wrong: NamedBlob[] = [
@@ -76,7 +76,7 @@ export function writeManyTests(subject: StoreUnderTest): void {
     expect(await fates(store, [other])).toEqual(['new']);
   });
 
-  itOn(subject, 'commits each of equal blobs once', async ({ store }) => {
+  itOn(subject, 'commits duplicate blobs once', async ({ store }) => {
     for (const size of [1000, large]) {
       const blob = named(size);
       const found = await fates(store, [blob, named(20, size), blob, blob]);
@@ -89,7 +89,7 @@ export function writeManyTests(subject: StoreUnderTest): void {
     if (subject.usage) expect(await store.usage()).toEqual({ blobs: 4, bytes: 1000 + large + 40 });
   });
 
-  itOn(subject, 'shares blobs with other writers at the same time', async ({ store }) => {
+  itOn(subject, 'deduplicates against concurrent writers', async ({ store }) => {
     const blobs = Array.from({ length: 40 }, (_, i) => named(i % 10 === 0 ? large + i : 100 + i));
     const singles = blobs.map(async ({ digest, bytes }) => {
       const { existed } = await store.write(bytes, { expect: digest });
@@ -101,7 +101,7 @@ export function writeManyTests(subject: StoreUnderTest): void {
       const found = [there[i], back[blobs.length - 1 - i], alone[i]];
       expect(found.every((fate) => fate === 'new' || fate === 'existed')).toBe(true);
       const first = found.filter((fate) => fate === 'new').length;
-      if (subject.existedInRaces) expect(first, `writers of ${digest.size} bytes told they were first`).toBe(1);
+      if (subject.existedInRaces) expect(first, `writers that created the blob of ${digest.size} bytes`).toBe(1);
       else expect(first).toBeGreaterThanOrEqual(1);
       await expectBlob(store, digest, bytes);
     }
@@ -123,13 +123,13 @@ export function writeManyTests(subject: StoreUnderTest): void {
     for (const { digest } of blobs) await expectBlob(store, digest, blobOf(digest.size));
   });
 
-  itOn(subject, 'answers with canceled, and leaves nothing, when it was canceled before', async ({ store }) => {
+  itOn(subject, 'fails with canceled and stores nothing if already canceled', async ({ store }) => {
     const blobs = [named(500), named(large)];
     expect(await fates(store, blobs, AbortSignal.abort())).toEqual(['canceled', 'canceled']);
     await expectAbsent(store, ...blobs.map(({ digest }) => digest));
   });
 
-  itOn(subject, 'ends before the store is closed, and does not begin after', async ({ store, reopen }) => {
+  itOn(subject, 'finishes before the store closes, and does not start afterwards', async ({ store, reopen }) => {
     const blobs = Array.from({ length: limits.writeSliceCountMax + 20 }, (_, i) => named(64, i));
     const writing = fates(store, blobs);
     await store.close();

@@ -1,4 +1,4 @@
-// Writing one blob: every size, every kind of source, everything that must leave nothing behind.
+// Writing one blob: every size, every kind of source, and the failures that must store nothing.
 
 import { expect } from 'vitest';
 import type { BlobSource, BlobStore } from '../../src/base/blob-store.js';
@@ -32,7 +32,7 @@ export function writeTests(subject: StoreUnderTest): void {
 }
 
 function sizeTests(subject: StoreUnderTest): void {
-  itOn(subject, 'keeps blobs of every size, given as one array', async ({ store }) => {
+  itOn(subject, 'stores blobs of every size from one array', async ({ store }) => {
     for (const size of [...edgeSizes, largeSize]) {
       const bytes = blobOf(size);
       const result = await store.write(bytes);
@@ -43,7 +43,7 @@ function sizeTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'keeps blobs of every size, given in pieces and announced', async ({ store }) => {
+  itOn(subject, 'stores blobs of every size from pieces, with an expected digest', async ({ store }) => {
     const random = seededRandom(7);
     for (const size of [...edgeSizes, largeSize]) {
       const bytes = blobOf(size);
@@ -70,14 +70,14 @@ function sizeTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'refuses a blob that is to be on more nodes than keep one', async ({ store }) => {
+  itOn(subject, 'rejects a write that requires more replicas than the replication factor', async ({ store }) => {
     const bytes = blobOf(7);
     const digest = digestBlob(bytes);
     const copiesMin = 9;
     expect(await codeOf(store.write(bytes, { copiesMin }))).toBe('failed_precondition');
     expect(await codeOf(store.write(piecesOf([bytes]), { copiesMin }))).toBe('failed_precondition');
-    const many = store.writeMany([{ digest, bytes }], { copiesMin }).then(([answer]) => {
-      if (answer instanceof CairnError) throw answer;
+    const many = store.writeMany([{ digest, bytes }], { copiesMin }).then(([result]) => {
+      if (result instanceof CairnError) throw result;
     });
     expect(await codeOf(many)).toBe('failed_precondition');
     await expectAbsent(store, digest);
@@ -101,7 +101,7 @@ function sourceTests(subject: StoreUnderTest): void {
       const how = `${size} bytes, ${announced ? 'announced' : 'not announced'}`;
       const optionsFor = (digest: Digest) => (announced ? { expect: digest } : {});
 
-      itOn(subject, `takes any split of a source (${how})`, async ({ store }) => {
+      itOn(subject, `accepts any split of a source (${how})`, async ({ store }) => {
         const nothing = new Uint8Array(0);
         const bytes = blobOf(size);
         const digest = digestBlob(bytes);
@@ -122,7 +122,7 @@ function sourceTests(subject: StoreUnderTest): void {
         }
       });
 
-      itOn(subject, `keeps no piece of a source that uses one buffer again and again (${how})`, async ({ store }) => {
+      itOn(subject, `copies the pieces of a source that reuses its buffer (${how})`, async ({ store }) => {
         const bytes = blobOf(size);
         const digest = digestBlob(bytes);
         for (const pieceBytes of [97, 4096, 70_000]) {
@@ -147,7 +147,7 @@ function sourceTests(subject: StoreUnderTest): void {
     }
   }
 
-  itOn(subject, 'takes a view into a larger buffer', async ({ store }) => {
+  itOn(subject, 'accepts a view into a larger buffer', async ({ store }) => {
     const buffer = blobOf(200_000);
     const view = buffer.subarray(777, 100_777);
     const { digest } = await store.write(view);
@@ -160,7 +160,7 @@ function sourceTests(subject: StoreUnderTest): void {
 function expectTests(subject: StoreUnderTest): void {
   const sizes = [1, 1000, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, largeSize];
 
-  itOn(subject, 'refuses bytes other than announced, and leaves nothing', async ({ store }) => {
+  itOn(subject, 'rejects bytes that do not match the expected digest, and stores nothing', async ({ store }) => {
     for (const size of sizes) {
       const bytes = blobOf(size);
       const { hash } = digestBlob(bytes);
@@ -182,7 +182,7 @@ function expectTests(subject: StoreUnderTest): void {
     await expectEmpty(subject, store);
   });
 
-  itOn(subject, 'takes a name without a size', async ({ store }) => {
+  itOn(subject, 'accepts an expected hash without a size', async ({ store }) => {
     for (const size of sizes) {
       const bytes = blobOf(size);
       const digest = digestBlob(bytes);
@@ -192,7 +192,7 @@ function expectTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'refuses an empty source for a blob, and a blob for the empty one', async ({ store }) => {
+  itOn(subject, 'rejects an empty source for a non-empty digest, and the reverse', async ({ store }) => {
     const bytes = blobOf(10);
     const digest = digestBlob(bytes);
     expect(await codeOf(store.write(new Uint8Array(0), { expect: digest }))).toBe('digest_mismatch');
@@ -204,7 +204,7 @@ function expectTests(subject: StoreUnderTest): void {
     await expectEmpty(subject, store);
   });
 
-  itOn(subject, 'takes the right bytes after wrong ones', async ({ store }) => {
+  itOn(subject, 'accepts the right bytes after wrong ones', async ({ store }) => {
     for (const size of sizes) {
       const bytes = blobOf(size);
       const digest = digestBlob(bytes);
@@ -214,11 +214,11 @@ function expectTests(subject: StoreUnderTest): void {
     }
   });
 
-  itOn(subject, 'keeps a blob unharmed when wrong bytes are brought for it', async ({ store }) => {
+  itOn(subject, 'leaves a stored blob intact when wrong bytes are written for it', async ({ store }) => {
     for (const size of [1000, 100_000]) {
       const bytes = blobOf(size);
       const { digest } = await store.write(bytes);
-      // Either answer is right: the blob is there, and the bytes are not its own.
+      // Either outcome is valid: the blob exists, and the bytes do not match.
       expect(['ok', 'digest_mismatch']).toContain(await codeOf(store.write(blobOf(size, 1), { expect: digest })));
       await expectBlob(store, digest, bytes);
       await expectAbsent(store, digestBlob(blobOf(size, 1)));
@@ -241,7 +241,7 @@ function expectTests(subject: StoreUnderTest): void {
 function failureTests(subject: StoreUnderTest): void {
   const sizes = [0, 1000, limits.packedBlobBytesMax + 1, 700_000];
 
-  itOn(subject, "lets a source's own error out, and leaves nothing", async ({ store }) => {
+  itOn(subject, "propagates a source's error, and stores nothing", async ({ store }) => {
     for (const size of sizes) {
       const whole = blobOf(size + 10);
       const digest = digestBlob(whole);
@@ -258,7 +258,7 @@ function failureTests(subject: StoreUnderTest): void {
     await expectEmpty(subject, store);
   });
 
-  itOn(subject, 'refuses a write that was canceled before', async ({ store }) => {
+  itOn(subject, 'rejects a write that is already canceled', async ({ store }) => {
     const signal = AbortSignal.abort();
     const bytes = blobOf(1000);
     const digest = digestBlob(bytes);
@@ -269,7 +269,7 @@ function failureTests(subject: StoreUnderTest): void {
     await expectEmpty(subject, store);
   });
 
-  itOn(subject, 'ends a canceled write at once, also while its source stalls', async ({ store }) => {
+  itOn(subject, 'ends a canceled write immediately, even while its source stalls', async ({ store }) => {
     for (const size of sizes) {
       for (const announced of [true, false]) {
         const whole = blobOf(size + 10);
@@ -291,7 +291,7 @@ function failureTests(subject: StoreUnderTest): void {
     await expectEmpty(subject, store);
   });
 
-  itOn(subject, 'takes no notice of a signal that comes after the answer', async ({ store }) => {
+  itOn(subject, 'ignores an abort after the write has completed', async ({ store }) => {
     const controller = new AbortController();
     const bytes = blobOf(100_000);
     const { digest } = await store.write(piecesOf([bytes]), { signal: controller.signal });

@@ -1,4 +1,4 @@
-// What every `BlobStore` promises, as tests: run it over each implementation. Differences are declared in `supports`.
+// The conformance suite for `BlobStore`; run it on each implementation. Differences are declared in `supports`.
 
 import { afterAll, describe } from 'vitest';
 import { EmptiedStore, type OpenedStore, type StoreSupports } from './blob-store-kit.js';
@@ -16,7 +16,7 @@ export function blobStoreSuite(name: string, open: () => Promise<OpenedStore>, s
     afterAll(() => subject.emptied.close());
     describe('write', () => writeTests(subject));
     describe('write many', () => writeManyTests(subject));
-    describe('writers at once', () => raceTests(subject));
+    describe('concurrent writers', () => raceTests(subject));
     describe('read', () => readTests(subject));
     describe('stat, list, usage', () => listTests(subject));
     describe('delete, close, reopen', () => lifecycleTests(subject));

@@ -1,4 +1,4 @@
-// Numbered files and live streams over the real engines of the metadata.
+// Numbered files and live streams on the real metadata engines.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

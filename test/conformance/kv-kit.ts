@@ -1,5 +1,5 @@
-// What the parts of the metadata suite share. Tests of one store may share its keys with others that ran before: each works
-// below a prefix of its own, and takes no revision for the first.
+// Shared helpers of the metadata suite. Tests may share a store, so each uses its own key prefix and assumes nothing
+// about the starting revision.
 
 import { expect, it } from 'vitest';
 import { type ErrorCode, errorCode } from '../../src/base/errors.js';
@@ -9,13 +9,13 @@ import type { KeyRange, KeyValue, KvEvent, KvStore, Operation, WatchBatch } from
 
 export interface OpenedKv {
   readonly kv: KvStore;
-  /** Closes the store and opens what it left behind again. The store given before is not used after it. */
+  /** Closes the store and reopens its data. The previous store must not be used afterwards. */
   reopen?(): Promise<KvStore>;
   /** Closes the newest store, which may be closed already. */
   close(): Promise<void>;
 }
 
-/** The store of the server at this address, over MetaService; the server stays the caller's. */
+/** Opens a server's metadata over MetaService. The caller still owns the server. */
 export async function openRemoteKv(url: string): Promise<OpenedKv> {
   const client = connect(url);
   const kv = await client.metadata();
@@ -30,7 +30,7 @@ export async function openRemoteKv(url: string): Promise<OpenedKv> {
 
 export interface KvUnderTest {
   readonly name: string;
-  /** The state behind it is that of `LevelKv`, whose own tests do the longest work. */
+  /** The engine is built on the state of `LevelKv`, whose own run covers the slowest cases. */
   readonly isLevelBehind?: boolean;
   readonly open: () => Promise<OpenedKv>;
 }
@@ -38,9 +38,9 @@ export interface KvUnderTest {
 export interface KvTest extends OpenedKv {
   /** A key below this test's prefix. */
   key(name: string): Uint8Array;
-  /** The part of a key behind this test's prefix. */
+  /** A key without this test's prefix. */
   nameOf(key: Uint8Array): string;
-  /** All keys of this test whose names begin so. */
+  /** The range of this test's keys whose names start with the given text. */
   all(prefix?: string): KeyRange;
 }
 
@@ -72,7 +72,7 @@ export const put = (key: Uint8Array, value = ''): Operation => ({ kind: 'put', k
 
 export const del = (range: KeyRange): Operation => ({ kind: 'delete', range });
 
-/** The revision of one put. */
+/** Puts one key and returns the revision. */
 export async function putOne(kv: KvStore, key: Uint8Array, value = ''): Promise<number> {
   return (await kv.txn({ success: [put(key, value)] })).revision;
 }
@@ -94,7 +94,7 @@ export async function expectCode(work: Promise<unknown>, code: ErrorCode): Promi
   expect(outcome).toBe(code);
 }
 
-/** The next so many batches of a watch, which goes on. */
+/** Reads the next batches of a watch, and leaves it open. */
 export async function take(watch: AsyncIterator<WatchBatch>, count: number): Promise<WatchBatch[]> {
   const batches: WatchBatch[] = [];
   while (batches.length < count) {

@@ -1,4 +1,4 @@
-// Random transactions, reads, watches, compactions and reopenings, held against a model.
+// Random transactions, reads, watches, compactions and reopens, checked against a model.
 
 import { expect } from 'vitest';
 import type { KvStore, WatchBatch } from '../../src/meta/kv.js';
@@ -35,7 +35,7 @@ async function live(test: KvTest, random: SeededRandom, steps: number): Promise<
 async function read(kv: KvStore, model: KvModel, any: RandomTxns, random: SeededRandom): Promise<void> {
   const range = any.range();
   const page = any.page();
-  expectSame(await kv.range(range, page), { ...answered(model.page(range, page)), revision: model.revision });
+  expectSame(await kv.range(range, page), { ...inRange(model.page(range, page)), revision: model.revision });
   expect(await kv.count(range)).toBe(model.count(range));
   const revision = Math.max(model.firstRevision, model.revision - random.below(30));
   const past = model.page(range, page, revision);
@@ -53,7 +53,7 @@ async function watch(kv: KvStore, model: KvModel, any: RandomTxns, random: Seede
   const from = Math.max(model.firstRevision + 1, model.revision - random.below(40));
   const watch = iterate(kv.watch(range, { from }));
   if (from <= model.compacted) return expectCode(watch.next(), 'out_of_range');
-  // Some happens while it watches.
+  // Some changes happen while the watch is open.
   const seen: WatchBatch[] = await take(watch, model.changes(range, from).length);
   for (let i = random.below(4); i > 0; i--) {
     const txn = any.txn(model.revision);
@@ -65,11 +65,11 @@ async function watch(kv: KvStore, model: KvModel, any: RandomTxns, random: Seede
   await watch.return?.();
 }
 
-function answered<T>(page: T | 'out_of_range'): T {
+function inRange<T>(page: T | 'out_of_range'): T {
   if (page === 'out_of_range') throw new Error('the model cannot read the present');
   return page;
 }
 
-function expectSame(answer: unknown, want: unknown): void {
-  expect(plain(answer)).toEqual(plain(want));
+function expectSame(result: unknown, want: unknown): void {
+  expect(plain(result)).toEqual(plain(want));
 }

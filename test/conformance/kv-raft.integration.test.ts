@@ -1,5 +1,5 @@
-// The metadata suite over a Raft group of three real nodes, on disks and connections. Each test asks another of them. Servers around
-// them would write rows of their own meanwhile, and take revisions that the suite counts.
+// The metadata suite on a real three-node Raft group, with disks and sockets. Tests rotate over the nodes. Full servers
+// would write their own rows, and consume revisions that the suite counts.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -33,7 +33,7 @@ kvSuite({
   },
 });
 
-/** The node, which does not stop when a store over it is closed. */
+/** Wraps the node so that closing a store does not stop it. */
 function lasting(node: RaftNode): RaftNode {
   return new Proxy(node, {
     get(_, name) {

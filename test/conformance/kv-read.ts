@@ -27,7 +27,7 @@ export function readTests(subject: KvUnderTest): void {
     expect(await kv.count(all())).toBe(0);
   });
 
-  itOn(subject, 'a key tells when it was made, last put, and how often', async (test) => {
+  itOn(subject, 'a key has a create revision, a last revision and a version', async (test) => {
     const { kv, key } = test;
     const first = await putOne(kv, key('a'), 'one');
     const second = await putOne(kv, key('a'), 'two');
@@ -47,7 +47,7 @@ export function readTests(subject: KvUnderTest): void {
     expect(await kv.get(odd.subarray(0, odd.length - 1))).toBeUndefined();
   });
 
-  itOn(subject, 'ranges are in order of bytes, their end excluded', async (test) => {
+  itOn(subject, 'ranges are in byte order and exclude their end', async (test) => {
     const { kv, key, all } = test;
     const order = ['', '\0', '\0\0', '\0a', '\x01', 'a', 'a\0', 'a\0\0b', 'a\x01', 'aa', 'b', 'ä', '日'];
     await kv.txn({ success: [...order].reverse().map((name) => put(key(name))) });
@@ -66,7 +66,7 @@ export function readTests(subject: KvUnderTest): void {
     }
   });
 
-  itOn(subject, 'a range without an end goes on to the last key', async (test) => {
+  itOn(subject, 'a range without an end extends to the last key', async (test) => {
     const { kv, key } = test;
     await putOne(kv, key('b'));
     const page = await kv.range({ start: key('a'), end: new Uint8Array(0) }, { limit: 1 });
@@ -75,7 +75,7 @@ export function readTests(subject: KvUnderTest): void {
     expect(await kv.count(everyKey)).toBeGreaterThanOrEqual(1);
   });
 
-  itOn(subject, 'pages go on behind the last key, and say when there is more', async (test) => {
+  itOn(subject, 'pages resume after the last key, and report whether there is more', async (test) => {
     const { kv, key, all } = test;
     await kv.txn({ success: ['a', 'b', 'c', 'd', 'e'].map((name) => put(key(name), name)) });
     const page = await kv.range(all(), { limit: 2 });
@@ -91,7 +91,7 @@ export function readTests(subject: KvUnderTest): void {
     });
   });
 
-  itOn(subject, 'keys alone have empty values and everything else', async (test) => {
+  itOn(subject, 'keysOnly omits the values and nothing else', async (test) => {
     const { kv, key, all } = test;
     const revision = await putOne(kv, key('a'), 'value');
     for (const options of [{}, { revision }]) {
@@ -142,7 +142,7 @@ export function readTests(subject: KvUnderTest): void {
     expect((await kv.range(all(), { revision: r1 })).revision).toBe(r1);
   });
 
-  itOn(subject, 'a page tells the revision it shows, and the next one fits it', async (test) => {
+  itOn(subject, 'a page reports its revision, and the next page is consistent with it', async (test) => {
     const { kv, key, all } = test;
     await kv.txn({ success: ['a', 'b', 'c'].map((name) => put(key(name), 'old')) });
     const page = await kv.range(all(), { limit: 1 });
@@ -151,7 +151,7 @@ export function readTests(subject: KvUnderTest): void {
     expect(rest.items.map((item) => text(item.value))).toEqual(['old', 'old']);
   });
 
-  itOn(subject, 'revisions still to come cannot be read', async ({ kv, key, all }) => {
+  itOn(subject, 'future revisions cannot be read', async ({ kv, key, all }) => {
     const revision = (await putOne(kv, key('a'))) + 1;
     await expectCode(kv.get(key('a'), { revision }), 'out_of_range');
     await expectCode(kv.range(all(), { revision }), 'out_of_range');
@@ -179,9 +179,9 @@ export function readTests(subject: KvUnderTest): void {
     for (const [call, code] of calls) await expectCode(call, code);
   });
 
-  itOn(subject, 'status tells of the node and its revision', async ({ kv, key }) => {
+  itOn(subject, 'status reports the node and its revision', async ({ kv, key }) => {
     const revision = await putOne(kv, key('a'));
-    // One node of several may have yet to apply what another answered; a read makes it.
+    // A node may not yet have applied what another acknowledged; a read forces it to.
     await kv.get(key('a'));
     const status = await kv.status();
     expect(status).toMatchObject({
@@ -196,14 +196,14 @@ export function readTests(subject: KvUnderTest): void {
     expect(status.peers.map(({ nodeId }) => nodeId)).not.toContain(status.nodeId);
   });
 
-  itOn(subject, 'what was written is there after it was closed', async ({ kv, key, reopen }) => {
+  itOn(subject, 'writes survive a reopen', async ({ kv, key, reopen }) => {
     const revision = await putOne(kv, key('a'), 'kept');
     const again: KvStore = reopen === undefined ? kv : await reopen();
     expect(text((await again.get(key('a')))!.value)).toBe('kept');
     expect(await putOne(again, key('b'))).toBe(revision + 1);
   });
 
-  itOn(subject, 'a closed store answers unavailable', async ({ kv, key, all }) => {
+  itOn(subject, 'a closed store fails with unavailable', async ({ kv, key, all }) => {
     await kv.close();
     await kv.close();
     await expectCode(kv.get(key('a')), 'unavailable');

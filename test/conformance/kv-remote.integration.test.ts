@@ -1,4 +1,4 @@
-// The metadata suite over MetaService, so over the whole way from a client to a server's store and back.
+// The metadata suite over MetaService, end to end from a client to a server's store.
 
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { serve } from '../support/served.js';

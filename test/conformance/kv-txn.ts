@@ -1,4 +1,4 @@
-// Transactions: compares, branches, revisions, and what they may not do.
+// Transactions: compares, branches, revisions and limits.
 
 import { expect } from 'vitest';
 import { limits } from '../../src/base/limits.js';
@@ -39,7 +39,7 @@ export function txnTests(subject: KvUnderTest): void {
     expect(items.map((item) => item.revision)).toEqual([before + 1, before + 1]);
   });
 
-  itOn(subject, 'what changes nothing takes no revision', async ({ kv, key, all }) => {
+  itOn(subject, 'a transaction without effect takes no revision', async ({ kv, key, all }) => {
     const revision = await putOne(kv, key('a'), '1');
     const idle: Txn[] = [
       { success: [] },
@@ -108,7 +108,7 @@ export function txnTests(subject: KvUnderTest): void {
     }
   });
 
-  itOn(subject, 'else is done when a compare fails', async (test) => {
+  itOn(subject, 'the failure branch runs when a compare fails', async (test) => {
     const { kv, key } = test;
     const revision = await putOne(kv, key('a'), 'old');
     const result = await kv.txn({
@@ -122,7 +122,7 @@ export function txnTests(subject: KvUnderTest): void {
     expect(await textAt(kv, key('b'))).toBe('other');
   });
 
-  itOn(subject, 'reads see the state before the writes, wherever they stand', async (test) => {
+  itOn(subject, 'reads see the state before the writes, regardless of their position', async (test) => {
     const { kv, key, all } = test;
     await kv.txn({ success: [put(key('a'), '1'), put(key('b'), '2'), put(key('c'), '3')] });
     const { results } = await kv.txn({
@@ -166,13 +166,13 @@ export function txnTests(subject: KvUnderTest): void {
       await expectCode(kv.txn({ success: then }), 'invalid_argument');
       await expectCode(kv.txn({ success: [], failure: then }), 'invalid_argument');
     }
-    // Side by side is not twice, and neither is once in each branch.
+    // Adjacent writes do not overlap, and neither do writes in different branches.
     await kv.txn({ success: [put(key('b')), del(all('a')), del({ start: key('b\0'), end: key('c') }), put(key('c'))] });
     await kv.txn({ success: [put(key('a'))], failure: [put(key('a'))] });
     expect(await putOne(kv, key('z'))).toBe(revision + 3);
   });
 
-  itOn(subject, 'as many operations and bytes as the limits say, and no more', async ({ kv, key, all }) => {
+  itOn(subject, 'enforces the limits on operations and bytes exactly', async ({ kv, key, all }) => {
     const many = (count: number) => Array.from({ length: count }, (_, i) => put(key(`${i}`)));
     const max = limits.kvOperationsCountMax;
     const compares = Array.from({ length: max }, (_, i) => absent(key(`absent ${i}`)));
@@ -182,19 +182,19 @@ export function txnTests(subject: KvUnderTest): void {
     await expectCode(kv.txn({ success: [], failure: many(max + 1) }), 'too_large');
     await expectCode(kv.txn({ compares: [...compares, absent(key('x'))], success: [] }), 'too_large');
 
-    const room = limits.kvTxnBytesMax - limits.kvOperationBytes - key('big').length;
-    await kv.txn({ success: [{ kind: 'put', key: key('big'), value: new Uint8Array(room) }] });
-    expect((await kv.get(key('big')))!.value.length).toBe(room);
+    const valueBytes = limits.kvTxnBytesMax - limits.kvOperationBytes - key('big').length;
+    await kv.txn({ success: [{ kind: 'put', key: key('big'), value: new Uint8Array(valueBytes) }] });
+    expect((await kv.get(key('big')))!.value.length).toBe(valueBytes);
     await expectCode(
-      kv.txn({ success: [{ kind: 'put', key: key('big'), value: new Uint8Array(room + 1) }] }),
+      kv.txn({ success: [{ kind: 'put', key: key('big'), value: new Uint8Array(valueBytes + 1) }] }),
       'too_large',
     );
-    const halves = ['l', 'r'].map((name) => put(key(name), 'x'.repeat(room / 2)));
+    const halves = ['l', 'r'].map((name) => put(key(name), 'x'.repeat(valueBytes / 2)));
     await expectCode(kv.txn({ success: halves }), 'too_large');
     await expectCode(kv.txn({ success: [halves[0]!], failure: [halves[1]!] }), 'too_large');
   });
 
-  itOn(subject, 'bytes at every limit at once still fit', async ({ kv, key }) => {
+  itOn(subject, 'a transaction at all byte limits together still fits', async ({ kv, key }) => {
     const max = limits.kvOperationsCountMax;
     const rest = limits.kvTxnBytesMax - 3 * max * limits.kvOperationBytes;
     const each = Math.floor(rest / (3 * max));
@@ -232,7 +232,7 @@ export function txnTests(subject: KvUnderTest): void {
     expect(await kv.count(all())).toBe(0);
   });
 
-  itOn(subject, 'the longest key can be put, read, and gone past', async ({ kv, key, all }) => {
+  itOn(subject, 'the longest key can be put, read and paged past', async ({ kv, key, all }) => {
     const longest = Uint8Array.from([...key(''), ...new Uint8Array(limits.kvKeyBytesMax).fill(0xfe)]).subarray(
       0,
       limits.kvKeyBytesMax,
@@ -243,7 +243,7 @@ export function txnTests(subject: KvUnderTest): void {
     expect((await kv.txn({ success: [del({ start: longest })] })).results).toEqual([{ kind: 'delete', deleted: 1 }]);
   });
 
-  itOn(subject, 'of many that compare at once, one succeeds', async ({ kv, key }) => {
+  itOn(subject, 'exactly one concurrent compare-and-swap succeeds', async ({ kv, key }) => {
     const attempts = Array.from({ length: 50 }, (_, i) =>
       kv.txn({ compares: [absent(key('a'))], success: [put(key('a'), `${i}`)] }),
     );
@@ -251,7 +251,7 @@ export function txnTests(subject: KvUnderTest): void {
     expect(winners).toEqual([await textAt(kv, key('a'))]);
   });
 
-  itOn(subject, 'counters that many raise lose nothing', async ({ kv, key }) => {
+  itOn(subject, 'concurrent increments lose no update', async ({ kv, key }) => {
     const raise = async () => {
       for (;;) {
         const read = await kv.get(key('n'));
@@ -269,7 +269,7 @@ export function txnTests(subject: KvUnderTest): void {
     expect((await kv.get(key('n')))!.version).toBe(25);
   });
 
-  itOn(subject, 'transactions of one moment see each other in one order', async ({ kv, key, all }) => {
+  itOn(subject, 'concurrent transactions are serializable', async ({ kv, key, all }) => {
     const before = await putOne(kv, key('log'), '');
     const results = await Promise.all(
       Array.from({ length: 40 }, (_, i) =>
@@ -279,7 +279,7 @@ export function txnTests(subject: KvUnderTest): void {
       ),
     );
     const changed = results.map(({ results: [write] }) => (write?.kind === 'delete' ? write.deleted > 0 : true));
-    // Replayed in order of revisions, every answer fits; one that changed nothing saw the revision that it names.
+    // Replay in revision order and check each result. A transaction without effect saw the revision that it reports.
     const inOrder = [...results.keys()].sort(
       (a, b) => results[a]!.revision - results[b]!.revision || Number(changed[b]) - Number(changed[a]),
     );
@@ -295,7 +295,7 @@ export function txnTests(subject: KvUnderTest): void {
     }
   });
 
-  itOn(subject, 'a key made again begins anew', async ({ kv, key }) => {
+  itOn(subject, 'a recreated key restarts its version', async ({ kv, key }) => {
     await putOne(kv, key('a'));
     await deleteOne(kv, key('a'));
     const { succeeded } = await kv.txn({ compares: [absent(key('a'))], success: [put(key('a'), 'again')] });
@@ -304,7 +304,7 @@ export function txnTests(subject: KvUnderTest): void {
   });
 
   if (subject.isLevelBehind) return;
-  itOn(subject, 'a delete takes so many keys and no more', async ({ kv, key, all }) => {
+  itOn(subject, 'a delete enforces its limit on keys', async ({ kv, key, all }) => {
     const max = limits.kvOperationsCountMax;
     const count = limits.kvDeletedCountMax + 1;
     const name = (i: number) => key(String(i).padStart(6, '0'));

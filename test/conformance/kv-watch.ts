@@ -1,4 +1,4 @@
-// Watches and compaction: nothing is left out, or the watch fails.
+// Watches and compaction: a watch either delivers every event or fails.
 
 import { expect } from 'vitest';
 import type { WatchBatch } from '../../src/meta/kv.js';
@@ -21,7 +21,7 @@ const lines = (test: KvTest, batches: readonly WatchBatch[]) =>
   batches.map(({ revision, events }) => [revision, ...events.map((event) => eventLine(test, event))]);
 
 export function watchTests(subject: KvUnderTest): void {
-  itOn(subject, 'a watch tells what happened since a revision, and then what happens', async (test) => {
+  itOn(subject, 'a watch replays events since a revision, then follows new ones', async (test) => {
     const { kv, key, all } = test;
     await putOne(kv, key('a'), '0');
     const r1 = await putOne(kv, key('a'), '1');
@@ -56,7 +56,7 @@ export function watchTests(subject: KvUnderTest): void {
     await watch.return?.();
   });
 
-  itOn(subject, 'a watch sees its range alone', async (test) => {
+  itOn(subject, 'a watch sees only its range', async (test) => {
     const { kv, key, all } = test;
     const watch = iterate(kv.watch(all('b'), { from: (await putOne(kv, key('b'))) + 1 }));
     const single = iterate(kv.watch({ start: key('b') }, { from: 1 }));
@@ -102,7 +102,7 @@ export function watchTests(subject: KvUnderTest): void {
     }
   });
 
-  itOn(subject, 'a watch ends when its signal does, waiting or not', async ({ kv, key, all }) => {
+  itOn(subject, 'a watch ends when its signal aborts, whether or not it is waiting', async ({ kv, key, all }) => {
     const end = new AbortController();
     const from = await putOne(kv, key('a'));
     const watch = iterate(kv.watch(all(), { from, signal: end.signal }));
@@ -113,7 +113,7 @@ export function watchTests(subject: KvUnderTest): void {
     await expectCode(iterate(kv.watch(all(), { from, signal: end.signal })).next(), 'canceled');
   });
 
-  itOn(subject, 'a watch from no revision is refused', async ({ kv, all, key }) => {
+  itOn(subject, 'a watch with an invalid revision or range is refused', async ({ kv, all, key }) => {
     await expectCode(iterate(kv.watch(all(), { from: 0 })).next(), 'invalid_argument');
     await expectCode(iterate(kv.watch({ start: key('b'), end: key('a') }, { from: 1 })).next(), 'invalid_argument');
   });
@@ -126,7 +126,7 @@ export function watchTests(subject: KvUnderTest): void {
     await ended;
   });
 
-  itOn(subject, 'compaction forgets what came before', async (test) => {
+  itOn(subject, 'compaction discards earlier revisions', async (test) => {
     const { kv, key, all } = test;
     const r1 = await putOne(kv, key('a'), '1');
     await putOne(kv, key('b'), '1');
@@ -158,7 +158,7 @@ export function watchTests(subject: KvUnderTest): void {
     expect((await kv.get(key('a')))!.version).toBe(4);
   });
 
-  itOn(subject, 'a watch that had seen everything is not disturbed by compaction', async ({ kv, key, all }) => {
+  itOn(subject, 'compaction does not disturb a watch that has caught up', async ({ kv, key, all }) => {
     const r1 = await putOne(kv, key('a'));
     const watch = iterate(kv.watch(all(), { from: r1 }));
     await take(watch, 1);

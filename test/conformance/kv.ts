@@ -1,4 +1,4 @@
-// What every engine of the metadata promises, as tests: run it over each.
+// The conformance suite for metadata engines; run it on each.
 
 import { describe } from 'vitest';
 import type { KvUnderTest } from './kv-kit.js';
@@ -12,6 +12,6 @@ export function kvSuite(subject: KvUnderTest): void {
     describe('reads', () => readTests(subject));
     describe('transactions', () => txnTests(subject));
     describe('watches and compaction', () => watchTests(subject));
-    describe('random lives', () => modelTests(subject));
+    describe('random histories', () => modelTests(subject));
   });
 }

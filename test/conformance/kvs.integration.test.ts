@@ -1,4 +1,4 @@
-// The metadata suite over every engine. A new one is one more row.
+// The metadata suite on each engine. Add a row for a new engine.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

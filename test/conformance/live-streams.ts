@@ -1,4 +1,5 @@
-// What live streams promise, over any engine of the metadata: at several nodes that share it, against the list of what was published.
+// The conformance suite for live streams on any metadata engine. Several nodes share the engine, and reads are checked
+// against the list of published records.
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { hashesEqual } from '../../src/base/digest.js';
@@ -24,7 +25,7 @@ async function openOver(kv: KvStore, count = 1, plain = new MemoryStore()) {
   return { ...retained, nodes, streams: nodes[0]! };
 }
 
-/** One for each reader, as in a server: Node warns when more than ten wait on one signal. */
+/** One signal per reader, as in a server: Node warns about more than ten listeners on one signal. */
 const never = () => new AbortController().signal;
 const record = (text: string, timestamp = 0, isMetadata = false): StreamRecord => ({
   ...{ timestamp, isMetadata },
@@ -45,7 +46,7 @@ async function textOf(streams: LiveStreams, key: string, part: StreamPart = { st
   return Buffer.concat(pieces).toString();
 }
 
-/** Has a writer take these records, and waits until they are durable. */
+/** Appends the records through a writer and waits until they are durable. */
 async function write(writer: StreamWriter, ...records: readonly StreamRecord[]): Promise<void> {
   async function* source() {
     yield records;
@@ -55,7 +56,7 @@ async function write(writer: StreamWriter, ...records: readonly StreamRecord[]):
   await taking;
 }
 
-/** `openKv` opens metadata without any rows. What is done many times is done half as often where they are slow. */
+/** `openKv` opens empty metadata. Slow engines get half the repetitions. */
 export function liveStreamsSuite(name: string, openKv: () => Promise<KvStore>, isSlow = false): void {
   const open = async (count?: number, plain?: MemoryStore) => openOver(await openKv(), count, plain);
   describe(`a live stream over ${name}`, () => {
@@ -93,7 +94,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     expect((await plain.usage()).blobs).toBe(0);
   });
 
-  it('gives the latest metadata to those who join now', async () => {
+  it('gives the latest metadata to readers that join live', async () => {
     const { streams } = await open();
     await streams.append('a', [record('old', 1, true), record('new', 2, true), record('data', 3)]);
     const parts = await streams.partsFromNow(await streams.find('a'));
@@ -103,11 +104,11 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     await streams.append('a', [record('more', 4)]);
     await streams.stop('a');
     expect(await live).toEqual(['10:more@4']);
-    // There was no reader to tell them apart from: what is over has no present.
+    // A finished stream has no live position to join at.
     expect(await textOf(streams, 'a', (await streams.partsFromNow(await streams.find('a'))).at(-1))).toBe('');
   });
 
-  it('has one publisher: the latest, at whichever node', async () => {
+  it('has one publisher: the latest, on any node', async () => {
     const { nodes } = await open(2);
     const first = await nodes[0]!.publish('a');
     const second = await nodes[1]!.publish('a', { id: first.id });
@@ -120,7 +121,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     expect(await textOf(nodes[0]!, 'a')).toBe('kept');
   });
 
-  it('goes back to a publisher who was cut off, unless somebody else has written to it', async () => {
+  it('lets a disconnected publisher resume, unless another has written since', async () => {
     const { nodes } = await open(2);
     const [one, other] = nodes as [LiveStreams, LiveStreams];
     const { id } = await one.publish('a', { publisher: 'ann' });
@@ -129,11 +130,11 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     await expect(other.publish('a', { id, publisher: 'ann' })).rejects.toMatchObject({ code: 'conflict' });
     await one.publish('a', { publisher: 'bob' });
     await expect(other.publish('a', { id, publisher: 'ann' })).rejects.toMatchObject({ code: 'conflict' });
-    // Who has not been told which stream it is begins anew.
+    // A publisher that does not know the stream's id starts over.
     expect((await other.publish('a', { publisher: 'ann' })).end).toBe(8);
   });
 
-  it('refuses what is wrong, and changes nothing', async () => {
+  it('rejects invalid requests without side effects', async () => {
     const { streams } = await open();
     const refused = async (call: Promise<unknown>, code: string) => expect(call).rejects.toMatchObject({ code });
     for (const key of ['', 'a\n', '\ud800', 'x'.repeat(1025)])
@@ -157,7 +158,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     expect(await textOf(streams, 'a')).toBe('123');
   });
 
-  it('tells its readers when it is removed, or the server stops', async () => {
+  it('notifies its readers when it is removed or the server stops', async () => {
     const { nodes } = await open(2);
     await nodes[0]!.append('a', [record('1')]);
     const readers = nodes.map((node) => textOf(node, 'a').catch(errorCode));
@@ -169,7 +170,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     expect((await nodes[1]!.append('a', [record('2')])).end).toBe(1);
   });
 
-  it('has few pieces, however many small ones came', async () => {
+  it('coalesces many small pieces into few', async () => {
     const { streams, kv, plain, collector } = await open();
     const all = Array.from({ length: 50 * rounds }, (_, i) => `${i},`);
     for (const text of all) await streams.append('a', [record(text)]);
@@ -199,7 +200,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     expect((await other.settled(await other.find('a'), never())).blob).toBeDefined();
   });
 
-  itRandom('is what was published, for every reader, whoever publishes', rounds, async (random) => {
+  itRandom('delivers exactly the published records to every reader, with any publisher', rounds, async (random) => {
     const { nodes, collector } = await open(3);
     const all: string[] = [];
     let size = 0;

@@ -1,4 +1,4 @@
-// What numbered files promise, over any engine of the metadata: against lists of blocks, one for each version.
+// The conformance suite for numbered files on any metadata engine, checked against a list of blocks per version.
 
 import { describe, expect, it } from 'vitest';
 import type { KvStore } from '../../src/meta/kv.js';
@@ -30,14 +30,14 @@ const appendAll = async (files: NumberedFiles, ino: bigint, texts: readonly stri
   return files.append(ino, blocks, added).finally(added.release);
 };
 
-/** `openKv` opens metadata without any rows. What is done many times is done a quarter as often where they are slow. */
+/** `openKv` opens empty metadata. Slow engines get a quarter of the repetitions. */
 export function numberedFilesSuite(name: string, openKv: () => Promise<KvStore>, isSlow = false): void {
   const open = async () => openOver(await openKv());
   describe(`a numbered file over ${name}`, () => tests(open, isSlow ? 1 : 4));
 }
 
 function tests(open: () => ReturnType<typeof openOver>, rounds: number): void {
-  it('has a version for each write, and all stay as they were', async () => {
+  it('has an immutable version for each write', async () => {
     const { files, textOf } = await open();
     expect(await files.write(7n, undefined, bytesOf('a'))).toBe(0);
     expect(await appendAll(files, 7n, ['b', 'c'])).toBe(1);
@@ -58,7 +58,7 @@ function tests(open: () => ReturnType<typeof openOver>, rounds: number): void {
     await expect(files.truncate(2n, 0)).rejects.toMatchObject({ code: 'not_found' });
   });
 
-  it('has room up to its last place', async () => {
+  it('accepts blocks up to the last index', async () => {
     const { files, textOf } = await open();
     await files.write(1n, 0, bytesOf('first'));
     await files.write(1n, blockIndexEnd - 1, bytesOf('last'));
@@ -69,7 +69,7 @@ function tests(open: () => ReturnType<typeof openOver>, rounds: number): void {
     }
   });
 
-  it('loses nothing to many writers at once', async () => {
+  it('loses no concurrent write', async () => {
     const { files, textOf } = await open();
     const texts = Array.from({ length: 25 * rounds }, (_, i) => `${i}`);
     const places = await Promise.all(texts.map((text) => files.write(1n, undefined, bytesOf(text))));
@@ -79,7 +79,7 @@ function tests(open: () => ReturnType<typeof openOver>, rounds: number): void {
     expect((await files.find(1n)).version).toBe(texts.length);
   });
 
-  it('gives back what only removed versions had', async () => {
+  it('frees the blobs that only removed versions referenced', async () => {
     const { files, plain, collector, textOf, usage } = await open();
     for (const text of ['a', 'bb', 'ccc']) await files.write(1n, 0, bytesOf(text));
     await files.write(1n, 1, bytesOf('d'));
@@ -95,10 +95,10 @@ function tests(open: () => ReturnType<typeof openOver>, rounds: number): void {
     expect((await files.versions(1n, { limit: 9 })).map(({ version }) => version)).toEqual([4]);
   });
 
-  itRandom('is what its writes make of it', rounds, async (random) => {
+  itRandom('matches a model of its writes', rounds, async (random) => {
     const { files, textOf, collector } = await open();
     const versions: (string | undefined)[][] = [];
-    // Places near the borders of nodes, and one far away.
+    // Indexes near node boundaries, and one far away.
     const pickPlace = () => random.pick([0, 1, 62, 63, 64, 65, 130, 4095, 4096, 4097, random.below(5000)]);
     for (let step = 0; step < 60; step++) {
       const now = [...(versions.at(-1) ?? [])];

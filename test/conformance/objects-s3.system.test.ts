@@ -1,4 +1,4 @@
-// The suite of object stores over a real one.
+// The object store suite on a real S3 server.
 
 import { afterAll, beforeAll } from 'vitest';
 import { type Seaweed, startSeaweed, weedProgram } from '../support/seaweedfs.js';

@@ -1,4 +1,4 @@
-// What every `ObjectStore` promises, as tests: run it over each.
+// The conformance suite for `ObjectStore`; run it on each implementation.
 
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
@@ -7,7 +7,7 @@ import { seededRandom } from '../support/random.js';
 
 export interface ObjectStoreUnderTest {
   readonly name: string;
-  /** A store whose bucket has nothing in it, or only what earlier tests left under names of their own. */
+  /** Opens a store whose bucket is empty, apart from earlier tests' objects under their own names. */
   readonly open: () => Promise<ObjectStore>;
 }
 
@@ -26,7 +26,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
     });
 
   describe(name, () => {
-    itOn('gives back what was put, as a whole and in ranges', async (store, folder) => {
+    itOn('returns a stored object, whole and in ranges', async (store, folder) => {
       const bytes = seededRandom(1).bytes(100_000);
       await store.put(`${folder}a`, [bytes.subarray(0, 7), bytes.subarray(7, 7), bytes.subarray(7)]);
       expect(await store.get(`${folder}a`)).toEqual(bytes);
@@ -34,21 +34,21 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await store.get(`${folder}a`, { start: 65_536, end: 99_999 })).toEqual(bytes.subarray(65_536, 99_999));
     });
 
-    itOn('gives as much of a range as there is', async (store, folder) => {
+    itOn('truncates a range at the end of the object', async (store, folder) => {
       await store.put(`${folder}a`, [Buffer.from('hello')]);
       expect(await textOf(store.get(`${folder}a`, { start: 3, end: 100 }))).toBe('lo');
       expect(await textOf(store.get(`${folder}a`, { start: 5, end: 6 }))).toBe('');
       expect(await textOf(store.get(`${folder}a`, { start: 50, end: 60 }))).toBe('');
     });
 
-    itOn('knows empty objects', async (store, folder) => {
+    itOn('stores empty objects', async (store, folder) => {
       await store.put(`${folder}a`, []);
       expect(await textOf(store.get(`${folder}a`))).toBe('');
       expect(await textOf(store.get(`${folder}a`, { start: 0, end: 10 }))).toBe('');
       expect(await namesIn(store, folder)).toEqual(['a 0']);
     });
 
-    itOn('says that there is no such object', async (store, folder) => {
+    itOn('reports a missing object', async (store, folder) => {
       await store.put(`${folder}folder/a`, [Buffer.from('a')]);
       for (const name of ['b', 'folder/b', 'folder/a.']) {
         expect(await store.get(folder + name)).toBeUndefined();
@@ -56,7 +56,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       }
     });
 
-    itOn('takes the same object again', async (store, folder) => {
+    itOn('accepts the same object again', async (store, folder) => {
       const put = () => store.put(`${folder}a`, [Buffer.from('hello')]);
       await Promise.all([put(), put(), put()]);
       await put();
@@ -64,7 +64,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await namesIn(store, folder)).toEqual(['a 5']);
     });
 
-    itOn('puts what is too large for memory', async (store, folder) => {
+    itOn('streams a large object', async (store, folder) => {
       const bytes = seededRandom(2).bytes(11 * mib + 5);
       await store.putLarge(`${folder}large`, bytes.length, async function* (start, end) {
         for (let at = start; at < end; at += 100_000) yield bytes.subarray(at, Math.min(end, at + 100_000));
@@ -98,7 +98,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await namesIn(store, folder, 'none')).toEqual([]);
     });
 
-    itOn('deletes many at once, whether they exist or not', async (store, folder) => {
+    itOn('deletes a batch of objects, whether they exist or not', async (store, folder) => {
       const names = Array.from({ length: 20 }, (_, i) => `${folder}a/${i}`);
       await Promise.all(names.map((name) => store.put(name, [Buffer.from('a')])));
       await store.delete([...names.slice(1), `${folder}none`, `${folder}a/1`]);
@@ -110,7 +110,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await namesIn(store, folder)).toEqual([]);
     });
 
-    itOn('does nothing for a caller who has left', async (store, folder) => {
+    itOn('does nothing for a canceled call', async (store, folder) => {
       const signal = AbortSignal.abort();
       const calls = [
         store.put(`${folder}a`, [Buffer.from('a')], { signal }),

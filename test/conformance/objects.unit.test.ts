@@ -1,4 +1,4 @@
-// The suite of object stores over the one in memory, as it is and behind a decorator that adds trouble, but has none to add.
+// The object store suite on the in-memory store, plain and behind the fault injector with all faults off.
 
 import { systemClock } from '../../src/base/clock.js';
 import { FaultyObjectStore, type ObjectFaults } from '../support/faulty-object-store.js';
@@ -12,7 +12,7 @@ const calm: ObjectFaults = {
   lateMilliseconds: 0,
   slow: 0,
   refused: 0,
-  answerLost: 0,
+  responseLost: 0,
   late: 0,
   repeated: 0,
 };

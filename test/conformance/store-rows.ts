@@ -1,5 +1,5 @@
-// Implementations of `BlobStore`, plain and decorated, as the suite opens them. A new one is one more row. The store behind a server:
-// `test/client/remote-store.integration.test.ts`.
+// The `BlobStore` implementations and decorators that the suite runs on. Add a row for a new one. For the remote store,
+// see `test/client/remote-store.integration.test.ts`.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -61,7 +61,7 @@ function decorated(row: StoreRow, name: string, decorate: (store: BlobStore) => 
   };
 }
 
-/** All of them one over the other: each has to leave the promises as they are. */
+/** All decorators stacked: each must preserve the contract. */
 const decoratedStore = (store: BlobStore) => {
   const metered = new MeteredStore({ store, clock: systemClock, observe: () => {} });
   return new MaintenanceStore(new VerifyingStore(metered), { refuseWrites: () => {} });
@@ -97,14 +97,17 @@ function local(
 }
 
 export const disk = local('disk');
-/** Rows of blobs leave memory as soon as the index has them, which is soon. */
+/** Rows are evicted from memory as soon as they are indexed, and indexing is frequent. */
 export const beyondMemory = local('disk', 'LocalStore (disk, rows beyond memory)', {
   indexMemoryBytes: 0,
   tableSaveChangesMin: 20,
   maintenanceIntervalMilliseconds: 1,
 });
 
-/** The store on disk as another thread uses it: its table read while it changes, everything else asked by messages. */
+/**
+ * The disk store as a worker thread sees it: it reads the shared table directly, and sends messages for everything
+ * else.
+ */
 export const shared: StoreRow = {
   name: 'SharedStore beside LocalStore (disk)',
   open: async () => {
@@ -132,7 +135,7 @@ export const shared: StoreRow = {
   supports: disk.supports,
 };
 
-/** Copies on three of four nodes, and on all of three. Every node sees the same. */
+/** Three replicas, on four nodes and on three. All nodes have the same view. */
 export const replicated = [4, 3].map(
   (count): StoreRow => ({
     name: `ReplicatedStore over ${count} MemoryStores`,

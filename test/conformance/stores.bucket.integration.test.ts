@@ -1,4 +1,4 @@
-// The blob store suite over a bucket: with one node, and with each call going to another of three.
+// The blob store suite on a bucket: with one node, and round-robin over three.
 
 import { BucketNodes, inTurns } from '../support/bucket-nodes.js';
 import { blobStoreSuite } from './blob-store.js';

@@ -1,4 +1,4 @@
-// The blob store suite over stores that are made of others, and over one that syncs later.
+// The blob store suite on composite stores, and on one with deferred syncs.
 
 import { blobStoreSuite } from './blob-store.js';
 import { decoratedDisk, lazilySynced, replicated } from './store-rows.js';

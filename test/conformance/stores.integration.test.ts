@@ -1,4 +1,4 @@
-// The blob store suite over the plainest implementation and over the one on disk. More of them: `stores.shared.system.test.ts`,
+// The blob store suite on the in-memory and disk stores. See also `stores.shared.system.test.ts` and
 // `stores.composed.system.test.ts`.
 
 import { blobStoreSuite } from './blob-store.js';

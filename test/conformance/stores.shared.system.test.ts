@@ -1,4 +1,4 @@
-// The blob store suite over a store on disk whose rows leave memory, and over one that another thread uses.
+// The blob store suite on a disk store that evicts rows from memory, and on one shared with another thread.
 
 import { blobStoreSuite } from './blob-store.js';
 import { beyondMemory, shared } from './store-rows.js';

@@ -1,4 +1,4 @@
-// Answers that would be larger than answers may be are cut, by the size they have in the encoding that was asked for.
+// Responses are truncated to the size limit, measured in the requested encoding.
 
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
@@ -6,11 +6,11 @@ import { limits } from '../../src/base/limits.js';
 import { file, sorted } from '../support/trees.js';
 import { freshBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';
-import type { Face } from './wire-faces.js';
+import type { WireProtocol } from './wire-faces.js';
 import { plantTree } from './wire-plant.js';
 
-export function answerSizesSuite(face: Face, caller: () => WireCaller): void {
-  it('ListTree keeps to the size of an answer', async () => {
+export function responseSizesSuite(protocol: WireProtocol, caller: () => WireCaller): void {
+  it('ListTree respects the response size limit', async () => {
     const long = Array.from({ length: 1200 }, (_, i) => file(`${`${'"'.repeat(200)}/`.repeat(18)}${i}`));
     const tree = await plantTree(caller(), long);
     const listed: string[] = [];
@@ -23,10 +23,10 @@ export function answerSizesSuite(face: Face, caller: () => WireCaller): void {
       pages++;
     } while (pageToken !== '');
     expect(listed).toEqual(sorted(long).map(({ path }) => path));
-    expect(pages).toBe(face.isJson ? 3 : 2);
+    expect(pages).toBe(protocol.isJson ? 3 : 2);
   });
 
-  it('BatchRead keeps to the size of an answer', async () => {
+  it('BatchRead respects the response size limit', async () => {
     const blobs = await Promise.all([1, 2, 3].map(() => caller().stored(freshBlob(1_000_000))));
     const small = await caller().stored(freshBlob(100));
     const large = await caller().stored(freshBlob(limits.responseBytesMax));
@@ -35,7 +35,7 @@ export function answerSizesSuite(face: Face, caller: () => WireCaller): void {
     });
     const full = Code.ResourceExhausted;
     expect(items.map(({ status }) => status?.code)).toEqual(
-      face.isJson ? [full, 0, 0, full, full, full, full, 0] : [full, 0, 0, 0, full, full, full, 0],
+      protocol.isJson ? [full, 0, 0, full, full, full, full, 0] : [full, 0, 0, 0, full, full, full, 0],
     );
   });
 }

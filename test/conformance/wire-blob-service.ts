@@ -1,4 +1,4 @@
-// cairn.v1.BlobService, whichever way it is spoken to.
+// cairn.v1.BlobService, over any protocol.
 
 import { Code } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
 
 export function blobServiceSuite(caller: () => WireCaller): void {
   describe('BlobService', () => {
-    it('ReadSlice proves ranges, and the size where a range lies behind the end', async () => {
+    it('ReadSlice proves ranges, and proves the size for a range past the end', async () => {
       const read = async (request: { hash: Uint8Array; start?: bigint; length?: bigint }) =>
         (await collect(caller().blobs.readSlice(request))).map(({ data }) => data);
       for (const size of [0, 10, 16_385, 1_500_000]) {
@@ -34,18 +34,18 @@ export function blobServiceSuite(caller: () => WireCaller): void {
       const [a, b] = [freshBlob(50), freshBlob(60)];
       const otherSize = { ...here.message, sizeBytes: 7n };
       const asked = [b.message, here.message, a.message, b.message, otherSize];
-      const answer = await caller().blobs.findMissing({ digests: asked });
-      expect(answer.missing).toMatchObject([b.message, a.message, otherSize].map(wireDigest));
+      const response = await caller().blobs.findMissing({ digests: asked });
+      expect(response.missing).toMatchObject([b.message, a.message, otherSize].map(wireDigest));
       const short = { sizeBytes: 1n, blake3: new Uint8Array(5) };
       await expectCode(Code.InvalidArgument, caller().blobs.findMissing({ digests: [short] }));
     });
 
-    it('parts are missing unless parts are asked for, and become blobs that stay when they are stored again', async () => {
+    it('collectable blobs count as missing without asParts, and become standalone when stored again', async () => {
       const [small, large, kept] = [freshBlob(100), freshBlob(1_200_000), await caller().stored(freshBlob(50))];
       const missing = async (asParts: boolean) => {
         const digests = [small, large, kept].map(({ message }) => message);
-        const answer = await caller().blobs.findMissing({ digests, asParts });
-        return answer.missing.map(({ sizeBytes }) => sizeBytes);
+        const response = await caller().blobs.findMissing({ digests, asParts });
+        return response.missing.map(({ sizeBytes }) => sizeBytes);
       };
       const items = [{ digest: small.message, data: small.bytes }];
       const written = await caller().blobs.batchWrite({ items, asParts: true });
@@ -60,7 +60,7 @@ export function blobServiceSuite(caller: () => WireCaller): void {
       expect((await caller().downloaded(large)).equals(large.bytes)).toBe(true);
     });
 
-    it('more copies than a server by itself has are refused', async () => {
+    it('an unreplicated server rejects a request for more replicas', async () => {
       const blob = freshBlob(100);
       const digests = [blob.message];
       const items = [{ digest: blob.message, data: blob.bytes }];
@@ -148,7 +148,7 @@ export function blobServiceSuite(caller: () => WireCaller): void {
       expect(items.map(({ digest }) => digest?.sizeBytes)).toEqual([1_200_000n, 10n, 1n, 100n, 11n, 0n, 100n]);
     });
 
-    it('Stat tells sizes of hashes, in order', async () => {
+    it('Stat returns sizes in request order', async () => {
       const blob = await caller().stored(freshBlob(1234));
       const hashes = [blob.digest.hash, freshBlob(10).digest.hash, emptyDigest.hash];
       const { items } = await caller().blobs.stat({ hashes, withLocalPath: true });
@@ -186,13 +186,13 @@ export function blobServiceSuite(caller: () => WireCaller): void {
       expect(digests).toEqual([third]);
     });
 
-    it('List refuses negative sizes and tokens that are not its own', async () => {
+    it('List rejects negative page sizes and foreign tokens', async () => {
       await expectCode(Code.InvalidArgument, caller().blobs.list({ pageSize: -1 }));
       await expectCode(Code.InvalidArgument, caller().blobs.list({ pageToken: 'next' }));
       await expectCode(Code.InvalidArgument, caller().blobs.list({ after: new Uint8Array(31) }));
     });
 
-    it('Delete tells what was there; a deleted blob is missing', async () => {
+    it('Delete reports which blobs existed; a deleted blob is missing', async () => {
       const blob = await caller().stored(freshBlob(77));
       const hashes = [freshBlob(9).digest.hash, blob.digest.hash];
       expect((await caller().blobs.delete({ hashes })).deleted).toEqual([false, true]);

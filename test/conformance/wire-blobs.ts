@@ -1,4 +1,4 @@
-// Blobs for the wire suites: each has bytes nobody else has, and knows its name on the wire.
+// Unique blobs for the wire suites, with their digests in wire format.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { Digest } from '../../src/base/digest.js';
@@ -16,7 +16,7 @@ export interface TestBlob {
 const noise = seededRandom(1).bytes(16 * 1024 * 1024);
 let made = 0;
 
-/** A blob of so many bytes, 8 at least, or none at all. */
+/** `size` must be 0 or at least 8. */
 export function freshBlob(size: number): TestBlob {
   const bytes = noise.slice(0, size);
   if (size >= 8) new DataView(bytes.buffer).setFloat64(0, ++made);

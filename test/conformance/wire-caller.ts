@@ -1,4 +1,4 @@
-// One client of the wire suites: every service over one face, and the few steps that most tests need.
+// A client for the wire suites: every service over one protocol, plus common helpers.
 
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { afterAll, beforeAll, expect } from 'vitest';
@@ -11,7 +11,7 @@ import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import type { Digest as DigestMessage } from '../../src/gen/zako/v1/digest/digest_pb.js';
 import { Transport } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, type TestBlob, uploadMessages } from './wire-blobs.js';
-import type { Face } from './wire-faces.js';
+import type { WireProtocol } from './wire-faces.js';
 
 export class WireCaller {
   readonly cas: Client<typeof ContentAddressableStorage>;
@@ -24,10 +24,10 @@ export class WireCaller {
   readonly close: () => void;
 
   constructor(
-    face: Face,
+    protocol: WireProtocol,
     readonly baseUrl: string,
   ) {
-    const { transport, close } = face.connect(baseUrl);
+    const { transport, close } = protocol.connect(baseUrl);
     this.close = close;
     this.cas = createClient(ContentAddressableStorage, transport);
     this.transport = createClient(Transport, transport);
@@ -56,17 +56,17 @@ export class WireCaller {
   }
 }
 
-/** A caller for the tests of the suite that is being described. */
-export function useCaller(face: Face, baseUrl: () => string): () => WireCaller {
+/** Provides a caller for the tests of the current `describe`. */
+export function useCaller(protocol: WireProtocol, baseUrl: () => string): () => WireCaller {
   let caller: WireCaller;
   beforeAll(() => {
-    caller = new WireCaller(face, baseUrl());
+    caller = new WireCaller(protocol, baseUrl());
   });
   afterAll(() => caller.close());
   return () => caller;
 }
 
-/** A digest as it comes back, for comparing. */
+/** A digest in its decoded form, for comparisons. */
 export function wireDigest({ sizeBytes, blake3 }: TestBlob['message']): TestBlob['message'] {
   return { sizeBytes, blake3: new Uint8Array(blake3) };
 }

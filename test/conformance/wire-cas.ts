@@ -1,4 +1,4 @@
-// zako.v1.cas, whichever way it is spoken to.
+// zako.v1.cas, over any protocol.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
@@ -6,21 +6,21 @@ import { emptyDigest } from '../../src/base/digest.js';
 import { Protocol } from '../../src/gen/zako/v1/net/net_pb.js';
 import { collect, freshBlob, sequence } from './wire-blobs.js';
 import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
-import type { Face } from './wire-faces.js';
+import type { WireProtocol } from './wire-faces.js';
 
-export function casSuite(face: Face, caller: () => WireCaller): void {
+export function casSuite(protocol: WireProtocol, caller: () => WireCaller): void {
   describe('NegotiateBlobs', () => {
-    if (!face.supportsBidi) {
+    if (!protocol.supportsBidi) {
       it('is refused, since it needs HTTP/2', async () => {
         await expect(collect(caller().cas.negotiateBlobs(sequence([{}])))).rejects.toBeInstanceOf(ConnectError);
       });
       return;
     }
 
-    it('answers each request in order, also when nothing is missing', async () => {
+    it('responds to each request in order, even if nothing is missing', async () => {
       const here = await caller().stored(freshBlob(100));
       const gone = freshBlob(100);
-      const answers = await collect(
+      const responses = await collect(
         caller().cas.negotiateBlobs(
           sequence([
             { blobDigests: [gone.message, here.message] },
@@ -31,18 +31,18 @@ export function casSuite(face: Face, caller: () => WireCaller): void {
         ),
       );
       expect(
-        answers.map(({ missingBlobDigests }) => missingBlobDigests.map(({ blake3 }) => Buffer.from(blake3))),
+        responses.map(({ missingBlobDigests }) => missingBlobDigests.map(({ blake3 }) => Buffer.from(blake3))),
       ).toEqual([[gone], [], [], [gone]].map((blobs) => blobs.map(({ digest }) => Buffer.from(digest.hash))));
     });
 
-    it('answers a request before the next is sent', async () => {
+    it('responds to a request before the next is sent', async () => {
       let sendSecond = () => {};
-      const firstAnswered = new Promise<void>((resolve) => {
+      const firstResponse = new Promise<void>((resolve) => {
         sendSecond = resolve;
       });
       const requests = (async function* () {
         yield { blobDigests: [freshBlob(10).message] };
-        await firstAnswered;
+        await firstResponse;
         yield { blobDigests: [] };
       })();
       const counts: number[] = [];
@@ -58,14 +58,14 @@ export function casSuite(face: Face, caller: () => WireCaller): void {
       const otherSize = { ...here.message, sizeBytes: 99n };
       const [a, b] = [freshBlob(50), freshBlob(60)];
       const asked = [b.message, otherSize, a.message, b.message, here.message, a.message, otherSize];
-      const [answer] = await collect(caller().cas.negotiateBlobs(sequence([{ blobDigests: asked }])));
-      expect(answer?.missingBlobDigests).toMatchObject([b.message, otherSize, a.message].map(wireDigest));
+      const [response] = await collect(caller().cas.negotiateBlobs(sequence([{ blobDigests: asked }])));
+      expect(response?.missingBlobDigests).toMatchObject([b.message, otherSize, a.message].map(wireDigest));
     });
 
     it('has the empty blob', async () => {
       const empty = { sizeBytes: 0n, blake3: emptyDigest.hash };
-      const [answer] = await collect(caller().cas.negotiateBlobs(sequence([{ blobDigests: [empty] }])));
-      expect(answer?.missingBlobDigests).toEqual([]);
+      const [response] = await collect(caller().cas.negotiateBlobs(sequence([{ blobDigests: [empty] }])));
+      expect(response?.missingBlobDigests).toEqual([]);
     });
 
     it('refuses a malformed digest', async () => {
@@ -78,7 +78,7 @@ export function casSuite(face: Face, caller: () => WireCaller): void {
   });
 
   describe('GetTransportDetails', () => {
-    it('tells the address that was reached, a token and how many transfers serve best', async () => {
+    it('returns the address that the client used, a token and the recommended concurrency', async () => {
       const details = await caller().cas.getTransportDetails({ supportedProtocols: [Protocol.grpc] });
       expect(details.serverAddr?.ip?.ipAddr).toEqual({ case: 'v4', value: 0x7f00_0001 });
       expect(details.serverAddr?.port).toBe(Number(new URL(caller().baseUrl).port));
@@ -86,7 +86,7 @@ export function casSuite(face: Face, caller: () => WireCaller): void {
       expect(details.recommendedConcurrency).toBeGreaterThan(0);
     });
 
-    it('refuses when no protocol of ours is supported', async () => {
+    it("fails if the client supports none of the server's protocols", async () => {
       await expectCode(Code.FailedPrecondition, caller().cas.getTransportDetails({ supportedProtocols: [] }));
     });
   });

@@ -1,4 +1,4 @@
-// The wire suite over the real thing: the composed server on its one port, over a store on disk.
+// The wire suite on a fully composed server with one listener and a disk store.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

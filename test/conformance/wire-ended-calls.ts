@@ -1,4 +1,4 @@
-// What becomes of calls that end in their middle, and what a server does not do for them.
+// Calls that end midway, and features that the server declines.
 
 import { connect as connectHttp2 } from 'node:http2';
 import { Code } from '@connectrpc/connect';
@@ -9,7 +9,7 @@ import type { WireCaller } from './wire-caller.js';
 const mib = 1024 * 1024;
 
 export function endedCallsSuite(caller: () => WireCaller): void {
-  it('answers nothing compressed, though the client would take it', async () => {
+  it('never compresses a response, even if the client accepts it', async () => {
     const response = await fetch(`${caller().baseUrl}/cairn.v1.BlobService/List`, {
       method: 'POST',
       headers: { 'content-type': 'application/json', 'accept-encoding': 'gzip' },
@@ -19,7 +19,7 @@ export function endedCallsSuite(caller: () => WireCaller): void {
     expect(response.headers.get('content-encoding')).toBeNull();
   });
 
-  it('stores nothing of an upload that is cut in its middle', async () => {
+  it('stores nothing of an interrupted upload', async () => {
     const blob = freshBlob(2 * mib);
     const abort = new AbortController();
     const messages = (async function* () {
@@ -46,7 +46,7 @@ export function endedCallsSuite(caller: () => WireCaller): void {
     expect(performance.now() - started).toBeLessThan(5000);
   });
 
-  it('answers an upload early while the client goes on sending, and the connection stays good', async () => {
+  it('responds early to an upload that is still being sent, and keeps the connection usable', async () => {
     const blob = freshBlob(100_000);
     await caller().transport.upload(uploadMessages(blob));
     const session = connectHttp2(caller().baseUrl);

@@ -1,4 +1,4 @@
-// The ways a client can speak to the server: protocol, encoding, compression of requests, HTTP version.
+// The client configurations under test: protocol, encoding, request compression and HTTP version.
 
 import type { Transport as ClientTransport } from '@connectrpc/connect';
 import type { UniversalClientFn } from '@connectrpc/connect/protocol';
@@ -13,7 +13,7 @@ import {
 } from '@connectrpc/connect-node';
 import { decodeText, encodeText } from '../../src/api/rpc/call/web-text.js';
 
-export interface Face {
+export interface WireProtocol {
   readonly name: string;
   /** Bidirectional streams need HTTP/2. */
   readonly supportsBidi: boolean;
@@ -38,7 +38,7 @@ function overHttp1(
   protocol: string,
   encoding: Encoding,
   create: typeof createConnectTransport | typeof createGrpcWebTransport,
-): Face {
+): WireProtocol {
   return {
     name: `${protocol}, ${encoding.name}, HTTP/1.1`,
     supportsBidi: false,
@@ -54,13 +54,13 @@ function overHttp2(
   protocol: string,
   encoding: Encoding,
   create: typeof createConnectTransport | typeof createGrpcWebTransport | typeof createGrpcTransport,
-): Face {
+): WireProtocol {
   return {
     name: `${protocol}, ${encoding.name}, HTTP/2`,
     supportsBidi: true,
     isJson: encoding.isJson,
     connect(baseUrl) {
-      // With the default of 10 MB a session that holds an unsent chunk of 16 MiB refuses the headers of an early answer.
+      // At the default of 10 MB, a session that holds an unsent 16 MiB chunk rejects the headers of an early response.
       const sessionManager = new Http2SessionManager(baseUrl, {}, { maxSessionMemory: 128 });
       const options = { baseUrl, httpVersion: '2' as const, sessionManager, ...encoding.options };
       return { transport: create(options), close: () => sessionManager.abort() };
@@ -68,8 +68,8 @@ function overHttp2(
   };
 }
 
-/** As Google's client of browsers speaks, unless it is told otherwise: everything in base64. */
-const webText: Face = {
+/** The default mode of Google's gRPC-Web client: everything in base64. */
+const webText: WireProtocol = {
   name: 'gRPC-Web, text, HTTP/1.1',
   supportsBidi: false,
   isJson: false,
@@ -78,11 +78,11 @@ const webText: Face = {
     const httpClient: UniversalClientFn = async (request) => {
       const header = new Headers(request.header);
       header.set('content-type', 'application/grpc-web-text');
-      const answer = await inBinary({ ...request, header, body: encodeText(request.body ?? nothing()) });
-      if (answer.header.get('content-type')?.startsWith('application/grpc-web-text') !== true) return answer;
-      const plainHeader = new Headers(answer.header);
+      const response = await inBinary({ ...request, header, body: encodeText(request.body ?? nothing()) });
+      if (response.header.get('content-type')?.startsWith('application/grpc-web-text') !== true) return response;
+      const plainHeader = new Headers(response.header);
       plainHeader.set('content-type', 'application/grpc-web+proto');
-      return { ...answer, header: plainHeader, body: decodeText(answer.body) };
+      return { ...response, header: plainHeader, body: decodeText(response.body) };
     };
     const sizes = { readMaxBytes: 2 ** 32 - 1, writeMaxBytes: 2 ** 32 - 1, compressMinBytes: 0 };
     const compression = { acceptCompression: [], sendCompression: null };
@@ -97,14 +97,14 @@ const webText: Face = {
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}
 
-export const grpcFace: Face = overHttp2('gRPC', binary, createGrpcTransport);
-export const jsonFace: Face = overHttp1('Connect', json, createConnectTransport);
-const connectFace = overHttp2('Connect', binary, createConnectTransport);
-const grpcWebFace = overHttp1('gRPC-Web', binary, createGrpcWebTransport);
+export const grpcProtocol: WireProtocol = overHttp2('gRPC', binary, createGrpcTransport);
+export const jsonProtocol: WireProtocol = overHttp1('Connect', json, createConnectTransport);
+const connectProtocol = overHttp2('Connect', binary, createConnectTransport);
+const grpcWebProtocol = overHttp1('gRPC-Web', binary, createGrpcWebTransport);
 
-export const facesOfProtocols: readonly Face[] = [grpcFace, jsonFace, connectFace, grpcWebFace];
+export const facesOfProtocols: readonly WireProtocol[] = [grpcProtocol, jsonProtocol, connectProtocol, grpcWebProtocol];
 
-export const otherFaces: readonly Face[] = [
+export const otherProtocols: readonly WireProtocol[] = [
   overHttp1('Connect', binary, createConnectTransport),
   overHttp1('Connect', zipped, createConnectTransport),
   webText,
@@ -117,4 +117,4 @@ export const otherFaces: readonly Face[] = [
   overHttp2('gRPC', json, createGrpcTransport),
 ];
 
-export const faces: readonly Face[] = [...facesOfProtocols, ...otherFaces];
+export const faces: readonly WireProtocol[] = [...facesOfProtocols, ...otherProtocols];

@@ -1,4 +1,4 @@
-// The zako methods from a stock client of another implementation, which knows the .proto files alone.
+// Calls the zako methods with stock grpc-js, an independent client that knows only the .proto files.
 
 import { fileURLToPath } from 'node:url';
 import { credentials, loadPackageDefinition, Metadata, type ServiceError, status } from '@grpc/grpc-js';
@@ -43,18 +43,18 @@ export function grpcJsSuite(baseUrl: () => string): void {
 
   function upload(messages: readonly object[], metadata = new Metadata()): Promise<{ committedSize: string }> {
     return new Promise((resolve, reject) => {
-      const done = (error: ServiceError | null, answer: { committedSize: string }) =>
-        error === null ? resolve(answer) : reject(error);
+      const done = (error: ServiceError | null, response: { committedSize: string }) =>
+        error === null ? resolve(response) : reject(error);
       const stream = call(transport, 'Upload', metadata, done);
       for (const message of messages) stream.write(message);
       stream.end();
     });
   }
 
-  async function answers<T>(stream: Stream): Promise<T[]> {
+  async function responses<T>(stream: Stream): Promise<T[]> {
     return new Promise((resolve, reject) => {
       const received: T[] = [];
-      stream.on('data', (answer: T) => void received.push(answer));
+      stream.on('data', (response: T) => void received.push(response));
       stream.on('error', reject);
       stream.on('end', () => resolve(received));
     });
@@ -68,13 +68,13 @@ export function grpcJsSuite(baseUrl: () => string): void {
       stream.write({ blobDigests: [digest] });
       stream.write({ blobDigests: [] });
       stream.end();
-      const received = await answers<{ missingBlobDigests: object[] }>(stream);
+      const received = await responses<{ missingBlobDigests: object[] }>(stream);
       return received.map(({ missingBlobDigests }) => missingBlobDigests.length);
     };
     expect(await ask()).toEqual([1, 0]);
     const details = await new Promise<{ serverAddr: { ip: { v4: number } }; authToken: string }>((resolve, reject) => {
-      call(cas, 'GetTransportDetails', { supportedProtocols: [0] }, (error: ServiceError | null, answer: never) =>
-        error === null ? resolve(answer) : reject(error),
+      call(cas, 'GetTransportDetails', { supportedProtocols: [0] }, (error: ServiceError | null, response: never) =>
+        error === null ? resolve(response) : reject(error),
       );
     });
     expect(details.serverAddr.ip.v4).toBe(0x7f00_0001);
@@ -84,11 +84,11 @@ export function grpcJsSuite(baseUrl: () => string): void {
     expect(await upload([{ metadata: { digest } }, ...chunks], metadata)).toMatchObject({ committedSize: '1500000' });
     expect(await ask()).toEqual([0, 0]);
     const range = { start: 400_000, length: 700_000 };
-    const received = await answers<{ data: Buffer }>(call(transport, 'Download', { metadata: { digest, range } }));
+    const received = await responses<{ data: Buffer }>(call(transport, 'Download', { metadata: { digest, range } }));
     expect(Buffer.concat(received.map(({ data }) => data)).equals(blob.bytes.subarray(400_000, 1_100_000))).toBe(true);
   });
 
-  it('gets an answer to an upload that need not go on', async () => {
+  it('gets an early response to an unnecessary upload', async () => {
     const blob = freshBlob(3_000_000);
     const messages = [
       { metadata: { digest: { sizeBytes: blob.bytes.length, blake3: blob.digest.hash } } },
@@ -99,10 +99,10 @@ export function grpcJsSuite(baseUrl: () => string): void {
     await expect(upload([messages[1]!])).rejects.toMatchObject({ code: status.FAILED_PRECONDITION });
   });
 
-  it('gets the codes of the contract', async () => {
+  it('gets the specified status codes', async () => {
     const { digest } = freshBlob(10);
     const wire = { sizeBytes: 10, blake3: digest.hash };
-    const download = (metadata: object) => answers(call(transport, 'Download', { metadata }));
+    const download = (metadata: object) => responses(call(transport, 'Download', { metadata }));
     await expect(download({ digest: wire })).rejects.toMatchObject({ code: status.NOT_FOUND });
     await expect(download({ digest: { ...wire, blake3: Buffer.alloc(3) } })).rejects.toMatchObject({
       code: status.INVALID_ARGUMENT,

@@ -1,4 +1,4 @@
-// Health and reflection, whichever way they are spoken to.
+// Health and reflection, over any protocol.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
@@ -8,9 +8,9 @@ import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, sequence } from './wire-blobs.js';
 import { expectCode, type WireCaller } from './wire-caller.js';
-import type { Face } from './wire-faces.js';
+import type { WireProtocol } from './wire-faces.js';
 
-export function introspectionSuite(face: Face, caller: () => WireCaller): void {
+export function introspectionSuite(protocol: WireProtocol, caller: () => WireCaller): void {
   describe('Health', () => {
     it('serves, as a whole and by service', async () => {
       for (const service of ['', BlobService.typeName, Transport.typeName]) {
@@ -40,7 +40,7 @@ export function introspectionSuite(face: Face, caller: () => WireCaller): void {
     });
   });
 
-  if (!face.supportsBidi) return;
+  if (!protocol.supportsBidi) return;
   describe('reflection', () => {
     it('lists services and finds the files of symbols, in v1 and v1alpha alike', async () => {
       const requests = [
@@ -49,8 +49,8 @@ export function introspectionSuite(face: Face, caller: () => WireCaller): void {
         { case: 'fileByFilename', value: 'no/such.proto' },
       ] as const;
       const ask = sequence(requests.map((messageRequest) => ({ host: 'here', messageRequest })));
-      const answers = await collect(caller().reflection.serverReflectionInfo(ask));
-      expect(answers.map(({ messageResponse }) => messageResponse.case)).toEqual([
+      const responses = await collect(caller().reflection.serverReflectionInfo(ask));
+      expect(responses.map(({ messageResponse }) => messageResponse.case)).toEqual([
         'listServicesResponse',
         'fileDescriptorResponse',
         'errorResponse',
@@ -58,7 +58,7 @@ export function introspectionSuite(face: Face, caller: () => WireCaller): void {
       const again = sequence(requests.map((messageRequest) => ({ host: 'here', messageRequest })));
       const alpha = await collect(caller().reflectionAlpha.serverReflectionInfo(again));
       expect(alpha.map(({ messageResponse }) => messageResponse.case)).toEqual(
-        answers.map(({ messageResponse }) => messageResponse.case),
+        responses.map(({ messageResponse }) => messageResponse.case),
       );
     });
   });

@@ -1,4 +1,4 @@
-// The sizes that a server takes and gives. These are the largest messages there are.
+// The server's limits on message sizes, tested with the largest allowed messages.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -13,7 +13,7 @@ import type { WireCaller } from './wire-caller.js';
 
 const mib = 1024 * 1024;
 
-/** So many digests of blobs nobody has, as large as digests get on the wire. */
+/** Digests of absent blobs, with the longest possible wire encoding. */
 function unknownDigests(count: number): { sizeBytes: bigint; blake3: Uint8Array }[] {
   return Array.from({ length: count }, (_, index) => {
     const blake3 = new Uint8Array(32);
@@ -23,7 +23,7 @@ function unknownDigests(count: number): { sizeBytes: bigint; blake3: Uint8Array 
 }
 
 export function limitsSuite(caller: () => WireCaller): void {
-  it('answers the longest question within 3 MiB', async () => {
+  it('responds to the largest request within 3 MiB', async () => {
     const digests = unknownDigests(limits.digestsPerRequestCountMax);
     const [negotiated] = await collect(caller().cas.negotiateBlobs(sequence([{ blobDigests: digests }])));
     expect(negotiated?.missingBlobDigests.length).toBe(digests.length);
@@ -88,7 +88,7 @@ export function limitsSuite(caller: () => WireCaller): void {
   });
 
   it('refuses what grows beyond the limit when it is decompressed', async () => {
-    // While the process stands still, connections that fetch keeps may be closed behind its back.
+    // While this process is blocked, the server may close fetch's pooled connections unnoticed.
     const bomb = await promisify(gzip)(new Uint8Array(64 * mib));
     expect(bomb.length).toBeLessThan(mib);
     const response = await fetch(`${caller().baseUrl}/cairn.v1.BlobService/FindMissing`, {

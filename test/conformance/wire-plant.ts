@@ -1,4 +1,4 @@
-// Puts blobs and the nodes of trees where a caller's server has them.
+// Stores blobs and tree nodes on a caller's server.
 
 import type { BlobHash } from '../../src/base/digest.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
@@ -7,7 +7,7 @@ import { sorted } from '../support/trees.js';
 import { namedBlob, type TestBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';
 
-/** Stores blobs, those that others stored before as well. */
+/** Stores blobs, including those that already exist. */
 export async function keepBlobs({ blobs: service }: WireCaller, blobs: readonly TestBlob[]): Promise<void> {
   for (let start = 0; start < blobs.length; start += 100) {
     const batch = blobs.slice(start, start + 100);
@@ -26,7 +26,7 @@ export async function builtTree(items: readonly TreeItem[]): Promise<BuiltTree> 
   return { root: digest.hash, nodes };
 }
 
-/** Stores the nodes of a tree, its files not. */
+/** Stores a tree's nodes but not its files. */
 export async function plantTree(caller: WireCaller, tree: BuiltTree | readonly TreeItem[]): Promise<BlobHash> {
   const { root, nodes } = 'root' in tree ? tree : await builtTree(tree);
   await keepBlobs(caller, nodes);

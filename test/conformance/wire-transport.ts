@@ -1,4 +1,4 @@
-// zako.v1.transport, whichever way it is spoken to.
+// zako.v1.transport, over any protocol.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -135,18 +135,18 @@ export function transportSuite(caller: () => WireCaller): void {
       await expectCode(Code.InvalidArgument, caller().transport.upload(sequence(messages)));
     });
 
-    it('Upload of a stored blob is answered before its chunks; the empty blob succeeds again', async () => {
+    it('Upload of a stored blob is acknowledged before its chunks; the empty blob succeeds again', async () => {
       const blob = await caller().stored(freshBlob(2_000_000));
       await expectCode(Code.AlreadyExists, caller().transport.upload(uploadMessages(blob)));
       const empty = namedBlob(new Uint8Array(0));
       for (let i = 0; i < 2; i++) {
         expect((await caller().transport.upload(uploadMessages(empty))).committedSize).toBe(0n);
       }
-      // The connection is still good.
+      // The connection is still usable.
       expect(await caller().missing(blob)).toEqual([]);
     });
 
-    it('two uploads of one blob at once both succeed, or the later is told that it exists', async () => {
+    it('two concurrent uploads of one blob both succeed, or the later one reports that it exists', async () => {
       const blob = freshBlob(500_000);
       const outcomes = await Promise.allSettled([1, 2].map(() => caller().transport.upload(uploadMessages(blob))));
       expect(outcomes.some(({ status }) => status === 'fulfilled')).toBe(true);

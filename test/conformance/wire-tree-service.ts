@@ -1,4 +1,4 @@
-// cairn.v1.TreeService, whichever way it is spoken to.
+// cairn.v1.TreeService, over any protocol.
 
 import { Code } from '@connectrpc/connect';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -10,18 +10,18 @@ import type { VirtualFsItem } from '../../src/gen/zako/v1/fs/fs_pb.js';
 import { emptyDirectory, file, link, sorted } from '../support/trees.js';
 import { freshBlob, namedBlob, type TestBlob } from './wire-blobs.js';
 import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
-import type { Face } from './wire-faces.js';
+import type { WireProtocol } from './wire-faces.js';
 import { type BuiltTree, builtTree, keepBlobs, plantTree } from './wire-plant.js';
 
 const many = Array.from({ length: 2500 }, (_, i) => file(`d${i % 7}/f${i}`, i));
 const changed = many.filter((_, i) => i % 5 !== 0).map((item, i) => (i % 50 ? item : { ...item, executable: true }));
-/** Built once for all faces. */
+/** Built once for all protocols. */
 const manyBuilt = builtTree(many);
 const changedBuilt = builtTree([...changed, file('new', 'new')]);
 
 const pathsOf = (items: readonly VirtualFsItem[]) => items.map(({ relativePath }) => relativePath);
 
-export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
+export function treeServiceSuite(protocol: WireProtocol, caller: () => WireCaller): void {
   const kept = (blobs: readonly TestBlob[]) => keepBlobs(caller(), blobs);
   const planted = (tree: BuiltTree | readonly TreeItem[]) => plantTree(caller(), tree);
 
@@ -38,7 +38,7 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
       expect(await caller().trees.statTree({ tree: empty })).toMatchObject({ itemCount: 0n, fileBytes: 0n });
     });
 
-    it('ListTree tells entries of every kind', async () => {
+    it('ListTree returns entries of every kind', async () => {
       const { digest } = namedBlob(Buffer.from('a'));
       const message = { sizeBytes: 1n, blake3: new Uint8Array(digest.hash) };
       const small = await planted([
@@ -78,12 +78,12 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
       expect(listed).toEqual(sorted(want).map((item) => item.path));
     });
 
-    it('ListTree gives 1,000 entries unless asked for others', async () => {
+    it('ListTree returns 1,000 entries by default', async () => {
       expect((await caller().trees.listTree({ tree })).items).toHaveLength(limits.listPageCountDefault);
       expect((await caller().trees.listTree({ tree, pageSize: 1_000_000 })).items).toHaveLength(2500);
     });
 
-    it('DiffTrees tells what was added, removed and changed, in pages', async () => {
+    it('DiffTrees pages through added, removed and changed entries', async () => {
       const other = await planted(await changedBuilt);
       const seen = new Map<string, string>();
       let pageToken = '';
@@ -110,8 +110,8 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
       const whole = await planted([item('a', here), item('b', here), link('c', 'a'), emptyDirectory('d')]);
       expect(await caller().trees.checkTree({ tree: whole })).toMatchObject({ complete: true, missing: [] });
       const torn = await planted([item('a', here), item('b', gone), item('c', gone)]);
-      const answer = await caller().trees.checkTree({ tree: torn });
-      expect(answer).toMatchObject({ complete: false, missing: [wireDigest(gone.message)] });
+      const response = await caller().trees.checkTree({ tree: torn });
+      expect(response).toMatchObject({ complete: false, missing: [wireDigest(gone.message)] });
       const wrongSize = { ...here.digest, size: 31 };
       const claiming = await planted([{ ...file('a'), digest: wrongSize }]);
       expect((await caller().trees.checkTree({ tree: claiming })).missing.map(({ sizeBytes }) => sizeBytes)).toEqual([
@@ -120,7 +120,9 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
       const most = await caller().trees.checkTree({ tree });
       expect([most.complete, most.missing.length]).toEqual([false, limits.treeMissingCountMax]);
 
-      const { root, nodes } = await builtTree(Array.from({ length: 500 }, (_, i) => item(`${face.name} ${i}`, here)));
+      const { root, nodes } = await builtTree(
+        Array.from({ length: 500 }, (_, i) => item(`${protocol.name} ${i}`, here)),
+      );
       expect(nodes.length).toBeGreaterThan(2);
       await Promise.all(nodes.slice(1).map((node) => caller().stored(node)));
       const holed = await caller().trees.checkTree({ tree: root });
@@ -128,7 +130,7 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
       await expectCode(Code.NotFound, caller().trees.listTree({ tree: root }));
     });
 
-    it('refuses page sizes below zero, foreign tokens and paths that no tree has', async () => {
+    it('rejects negative page sizes, foreign tokens and invalid paths', async () => {
       const { trees } = caller();
       const invalid = (call: Promise<unknown>) => expectCode(Code.InvalidArgument, call);
       const { nextPageToken } = await trees.listTree({ tree, path: 'd1', pageSize: 1 });
@@ -142,7 +144,7 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
       await invalid(trees.diffTrees({ oldTree: tree, newTree: small, pageToken: nextPageToken }));
     });
 
-    it('tells trees that are absent, that are none, and names of none', async () => {
+    it('distinguishes absent trees, blobs that are not trees, and malformed digests', async () => {
       const { trees } = caller();
       const { blake3: gone } = freshBlob(10).message;
       const { blake3: noTree } = (await caller().stored(freshBlob(1000))).message;
@@ -167,7 +169,7 @@ export function treeServiceSuite(face: Face, caller: () => WireCaller): void {
   });
 }
 
-/** A leaf whose two entries stand in the wrong order. */
+/** A leaf whose two entries are out of order. */
 function swapped(items: readonly TreeItem[]): TestBlob {
   return namedBlob(encodeNode({ kind: 'leaf', items: items.toReversed() }));
 }

@@ -1,6 +1,9 @@
 // The wire suite with the combinations of protocol, encoding and HTTP version that no other file has, and with the largest messages.
 
 import { composedWireSuite } from './wire-composed.js';
-import { grpcFace, jsonFace, otherFaces } from './wire-faces.js';
+import { grpcProtocol, jsonProtocol, otherProtocols } from './wire-faces.js';
 
-composedWireSuite({ lane: true, workers: 0 }, { blobs: otherFaces, limits: true, responseSizes: [grpcFace, jsonFace] });
+composedWireSuite(
+  { lane: true, workers: 0 },
+  { blobs: otherProtocols, limits: true, responseSizes: [grpcProtocol, jsonProtocol] },
+);

@@ -1,8 +1,8 @@
 // The wire suite with the two clients that differ most. The system tests beside this file have the other clients and servers.
 
 import { composedWireSuite } from './wire-composed.js';
-import { grpcFace, jsonFace } from './wire-faces.js';
+import { grpcProtocol, jsonProtocol } from './wire-faces.js';
 
-const faces = [grpcFace, jsonFace];
+const protocols = [grpcProtocol, jsonProtocol];
 
-composedWireSuite({ lane: true, workers: 0 }, { blobs: faces, services: faces, grpc: true });
+composedWireSuite({ lane: true, workers: 0 }, { blobs: protocols, services: protocols, grpc: true });

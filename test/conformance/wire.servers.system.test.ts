@@ -1,9 +1,9 @@
 // The wire suite against servers in which other code handles a request. Each gets only the requests that reach that code.
 
 import { composedWireSuite } from './wire-composed.js';
-import { facesOfProtocols, grpcFace, jsonFace } from './wire-faces.js';
+import { facesOfProtocols, grpcProtocol, jsonProtocol } from './wire-faces.js';
 
-const encodings = [grpcFace, jsonFace];
+const encodings = [grpcProtocol, jsonProtocol];
 
 composedWireSuite(
   { lane: true, workers: 2 },
@@ -16,4 +16,7 @@ composedWireSuite(
   { blobs: facesOfProtocols.filter(({ isJson }) => !isJson), grpc: true, limits: true },
 );
 
-composedWireSuite({ lane: true, workers: 0, http2: 'node' }, { blobs: [grpcFace], services: [grpcFace], grpc: true });
+composedWireSuite(
+  { lane: true, workers: 0, http2: 'node' },
+  { blobs: [grpcProtocol], services: [grpcProtocol], grpc: true },
+);

@@ -1,13 +1,13 @@
-// What every server must answer, whichever way it is spoken to: each RPC over each protocol, encoding and HTTP version
-// that can carry it. A suite gets a server with an empty store and no required tokens.
+// The wire conformance suite: each RPC over every protocol, encoding and HTTP version that can carry it. It expects a
+// server with an empty store that requires no token.
 
 import { afterAll, beforeAll, describe } from 'vitest';
-import { answerSizesSuite } from './wire-answer-sizes.js';
+import { responseSizesSuite } from './wire-answer-sizes.js';
 import { blobServiceSuite } from './wire-blob-service.js';
 import { useCaller } from './wire-caller.js';
 import { casSuite } from './wire-cas.js';
 import { endedCallsSuite } from './wire-ended-calls.js';
-import { type Face, grpcFace } from './wire-faces.js';
+import { grpcProtocol, type WireProtocol } from './wire-faces.js';
 import { grpcJsSuite } from './wire-grpc-js.js';
 import { introspectionSuite } from './wire-introspection.js';
 import { limitsSuite } from './wire-limits.js';
@@ -22,10 +22,10 @@ export interface WireServer {
 /** Which parts of the suite run, and with which clients. */
 export interface WireScope {
   /** The services for blobs. */
-  readonly blobs: readonly Face[];
+  readonly blobs: readonly WireProtocol[];
   /** Trees, health and reflection. */
-  readonly services?: readonly Face[];
-  readonly responseSizes?: readonly Face[];
+  readonly services?: readonly WireProtocol[];
+  readonly responseSizes?: readonly WireProtocol[];
   /** Calls that end early, and the client of grpc-js. */
   readonly grpc?: boolean;
   /** The largest requests. */
@@ -41,20 +41,22 @@ export function wireSuite(name: string, start: () => Promise<WireServer>, scope:
     afterAll(() => server.stop());
     const baseUrl = () => server.baseUrl;
 
-    describe.each(scope.blobs)('$name', (face) => {
-      const caller = useCaller(face, baseUrl);
-      casSuite(face, caller);
+    describe.each(scope.blobs)('$name', (protocol) => {
+      const caller = useCaller(protocol, baseUrl);
+      casSuite(protocol, caller);
       transportSuite(caller);
       blobServiceSuite(caller);
     });
-    if (scope.grpc) describe('ended calls', () => endedCallsSuite(useCaller(grpcFace, baseUrl)));
-    if (scope.limits) describe('limits', () => limitsSuite(useCaller(grpcFace, baseUrl)));
+    if (scope.grpc) describe('ended calls', () => endedCallsSuite(useCaller(grpcProtocol, baseUrl)));
+    if (scope.limits) describe('limits', () => limitsSuite(useCaller(grpcProtocol, baseUrl)));
     if (scope.grpc) describe('grpc-js', () => grpcJsSuite(baseUrl));
-    describe.each(scope.services ?? [])('$name', (face) => {
-      const caller = useCaller(face, baseUrl);
-      treeServiceSuite(face, caller);
-      introspectionSuite(face, caller);
+    describe.each(scope.services ?? [])('$name', (protocol) => {
+      const caller = useCaller(protocol, baseUrl);
+      treeServiceSuite(protocol, caller);
+      introspectionSuite(protocol, caller);
     });
-    describe.each(scope.responseSizes ?? [])('$name', (face) => answerSizesSuite(face, useCaller(face, baseUrl)));
+    describe.each(scope.responseSizes ?? [])('$name', (protocol) =>
+      responseSizesSuite(protocol, useCaller(protocol, baseUrl)),
+    );
   });
 }

@@ -1,4 +1,4 @@
-// Accounts over metadata in memory, with passwords that are cheap to hash and a clock that the test controls.
+// Accounts over in-memory metadata, with cheap password hashing and a clock that the test controls.
 
 import { type Accounts, openAccounts } from '../../src/api/auth/accounts.js';
 import type { Role } from '../../src/api/auth/principal.js';
@@ -17,7 +17,7 @@ export async function memoryKv(): Promise<KvStore> {
   return new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
 }
 
-/** Its time stands still until `pass` is called; its timers are those of the machine. */
+/** Time advances only through `pass`, but timers are real. */
 export class HeldClock implements Clock {
   #now = 1_800_000_000_000;
   now = () => this.#now;
@@ -38,7 +38,7 @@ export interface TestAccounts {
   add(name: string, ...roles: Role[]): Promise<void>;
 }
 
-/** The accounts as one server sees them. A second call with the same `kv` gives those of another server. */
+/** Opens one server's view of the accounts. Pass the same `kv` again to simulate a second server. */
 export async function testAccounts(
   given: { readonly kv?: KvStore; readonly clock?: HeldClock; readonly registrationRole?: Role } = {},
 ): Promise<TestAccounts> {

@@ -1,4 +1,4 @@
-// Serves routes of the file API on a port of their own, with a clock that the test may choose.
+// Serves file API routes on their own listener, with an injectable clock.
 
 import { openGate } from '../../src/api/auth/authorizer.js';
 import type { Call } from '../../src/api/common/call-log.js';
@@ -16,7 +16,7 @@ export interface ServedRoutes {
   readonly url: string;
   readonly port: number;
   readonly calls: readonly Call[];
-  /** Errors that went to the log as the server's fault. */
+  /** Errors that were logged as server faults. */
   readonly faults: readonly object[];
   close(): Promise<void>;
 }
@@ -25,7 +25,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
   const store = new MemoryStore();
   const calls: Call[] = [];
   const faults: object[] = [];
-  const face = httpHandler({
+  const http = httpHandler({
     store,
     outboards: new Outboards(store),
     authorizer: openGate,
@@ -38,7 +38,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
     nextCallId: () => 'id',
     onCall: (call) => calls.push(call),
   });
-  const port = createProtocolListener({ handler: face.handler, ...portParts() });
+  const port = createProtocolListener({ handler: http.handler, ...portParts() });
   const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
   return {
     url: `http://127.0.0.1:${number}`,
@@ -49,7 +49,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
       port.drain();
       port.destroy();
       await port.closed();
-      await face.settled();
+      await http.settled();
     },
   };
 }

@@ -1,4 +1,4 @@
-// Backups of a store in memory, and a place for them.
+// Helpers that back up an in-memory store to a repository and restore it.
 
 import { type BlobReader, readerOf } from '../../src/backup/copy-blobs.js';
 import { BackupRepository, type RepositoryStore } from '../../src/backup/repository.js';
@@ -25,7 +25,7 @@ export async function openOriginal() {
   return original;
 }
 
-/** Where backups are, in memory unless it is said otherwise. */
+/** Opens a backup repository, in memory by default. */
 export async function openPlaceIn(given?: RepositoryStore): Promise<BackupRepository> {
   const inMemory = async () => {
     const [store, kv] = [new MemoryStore(), await openMemoryKv()];
@@ -40,12 +40,12 @@ export async function openPlaceIn(given?: RepositoryStore): Promise<BackupReposi
 }
 
 export interface BackUpOptions {
-  /** Changes how the original is read. */
+  /** Wraps the backup source. */
   readonly adapt?: (source: BackupSource) => BackupSource;
   readonly signal?: AbortSignal;
 }
 
-/** Returns the backup, how many bytes were copied for it, and what was lost. */
+/** Returns the backup, the number of bytes copied, and the reported losses. */
 export async function backUp(original: Original, place: BackupRepository, options: BackUpOptions = {}) {
   const { adapt = (source) => source, signal = new AbortController().signal } = options;
   const { plain, kv, holds } = original;
@@ -55,7 +55,7 @@ export async function backUp(original: Original, place: BackupRepository, option
     source: adapt({
       ...(readerOf(plain) satisfies BlobReader),
       kv,
-      keyRecords: () => notesOf(original),
+      keyRecords: () => keyRecordsOf(original),
       list: ({ collectableOnly }) => listed(plain, collectableOnly),
       async *damaged() {},
       holdAll: async () => holds.begin(true),
@@ -72,22 +72,22 @@ export async function backUp(original: Original, place: BackupRepository, option
   return { taken, copiedBytes, losses };
 }
 
-/** As another name of a blob. */
-async function* notesOf({ plain }: Original) {
+/** Yields one key record, if the store has a blob. */
+async function* keyRecordsOf({ plain }: Original) {
   const [first] = await plain.list({ limit: 1 });
-  if (first !== undefined) yield { key: first.hash, value: Buffer.from('a note') };
+  if (first !== undefined) yield { key: first.hash, value: Buffer.from('a key record') };
 }
 
 async function* listed(store: MemoryStore, collectableOnly: boolean) {
   yield* await store.list({ limit: 1_000_000, ...(collectableOnly && { collectableOnly }) });
 }
 
-/** Restores a backup into an empty store, and returns all that is there then. */
+/** Restores a backup into an empty store and returns its contents. */
 export async function restored(place: BackupRepository, at?: string): Promise<Contents> {
   return restoreInto({ plain: new MemoryStore(), kv: await openMemoryKv() }, place, at);
 }
 
-/** The same for a store that was in use. */
+/** Restores a backup into an existing store and returns its contents. */
 export async function restoreInto(
   { plain: store, kv }: Pick<Original, 'plain' | 'kv'>,
   place: BackupRepository,
@@ -102,7 +102,7 @@ export async function restoreInto(
 }
 
 export interface Contents {
-  /** Digits of hashes, and whether each is a part. */
+  /** Hex hashes, with a suffix for collectable blobs. */
   readonly blobs: readonly string[];
   readonly rows: readonly string[];
 }

@@ -1,4 +1,4 @@
-// A real browser without a window, and a server for the page that it opens.
+// Runs a real headless browser, and serves the page that it opens.
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,10 +12,10 @@ import { promisify } from 'node:util';
 import { build } from 'vite';
 import { findProgram } from './find-program.js';
 
-/** The full Chromium, as users have it: its headless shell has no login dialog. Undefined where it is not installed. */
+/** Full Chromium, because the headless shell has no login dialog. Undefined if it is not installed. */
 export const browserProgram: string | undefined = findProgram('chromium');
 
-/** The browser contacts only the servers of the test. It refuses to start as root with its sandbox. */
+/** Disables background network traffic. Chromium refuses to start as root with its sandbox on. */
 export const browserFlags = [
   '--headless',
   '--disable-gpu',
@@ -29,41 +29,41 @@ export const browserFlags = [
 
 export interface Page {
   readonly origin: string;
-  /** The page's module, bundled with all that it imports. */
+  /** The page's bundled module. */
   readonly script: string;
   /** Resolves with what the page sends to `/report`. */
   readonly report: Promise<string>;
   close(): void;
 }
 
-/** Serves a page that only runs `module` (a URL, or a path from this directory), and `files` that it may fetch, by path. */
+/** Serves a page that runs `module` (a URL, or a path relative to this directory), plus `files` by path. */
 export async function servePage(
   module: string,
   files: Readonly<Record<string, () => string | Uint8Array>>,
 ): Promise<Page> {
   const script = await bundled(fileURLToPath(new URL(module, import.meta.url)));
-  const answers: typeof files = {
+  const routes: typeof files = {
     '/': () => '<!doctype html><meta charset="utf-8"><script type="module" src="/script.js"></script>',
     '/script.js': () => script,
     ...files,
   };
-  let told: (report: string) => void = () => {};
+  let onReport: (report: string) => void = () => {};
   const report = new Promise<string>((resolve) => {
-    told = resolve;
+    onReport = resolve;
   });
   const server = createServer(async (request, response) => {
     const path = request.url ?? '';
-    if (path === '/report') told(await textOf(request));
-    const answer = answers[path];
+    if (path === '/report') onReport(await textOf(request));
+    const route = routes[path];
     const type = path === '/script.js' ? 'text/javascript' : path === '/' ? 'text/html' : 'application/octet-stream';
-    response.writeHead(answer === undefined ? 404 : 200, { 'content-type': type }).end(answer?.());
+    response.writeHead(route === undefined ? 404 : 200, { 'content-type': type }).end(route?.());
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return { origin, script, report, close: () => server.close() };
 }
 
-/** The document of a page once it has loaded. */
+/** Returns the DOM of a page once it has loaded. */
 export async function documentAt(program: string, url: string): Promise<string> {
   const profile = await mkdtemp(join(tmpdir(), 'cairn-browser-'));
   const flags = [...browserFlags, `--user-data-dir=${profile}`, '--dump-dom'];
@@ -78,11 +78,11 @@ export async function documentAt(program: string, url: string): Promise<string> 
 export async function whileOpen<T>(program: string, url: string, done: Promise<T>): Promise<T> {
   const profile = await mkdtemp(join(tmpdir(), 'cairn-browser-'));
   const flags = [...browserFlags, '--remote-debugging-port=0', `--user-data-dir=${profile}`];
-  // The browser gets a process group of its own, since the program may be a script, and starts more processes.
+  // Use a separate process group: the program may be a wrapper script, and it spawns more processes.
   const browser = spawn(program, [...flags, url], { stdio: 'ignore', detached: true });
   const exited = once(browser, 'exit');
   const end = () => endGroup(browser.pid);
-  // Ends the browser also when the test was given up.
+  // Kill the browser even if the test is abandoned.
   process.once('exit', end);
   try {
     return await Promise.race([
@@ -104,7 +104,7 @@ function endGroup(pid: number | undefined): void {
   try {
     process.kill(-pid, 'SIGKILL');
   } catch {
-    // The group has ended by itself.
+    // The process group has already exited.
   }
 }
 

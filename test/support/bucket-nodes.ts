@@ -1,4 +1,4 @@
-// Nodes over one bucket and one metadata, both in memory.
+// Nodes that share an in-memory bucket and in-memory metadata.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -44,13 +44,13 @@ export class BucketNodes {
     return new BucketNodes(await openMemoryKv(rows), rows, await mkdtemp(join(tmpdir(), 'cairn-bucket-')), clock);
   }
 
-  /** The metadata as it is now. */
+  /** Returns a snapshot of the metadata. */
   async backUp(): Promise<readonly RowChange[]> {
     const rows = await this.#rows.cursor({ gte: new Uint8Array(0), lt: new Uint8Array(8).fill(255) }).next(1_000_000);
     return rows.map(([key, value]) => ({ key, value }));
   }
 
-  /** Gives nodes that start from now on the metadata of a backup, or none. The others must be closed. */
+  /** Replaces the metadata with `backup`, which may be empty. Running nodes must be closed first. */
   async restore(backup: readonly RowChange[]): Promise<void> {
     await this.kv.close();
     this.#rows = new MemoryRowDb();
@@ -81,12 +81,12 @@ export class BucketNodes {
     return store;
   }
 
-  /** Puts an object into the bucket that the metadata does not name. */
+  /** Adds an orphaned object: one that the metadata does not list. */
   leave(name: string, items: readonly LogItem[], revision = 0): void {
     this.objects.set(name, encodeLogObject(name, { revision, replaces: [] }, items).bytes);
   }
 
-  /** Puts an object into the bucket, and at the end of the order, as a node might have done that is gone. */
+  /** Adds an object to the bucket and appends it to the commit log, as a node that has since gone might have done. */
   async plant(name: string, items: readonly LogItem[]): Promise<void> {
     const { bytes, contents } = encodeLogObject(name, { revision: 0, replaces: [] }, items);
     this.objects.set(name, bytes);
@@ -101,9 +101,10 @@ export class BucketNodes {
   }
 }
 
-/** Runs with nodes on a clock that skips all waiting. */
+/** Runs `work` with nodes on a simulated clock that fast-forwards through waits. */
 export async function withTurningNodes(work: (nodes: BucketNodes, clock: Clock) => Promise<void>): Promise<void> {
-  // The nodes use the real disk. On a busy machine one request to it would otherwise outlast their timeouts.
+  // The nodes use the real disk. Pause the clock during I/O, or on a busy machine one request could outlast their
+  // timeouts.
   const waitsForDisk = () => process.getActiveResourcesInfo().some((name) => /^(FS|Close)Req/.test(name));
   const clock = new TurnClock(5, waitsForDisk);
   const nodes = await BucketNodes.open(clock);
@@ -128,18 +129,18 @@ export async function readWhole(store: BlobStore, { hash, size }: Digest): Promi
   }
 }
 
-/** A small blob in an object of the log. */
+/** A log object item that holds a small blob. */
 export function blobItem(bytes: Uint8Array): LogItem {
   const { hash, size } = digestBlob(bytes);
   return { entry: { kind: 'packed', hash, size, collectable: undefined }, record: packedBlobRecord(hash, bytes) };
 }
 
-/** Hands each call to the next of these stores. */
+/** Distributes calls round-robin over the stores. */
 export function inTurns(stores: readonly BlobStore[]): BlobStore {
   let turn = 0;
   const next = () => stores[turn++ % stores.length]!;
   return {
-    stat: (...question) => next().stat(...question),
+    stat: (...args) => next().stat(...args),
     open: (hash) => next().open(hash),
     write: (...blob) => next().write(...blob),
     writeMany: (...blobs) => next().writeMany(...blobs),

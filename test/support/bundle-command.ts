@@ -1,5 +1,5 @@
-// Makes a second installation of the command under dist-test/, for tests that start it hundreds of times: there passwords are cheap, and
-// processes take one command line after another. vitest calls `setup` before the first test.
+// Builds a second installation of the command in dist-test/, for tests that start it hundreds of times. It hashes
+// passwords cheaply and can run many command lines in one process. vitest calls `setup` before the first test.
 
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,8 +8,8 @@ import { cheapPasswords } from './cheap-passwords.js';
 import { projectRoot } from './project-root.js';
 
 /**
- * Does nothing when nothing is compiled, or nothing has changed. `own-network.ts` starts vitest again while other tests run, and a
- * command that starts while its file is being copied finds it empty, and ends without a word.
+ * Does nothing if dist/ is missing or unchanged. `own-network.ts` starts vitest again while other tests run, and a
+ * command started while its file is being copied would find it empty and exit silently.
  */
 export async function setup(): Promise<void> {
   if (!existsSync(join(projectRoot, 'dist/cli/main.js'))) return;

@@ -1,9 +1,9 @@
-// Somebody who stores and deletes files all the time.
+// Background load: a client that continuously uploads and deletes files.
 
 import { FileClient, type FileClientOptions } from '../../src/client/files/file-client.js';
 import { seededRandom } from './random.js';
 
-/** Returns a function that ends it, and fails if a call has failed. */
+/** Returns a function that stops the load, and throws if any call failed. */
 export function keepBusy(options: FileClientOptions): () => Promise<void> {
   const files = new FileClient(options);
   const random = seededRandom(2);

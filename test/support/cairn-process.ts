@@ -1,4 +1,4 @@
-// Runs the command as people do, in real processes. dist/ must be built, as `npm test` does first.
+// Runs the command in real processes. dist/ must be built first, as `npm test` does.
 
 import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,21 +20,21 @@ export interface Finished {
 
 export interface RunOptions {
   readonly server?: string | undefined;
-  /** Added to the environment of the test, from which the variables of the command's logins are removed. */
+  /** Added to the test's environment, after the command's server and credential variables are removed. */
   readonly env?: Readonly<Record<string, string>> | undefined;
   readonly input?: string | Uint8Array | undefined;
   readonly cwd?: string | undefined;
-  /** Where the command makes its temporary files. */
+  /** The command's TMPDIR. */
   readonly temporary?: string | undefined;
-  /** The user that the command runs as; only root may choose. */
+  /** The user to run as; requires root. */
   readonly uid?: number | undefined;
-  /** Whether the command gets a process of its own: only then is it seen to write all of its output before it ends. */
+  /** Runs the command in a dedicated process. Only then can a test verify that it flushes its output before exiting. */
   readonly ownProcess?: boolean | undefined;
-  /** Runs the files of an installation instead of the bundle. */
+  /** Runs `bin/cairn` instead of the test bundle. */
   readonly asInstalled?: boolean | undefined;
-  /** The path of another command than this version's. */
+  /** The path of another version's command. */
   readonly program?: string | undefined;
-  /** What the command line begins with, for example to run the command on a host of `own-network.ts`. */
+  /** A command line prefix, for example to run on a host of `own-network.ts`. */
   readonly entry?: readonly string[] | undefined;
 }
 
@@ -42,7 +42,7 @@ function environment({ server, env: given, temporary }: RunOptions): NodeJS.Proc
   const ours = (name: string) => /^CAIRN_(SERVER|TOKEN|PASSWORD|CA)$/.test(name);
   const env = { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !ours(name))), ...given };
   if (server !== undefined) env.CAIRN_SERVER = server;
-  // The command must not find the server or the logins of the person who runs the tests.
+  // Keep the command away from the developer's own server and logins.
   env.CAIRN_SERVER ??= silentUrl;
   env.XDG_CONFIG_HOME ??= '/nowhere';
   if (temporary !== undefined) env.TMPDIR = temporary;
@@ -99,9 +99,9 @@ export interface CairnServerProcess {
 }
 
 /**
- * Runs `cairn serve`, on a free port of 127.0.0.1 unless `args` name an address, and resolves when it says that it listens. By
- * default it has no worker threads, since it then starts in half the time; the suites that run with and without workers compare the
- * answers. Unless it gets a process of its own, its process runs other commands before and after it.
+ * Runs `cairn serve` and resolves once it is listening, on a free loopback port unless `args` has `--listen`. By
+ * default it has no worker threads, which halves startup time; other suites compare responses with and without workers.
+ * Unless `ownProcess` is set, the process is reused for other commands.
  */
 export async function startCairnServer(
   args: readonly string[],
@@ -131,7 +131,7 @@ export async function startCairnServer(
     const look = () => {
       const line = /^listening on (\S+)\n/.exec(server.stdout().toString());
       if (line === null) return;
-      // The process may be a server many times.
+      // The process may be reused for more servers.
       output.off('data', look);
       resolve(line[1]!);
     };

@@ -1,4 +1,4 @@
-// Certificates as an operator would have them, in a directory that is removed after the tests.
+// A test certificate authority, whose files go into a temporary directory.
 
 import type { KeyObject } from 'node:crypto';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,10 +13,7 @@ export interface CertificateFile {
   readonly key: string;
 }
 
-/**
- * Gives the tests of a file or of a `describe` an authority of their
- * own. It is made before the first test and removed after the last.
- */
+/** Creates an authority before the first test of the file or `describe`, and removes it after the last. */
 export function useAuthority(): TestAuthority {
   const authority = new TestAuthority();
   beforeAll(() => authority.open());
@@ -43,7 +40,7 @@ export class TestAuthority {
     return this.#path('ca.pem');
   }
 
-  /** A certificate for servers; the same each time. */
+  /** A server certificate, issued on first use. */
   get server(): CertificateFile {
     this.#server ??= this.issue('localhost');
     return this.#server;
@@ -63,7 +60,7 @@ export class TestAuthority {
     return { cert, key };
   }
 
-  /** Makes files that a server may watch: `put` replaces their contents. */
+  /** Creates certificate files for a server to watch. `put` replaces their contents. */
   place(first: CertificateFile): { readonly files: CertificateFile; put(from: CertificateFile): void } {
     const name = String(++this.#count);
     const files = { cert: this.#path(`${name}-live.pem`), key: this.#path(`${name}-live.key`) };

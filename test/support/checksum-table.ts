@@ -1,4 +1,4 @@
-// The checksum table of some bytes, as the log stores it.
+// Computes a checksum table in the log's format.
 
 import { blockCount, writeChecksums } from '../../src/lib/log/block-checksums.js';
 

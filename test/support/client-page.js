@@ -1,5 +1,5 @@
-// Runs in a browser, on a page of another origin than Cairn's, with the library as projects install it. It does what pages do and
-// reports the results to the server of the page. It is plain JavaScript, so that the project need not have the types of browsers.
+// Runs in a browser, cross-origin to Cairn. Exercises the installed library and reports the results to the page's
+// server. Plain JavaScript, so that the project needs no DOM types.
 
 import { connect, FileClient, formatHash } from 'cairn';
 
@@ -27,9 +27,9 @@ async function work() {
 
   const part = { start: 10, length: 2_000_000 };
   done.proven = (await text(cairn.get(stored.digest, { ...part, verify: true }))).length;
-  const lying = connect(lyingUrl, account);
-  done.believed = (await text(lying.get(stored.digest, part))).length;
-  done.refuted = await text(lying.get(stored.digest, { ...part, verify: true })).catch(({ code }) => code);
+  const corrupting = connect(lyingUrl, account);
+  done.believed = (await text(corrupting.get(stored.digest, part))).length;
+  done.refuted = await text(corrupting.get(stored.digest, { ...part, verify: true })).catch(({ code }) => code);
 
   const tree = await cairn.tree('docs');
   done.paths = [];

@@ -1,4 +1,4 @@
-// Looks for everything that a ledger has: through a server, and on the disks.
+// Verifies a ledger's contents, through a server and on the nodes' disks.
 
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { runCairn } from './cairn-process.js';
 import { type Ledger, sha256Of } from './cluster-load.js';
 import { openStoreIn } from './local-store.js';
 
-/** What cannot be read through the server as it was stored. Of the trees only the last one is read. */
+/** Lists the ledger entries that the server does not return intact. Only the last tree is checked. */
 export async function findMissing(url: string, ledger: Ledger, directory: string): Promise<string[]> {
   const missing: string[] = [];
   const look = async (what: string, sha256: string, read: () => Promise<Uint8Array>) => {
@@ -46,7 +46,7 @@ export async function findMissing(url: string, ledger: Ledger, directory: string
   return missing;
 }
 
-/** How many groups of blobs have yet to be copied or moved. */
+/** Counts stale marks, and partitions that are under-replicated or still moving. */
 export async function countUnsettled(urls: readonly string[]): Promise<number> {
   const client = connect(urls);
   try {
@@ -62,7 +62,7 @@ export async function countUnsettled(urls: readonly string[]): Promise<number> {
   }
 }
 
-/** Looks at the disks of stopped servers, of which three should have each blob, and none those that were deleted. */
+/** Checks the disks of stopped servers: a stored blob must have three replicas, and a deleted blob none. */
 export async function findWrongCopies(
   directories: readonly string[],
   { blobs, deletedBlobs }: Ledger,
@@ -77,5 +77,5 @@ export async function findWrongCopies(
     await store.close();
   }
   const wrong = [...copies].filter(([name, count]) => count !== (blobs.has(name) ? 3 : 0));
-  return wrong.map(([name, count]) => `${count} copies of the ${blobs.has(name) ? '' : 'deleted '}blob ${name}`);
+  return wrong.map(([name, count]) => `${count} replicas of the ${blobs.has(name) ? '' : 'deleted '}blob ${name}`);
 }

@@ -1,5 +1,5 @@
-// Clients of a cluster, who know all its addresses and store blobs, files and trees through any of them. They keep a ledger of what
-// they were told, with checksums that Cairn has no part in.
+// Cluster load: clients that store blobs, files and trees through any node. They record each acknowledged operation in
+// a ledger, with checksums computed independently of Cairn.
 
 import { createHash } from 'node:crypto';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -19,17 +19,17 @@ export interface Stored {
   readonly answeredAt: number;
 }
 
-/** What was answered, and nothing else. */
+/** Records only acknowledged operations. */
 export interface Ledger {
-  /** By the text of their hashes. */
+  /** Keyed by formatted hash. */
   readonly blobs: Map<string, Stored & { readonly digest: Digest }>;
   readonly deletedBlobs: Map<string, Digest>;
-  /** By their ids. */
+  /** Keyed by file id. */
   readonly files: Map<string, Stored>;
   readonly deletedFiles: Set<string>;
   /** The checksums of the files of each tree, by the tree's name and version. */
   readonly trees: Map<string, ReadonlyMap<string, string>>;
-  /** Calls of clients that failed, although there are servers that could have answered. */
+  /** Calls that failed although a server could have served them. */
   readonly troubles: string[];
   /** Calls that took longer than five seconds. */
   readonly slow: string[];
@@ -52,7 +52,7 @@ export interface LoadDeps {
   readonly directory: string;
   /** Loads with different seeds use different names. */
   readonly seed: number;
-  /** Whether the server answers now; a command knows one address alone. */
+  /** Whether the server is up. The CLI takes a single address, so it cannot fail over. */
   isUp(url: string): boolean;
 }
 
@@ -70,7 +70,7 @@ export class ClusterLoad {
   constructor(deps: LoadDeps) {
     this.#deps = deps;
     const { urls } = deps;
-    // Each begins with another server.
+    // Each client starts with a different server.
     const from = (at: number) => urls.map((_, i) => urls[(at + i) % urls.length]!);
     this.#clients = [
       ...urls.map((_, at) => this.#run(at, (random) => this.#storeBlobs(connect(from(at)), random))),
@@ -82,7 +82,7 @@ export class ClusterLoad {
     ];
   }
 
-  /** Resolves when the calls under way have ended. */
+  /** Stops the load and waits for the calls in flight. */
   async end(): Promise<void> {
     this.#ending.abort();
     await Promise.all(this.#clients);
@@ -103,10 +103,10 @@ export class ClusterLoad {
       await call();
       if (Date.now() - began > 5000)
         slow.push(`${new Date(began).toISOString()} ${kind} ${what}: ${Date.now() - began} ms`);
-      // All processors would be busy with questions otherwise, and none with the answers.
+      // Throttle, or the clients would starve the servers of CPU.
       await pause(100);
     } catch (error) {
-      // A server whose disk is full says so, and has changed nothing.
+      // A write rejected for a full disk is expected, and has no effect.
       if (errorCode(error) === 'no_space') return await pause(500);
       const at = `${began - this.#began}-${Date.now() - this.#began} ms`;
       troubles.push(`${at}: ${kind} ${what}: ${errorCode(error)}: ${(error as Error).message}`);
@@ -135,7 +135,7 @@ export class ClusterLoad {
       if (!random.chance(0.15)) continue;
       own.splice(own.indexOf(digest), 1);
       blobs.delete(name);
-      // Clients do not repeat a deletion by themselves, since it tells whether the blob was there.
+      // The client does not retry a delete, because its result reports whether the blob existed.
       for (let isDone = false; !isDone && !this.#ending.signal.aborted; ) {
         isDone = await client.delete([digest.hash]).then(
           () => true,
@@ -156,7 +156,7 @@ export class ClusterLoad {
         files.set(file_id, this.#stored(bytes));
         if (!random.chance(0.1)) return;
         files.delete(file_id);
-        // Clients do not repeat a deletion by themselves. One that failed may have been done, or not.
+        // The client does not retry a delete, and a failed one may have taken effect.
         await client.delete(file_id).then(
           () => deletedFiles.add(file_id),
           () => {},

@@ -1,5 +1,5 @@
-// A cluster in one process: nodes over one store of metadata in memory, each with a clock of its own. Nodes call each other
-// directly. A frozen node does nothing and does not answer, like a process that was stopped.
+// An in-process cluster: nodes share in-memory metadata, have separate clocks and call each other directly. A frozen
+// node neither runs nor responds, like a process after SIGSTOP.
 
 import { CairnError } from '../../src/base/errors.js';
 import { ClusterMember } from '../../src/cluster/cluster-member.js';
@@ -16,7 +16,7 @@ import { seededRandom } from './random.js';
 
 export class SimulatedNode {
   isFrozen = false;
-  /** Whether others cannot reach it, though it reaches them. */
+  /** Whether inbound calls fail. Outbound calls still work. */
   isDeaf = false;
   stats: NodeStats = {
     activeStreams: 1,
@@ -49,7 +49,7 @@ export class SimulatedNode {
 }
 
 export class SimulatedCluster {
-  /** All that were started, also those that were closed. */
+  /** Every node that was started, including closed ones. */
   readonly started: SimulatedNode[] = [];
   readonly errors: unknown[] = [];
 
@@ -67,7 +67,7 @@ export class SimulatedCluster {
     const report = (error: unknown) => void (error === undefined || this.errors.push(error));
     const random = seededRandom(1);
     const clock = new ManualClock();
-    // No two clocks agree on the time.
+    // Skew the clocks.
     clock.advance(1e9 * this.started.length);
     const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: report });
     const nodes = new Nodes({ kv, rows, clock, random });
@@ -99,7 +99,7 @@ export class SimulatedCluster {
     const closing = Promise.all(this.started.map((node) => node.close())).finally(() => {
       isClosed = true;
     });
-    // Some wait for changes that they will not see.
+    // Some nodes wait for changes that never come, so let them time out.
     while (!isClosed) {
       for (const { clock } of this.started) clock.advance(1000);
       await settled();
@@ -111,12 +111,12 @@ export class SimulatedCluster {
   #callOf(url: string): CoordinatorCalls {
     const node = this.started.findLast((each) => each.url === url);
     if (node === undefined || node.isFrozen || node.isDeaf)
-      throw new CairnError('unavailable', `${url} does not answer`);
+      throw new CairnError('unavailable', `${url} does not respond`);
     return node.member;
   }
 }
 
-/** Resolves when everything that needs no time has happened. */
+/** Yields to the event loop so that all work without a timer can finish. */
 async function settled(): Promise<void> {
   for (let turns = 0; turns < 20; turns++) await new Promise((resolve) => setImmediate(resolve));
 }

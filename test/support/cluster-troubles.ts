@@ -1,4 +1,4 @@
-// What can happen to one server of a cluster while the others go on.
+// Faults to inject into one server of a cluster while the others keep running.
 
 import { type Host, losePackets } from './own-network.js';
 import type { RaftProcesses } from './raft-processes.js';
@@ -6,19 +6,19 @@ import type { SmallDisk } from './small-disk.js';
 
 export interface TroubleDeps {
   readonly group: RaftProcesses;
-  /** Those that the servers run on; empty when they all run here, where connections cannot be cut. */
+  /** The servers' hosts. Empty if all run on this one, where the network cannot be partitioned. */
   readonly hosts: readonly Host[];
-  /** Those that can be filled, by the names of their servers. */
+  /** Disks that can be filled, by server name. */
   readonly disks: ReadonlyMap<string, SmallDisk>;
-  /** Resolves when all blobs have their copies. */
+  /** Resolves once all blobs are fully replicated. */
   settled(): Promise<void>;
 }
 
 export interface Trouble {
   readonly what: string;
-  /** The only server that it can happen to. */
+  /** Restricts the fault to this server. */
   readonly only?: string;
-  /** Begins it, and answers how to end it. */
+  /** Injects the fault and returns a function that heals it. */
   begin(name: string): Promise<() => unknown>;
 }
 
@@ -75,7 +75,7 @@ export function clusterTroubles({ group, hosts, disks, settled }: TroubleDeps): 
     {
       what: 'loses its disk',
       async begin(name) {
-        // One copy less is what a cluster stands, and not two.
+        // The cluster tolerates the loss of one replica, not two.
         await settled();
         await group.kill(name);
         return async () => {

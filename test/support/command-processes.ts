@@ -1,5 +1,5 @@
-// Processes that each run one command line after another (see `resident-command.ts`); there are as many as a test runs at once.
-// Test files that share a process share these, too.
+// A pool of reusable command processes (see `resident-command.ts`), which grows to the number of concurrent commands.
+// Test files in the same process share the pool.
 
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -14,10 +14,10 @@ const program = join(projectRoot, 'dist-test/dist/bundle/resident-command.js');
 
 export interface RunningCommand<End = CommandEnd> {
   readonly child: ChildProcess;
-  /** What it has written so far. */
+  /** The output so far. */
   stdout(): Buffer;
   stderr(): Buffer;
-  /** Resolves once all that it has written is there. Rejects when its process is gone. */
+  /** Resolves once all output has arrived. Rejects if the process dies. */
   readonly ended: Promise<End>;
 }
 
@@ -27,7 +27,7 @@ class CommandProcess {
   readonly #lost = new AbortController();
 
   constructor() {
-    // As many threads as `bin/cairn` has.
+    // The same thread pool size as `bin/cairn`.
     const env = { ...process.env, UV_THREADPOOL_SIZE: '32' };
     this.child = fork(program, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'], serialization: 'advanced', env });
     this.#ready = this.#becomeReady();
@@ -38,7 +38,7 @@ class CommandProcess {
     for (const output of [this.child.stdout, this.child.stderr]) (output as Socket).unref();
   }
 
-  /** Fails with what the process has said when it ends before it takes commands. */
+  /** Rejects with the process's stderr if it exits before it is ready. */
   async #becomeReady(): Promise<void> {
     const complaints: Buffer[] = [];
     const hear = (bytes: Buffer) => complaints.push(bytes);
@@ -66,11 +66,11 @@ class CommandProcess {
   }
 }
 
-/** The bytes that an output gets between the next two marks. */
+/** Collects a stream's output between the next two marks. */
 class Written {
   readonly whole: Promise<void>;
   readonly #pieces: Buffer[] = [];
-  /** Bytes in which a mark may begin. */
+  /** The unscanned tail, which may hold the start of a mark. */
   #rest: Buffer = Buffer.alloc(0);
   #marks = 0;
 

@@ -1,17 +1,17 @@
-// A plugin for vite: tests load what `tsc` has compiled, where there is a choice. Node reads that by itself, in a fraction of the
-// time that vite takes to translate sources, and runs it faster.
+// A vite plugin that resolves imports to the output of `tsc` where possible. Node loads that much faster than vite
+// transforms the sources, and runs it faster too.
 
 import { existsSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { projectRoot } from './project-root.js';
 
-/** Modules that are changed under test (see cheap-passwords.ts), and those that import them. */
+/** Modules that are patched under test (see cheap-passwords.ts), and their importers. */
 const translated =
   /^(\.\.\/|server\/(compose\/main-thread|offline\/offline-accounts|server)\.|cli\/(admin\/(account-admin|token|user)|demo\/demo|main|serve\/serve)\.)/;
 
 export const compiledSource = {
   name: 'compiled-source',
-  /** Vite's own plugins would find the sources first. */
+  /** Must run before Vite's own plugins resolve to the sources. */
   enforce: 'pre' as const,
   resolveId(id: string, importer: string | undefined) {
     if (importer === undefined || !id.startsWith('.')) return undefined;

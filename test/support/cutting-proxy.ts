@@ -1,11 +1,10 @@
-// A TCP proxy in front of a server. It cuts a connection after a number of bytes towards the client, or when the test says so,
-// and may change what it passes on.
+// A TCP proxy that cuts connections after a byte count or on demand, and can corrupt the bytes that it forwards.
 
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
 export interface CuttingProxy {
   readonly url: string;
-  /** Connections taken so far. */
+  /** Connections accepted so far. */
   readonly connectionCount: number;
   /** Bytes passed on to the server so far. */
   readonly bytesToServer: number;
@@ -13,11 +12,11 @@ export interface CuttingProxy {
   cutAfterBytes: number;
   /** Bytes towards the server after which each new connection is cut; Infinity at first. */
   cutAfterBytesToServer: number;
-  /** Bytes that all connections together still pass on towards the client. Then they stay open, and pass on nothing more. Infinity at first. */
+  /** Remaining bytes towards the client, over all connections; then they stall but stay open. Infinity at first. */
   bytesUntilStall: number;
   /** Called with all bytes towards the client, which it may change. */
   alter: (bytes: Buffer) => void;
-  /** While set, connections are accepted and cut at once. */
+  /** While set, connections are accepted and immediately cut. */
   refuses: boolean;
   cutAll(): void;
   close(): Promise<void>;

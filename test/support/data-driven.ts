@@ -1,5 +1,5 @@
-// Reads tables of commands and their expected answers: `command key=value key=(a,b)`,
-// optional lines of input, `----`, then the answer up to an empty line. `#` begins a comment.
+// Parses data-driven test files. A case is `command key=value key=(a,b)`, optional input lines, `----`, and the
+// expected output up to an empty line. `#` starts a comment.
 
 import { readdirSync, readFileSync } from 'node:fs';
 

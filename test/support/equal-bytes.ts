@@ -1,5 +1,5 @@
-// Set-up of all test files: `expect` finds equal bytes equal at once. Otherwise it compares them number by number, which took more
-// time than what many tests look at. Where they differ, it still says how.
+// Setup for all test files: a fast path for `expect` on equal byte arrays. The default element-wise comparison would
+// dominate many tests. Unequal arrays still get a diff.
 
 import { expect } from 'vitest';
 

@@ -1,6 +1,6 @@
-// LevelDB on a disk that may be full: real databases in a real directory, whose writes and openings fail when the test
-// says so, and which then behave as LevelDB does. After a write to its log has failed, LevelDB accepts later writes, but
-// the next opening does not find them. After an error in its background work, every write fails until the next opening.
+// Fault injection for a real LevelDB: writes and opens fail on demand, as on a full disk, with LevelDB's aftereffects.
+// After a failed log write, later writes succeed but are lost on reopen. After a background error, every write fails
+// until reopen.
 
 import { Level } from 'level';
 import type { LevelRows } from '../../src/lib/leveldb/level-recovery.js';
@@ -8,7 +8,7 @@ import type { LevelRows } from '../../src/lib/leveldb/level-recovery.js';
 export type LevelFault =
   /** The log ends in a torn record. */
   | 'torn'
-  /** The log has the whole record, but it can be read only after the next opening. */
+  /** The record is complete in the log, but visible only after reopen. */
   | 'whole'
   /** A compaction has failed earlier. */
   | 'background';
@@ -20,7 +20,7 @@ export class LevelDisk {
   inject: () => LevelFault | undefined = () => undefined;
   /** While set, no database can be opened. */
   isFull = false;
-  /** After a failed write, the next opening finds an empty database. */
+  /** After a failed write, reopening finds an empty database. */
   forgets = false;
   openings = 0;
 
@@ -28,7 +28,7 @@ export class LevelDisk {
     const rows: LevelRows = newLevel(directory);
     const [close, batch] = [rows.close.bind(rows), rows.batch.bind(rows)];
     const { _open: open } = rows as unknown as { _open(options: object): Promise<void> };
-    /** What the next opening finds. Set once a write has failed. */
+    /** The contents after reopen. Set once a write has failed. */
     let kept: Operation[] | undefined;
     let hasBackgroundError = false;
 
@@ -81,7 +81,9 @@ function newLevel(directory: string): LevelRows {
   return new Level(directory, { keyEncoding: 'view', valueEncoding: 'view' });
 }
 
-/** The error has a code, as Node's own errors do: for an error of LevelDB's, the code under test would ask the real disk. */
+/**
+ * Has a Node-style error code. For a LevelDB-style error, the code under test would check the real disk's free space.
+ */
 function noSpace(): Error {
   return Object.assign(new Error('no space left on device'), { syscall: 'write', code: 'ENOSPC' });
 }

@@ -1,21 +1,19 @@
-// A file system in memory that keeps no more than a real one promises. The model:
+// An in-memory file system with fault injection, which gives only the durability that a real one guarantees. The model:
 //
-//   Bytes     Readers see a write or a cut at once. It is durable after the next successful `sync` of that file. At a crash,
-//             each 512-byte sector of each write that is not durable survives or not on its own, and each cut as a whole;
-//             they are applied in the order they were made. Where a sector is lost, the file may still have grown over it:
-//             it reads as zeros there.
-//   Names     Creations, renames and removals are seen at once, and are durable after `syncDirectory` of the directory they
-//             changed. At a crash, each change that is not durable survives or not on its own. A rename inside one directory
-//             is one change; across directories it is two, so each directory needs its sync. `makeDirectory` is durable
-//             when it resolves. Syncing a file does not make its name durable.
-//   Failure   A failed sync decides at once, at random, which of the sectors that are not durable are kept and which are
-//             lost. Readers still see the lost ones, but no later sync brings them back. A failed write has written a random
-//             number of its first bytes. Every other failed operation has done nothing.
-//   Crash     The operation in which the machine stops has happened, but is not durable; it and all later calls throw
-//             `CrashError`. `crash(seed)` returns the file system that the machine finds when it starts again.
+//   Data      A write or truncation is visible immediately, and durable after the next successful `sync` of the file. In a
+//             crash, each 512-byte sector of an unsynced write, and each unsynced truncation, survives independently; the
+//             survivors apply in their original order. The file may still have grown over a lost sector, which reads as zeros.
+//   Names     A create, rename or remove is visible immediately, and durable after `syncDirectory` of its directory. In a
+//             crash, each unsynced change survives independently. A rename within a directory is one change; across
+//             directories it is two, so both need a sync. `makeDirectory` is durable when it resolves. Syncing a file
+//             does not make its name durable.
+//   Failure   A failed sync randomly persists or drops each unsynced sector. Readers still see dropped sectors, but no later
+//             sync persists them. A failed write has written a random prefix. Other failed operations have no effect.
+//   Crash     The operation that crashes takes effect but is not durable; it and all later calls throw `CrashError`.
+//             `crash(seed)` returns the file system after the reboot.
 //
-// Operations that change something, and syncs, are counted from 1; `inject` may fail each of them. Reads are not counted.
-// An open file keeps its bytes when its name goes, and counts as open until it is closed. There are no descriptors: `fd` is −1.
+// Mutations and syncs are numbered from 1, and `inject` can fail any of them. Reads are not counted. An unlinked file keeps
+// its data, and counts as open until it is closed. There are no descriptors: `fd` is −1.
 
 import { dirname, join } from 'node:path';
 import { CairnError } from '../../src/base/errors.js';
@@ -43,7 +41,7 @@ export interface Operation {
 
 export type Fault = 'io_error' | 'no_space' | 'crash';
 
-/** Decides about every operation just before it is done. */
+/** Called before each operation; returns the fault to inject, if any. */
 export type Injector = (operation: Operation) => Fault | undefined;
 
 export class CrashError extends Error {
@@ -59,7 +57,7 @@ const lastOperationsMax = 8;
 const nothing = () => {};
 const injectedCode = { io_error: 'EIO', no_space: 'ENOSPC' } as const;
 
-/** Bytes that grow and shrink, with zeros where nothing was written. Copies share their buffer until one of them changes. */
+/** A resizable, zero-filled, copy-on-write buffer. */
 class Bytes {
   #buffer = new Uint8Array(0);
   #isShared = false;
@@ -128,10 +126,10 @@ class Inode {
     this.#pending = [];
   }
 
-  /** What a crash leaves of the file. */
+  /** The file's contents after a crash. */
   survivor(random: SeededRandom): Bytes {
     const left = this.#durable.copy();
-    // With fair dice alone, a long write would almost never be kept or lost as a whole.
+    // Vary the probability: at a fixed 50%, a long write would almost never be kept or lost as a whole.
     const chance = random.pick([0, 0.1, 0.5, 0.9, 1]);
     for (const change of this.#pending) {
       if ('size' in change) {
@@ -152,7 +150,7 @@ function keepSectors(start: number, bytes: Uint8Array, left: Bytes, chance: numb
   }
 }
 
-/** All names. Directories have a set of their own, so that there can be empty ones. */
+/** The namespace. Directories are tracked separately, so that they can be empty. */
 class Tree {
   readonly directories = new Set<string>(['/']);
   readonly files = new Map<string, Inode>();
@@ -182,9 +180,9 @@ interface NameChange {
 export class FaultFileSystem implements FileSystem {
   /** May be set at any time. */
   inject: Injector = () => undefined;
-  /** Says which reads fail. May be set at any time. */
+  /** Selects the reads that fail. May be set at any time. */
   unreadable: (path: string, position: number) => boolean = () => false;
-  /** The bytes that all files together may have. May be set at any time; a write beyond it fails with `no_space`. */
+  /** The limit on the total size of all files. May be set at any time; a write beyond it fails with `no_space`. */
   capacityBytes = Number.POSITIVE_INFINITY;
   /** The number of operations so far. */
   operations = 0;
@@ -196,7 +194,7 @@ export class FaultFileSystem implements FileSystem {
   readonly #durable: Tree;
   #pending: NameChange[] = [];
   #crashed = false;
-  /** Notes by path. */
+  /** Lock owner texts by path. */
   readonly #locked = new Map<string, string>();
 
   /** `seed` decides what failed syncs and writes leave behind. */
@@ -229,12 +227,12 @@ export class FaultFileSystem implements FileSystem {
     return this.#crashed;
   }
 
-  /** Stops the machine now. */
+  /** Crashes the machine now. */
   stop(): void {
     this.#crashed = true;
   }
 
-  /** Changes the bytes of a file as a damaged disk would: durably, and without any error. */
+  /** Silently and durably corrupts a file, like bit rot. */
   damage(path: string, change: (bytes: Uint8Array) => void): void {
     const inode = this.#seen.files.get(path);
     if (inode === undefined) throw new Error(`no file ${path}`);
@@ -295,7 +293,7 @@ export class FaultFileSystem implements FileSystem {
 
   async removeDirectory(path: string): Promise<void> {
     this.#perform('removeDirectory', path, () => {
-      // Each name inside survives a crash or not on its own, until the directory above is synced.
+      // In a crash, each entry survives independently until the parent directory is synced.
       const inside = (name: string) => name === path || name.startsWith(`${path}/`);
       const directory = dirname(path);
       this.#pending = this.#pending.map((change) => (inside(change.directory) ? { ...change, directory } : change));
@@ -340,12 +338,12 @@ export class FaultFileSystem implements FileSystem {
     return Math.max(0, free);
   }
 
-  async lock(path: string, note: string): Promise<LockAttempt> {
+  async lock(path: string, ownerText: string): Promise<LockAttempt> {
     this.#refuseWhenCrashed();
     const heldBy = this.#locked.get(path);
     if (heldBy !== undefined) return { heldBy };
     if (!this.#seen.files.has(path)) await (await this.create(path)).close();
-    this.#locked.set(path, note);
+    this.#locked.set(path, ownerText);
     return { release: async () => void this.#locked.delete(path) };
   }
 
@@ -391,8 +389,8 @@ export class FaultFileSystem implements FileSystem {
   }
 
   /**
-   * Counts an operation and does its visible part, or fails as `inject` says. The caller
-   * makes the change durable afterwards, and so does not when the machine stops here.
+   * Counts an operation and applies its visible effect, or fails as `inject` decides. The caller makes the change
+   * durable afterwards, which a crash here prevents.
    */
   #perform(name: OperationName, path: string, act: () => void, fail = nothing, certain?: Fault): void {
     this.#refuseWhenCrashed();

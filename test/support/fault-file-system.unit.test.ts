@@ -1,4 +1,4 @@
-// The crash suites rely on this fake, so the tests check that it keeps to its own description.
+// The crash suites rely on this fake, so these tests check it against its documented model.
 
 import { describe, expect, it } from 'vitest';
 import { CrashError, FaultFileSystem } from './fault-file-system.js';
@@ -13,7 +13,7 @@ async function bytesOf(fs: FaultFileSystem, path: string): Promise<Uint8Array | 
   return bytes;
 }
 
-/** All different results of an inspection after a crash, over many seeds. */
+/** The distinct results of `inspect` after a crash, over many seeds. */
 async function outcomes<T>(
   fs: FaultFileSystem,
   inspect: (crashed: FaultFileSystem) => Promise<T>,
@@ -38,7 +38,7 @@ async function withDirectory(): Promise<FaultFileSystem> {
 }
 
 describe('bytes', () => {
-  it('that were synced survive; others in any choice of sectors', async () => {
+  it('survive a crash if synced; otherwise any subset of sectors does', async () => {
     const fs = await withDirectory();
     const file = await durableFile(fs, '/d/a', new Uint8Array(2048).fill(1));
     expect(await outcomes(fs, async (left) => [...((await bytesOf(left, '/d/a')) ?? [])])).toHaveProperty('size', 1);
@@ -48,7 +48,7 @@ describe('bytes', () => {
       expect([...bytes.subarray(0, 300), ...bytes.subarray(1824)].every((byte) => byte === 1)).toBe(true);
       return [300, 511, 512, 1023, 1024, 1535, 1536, 1823].map((at) => bytes[at]);
     });
-    // Four sectors, each as a whole: all sixteen choices and no other.
+    // Four atomic sectors give exactly sixteen outcomes.
     expect(seen.size).toBe(16);
     for (const outcome of seen) {
       const pairs = JSON.parse(outcome) as number[];
@@ -56,7 +56,7 @@ describe('bytes', () => {
     }
   });
 
-  it('of a failed sync are kept or lost at once, and no later sync helps', async () => {
+  it('of a failed sync are persisted or lost for good, despite later syncs', async () => {
     const lost = new Set<boolean>();
     for (const seed of seeds) {
       const fs = new FaultFileSystem(seed);
@@ -73,7 +73,7 @@ describe('bytes', () => {
     expect(lost.size).toBe(2);
   });
 
-  it('of a failed write are the first ones', async () => {
+  it('of a failed write are a prefix', async () => {
     const fs = await withDirectory();
     const file = await fs.create('/d/a');
     fs.inject = ({ name }) => (name === 'write' ? 'no_space' : undefined);
@@ -85,7 +85,7 @@ describe('bytes', () => {
 });
 
 describe('names', () => {
-  it('appear, move and go for good only when their directory was synced', async () => {
+  it('are durably created, renamed and removed only by a directory sync', async () => {
     const names = async (fs: FaultFileSystem) => (await fs.list('/d')).sort();
     const fs = await withDirectory();
     await fs.create('/d/a');
@@ -113,7 +113,7 @@ describe('names', () => {
     expect(await outcomes(fs, names)).toEqual(new Set(['[[],["a"]]']));
   });
 
-  it('inside a removed directory stay gone once the directory above was synced', async () => {
+  it('inside a removed directory stay removed once the parent is synced', async () => {
     const fs = await withDirectory();
     await fs.create('/d/a');
     await fs.removeDirectory('/d');
@@ -122,8 +122,8 @@ describe('names', () => {
   });
 });
 
-describe('a stopped machine', () => {
-  it('answers nothing, and has done the last operation at most', async () => {
+describe('a crashed machine', () => {
+  it('fails every call, and may or may not have completed the last one', async () => {
     const fs = await withDirectory();
     const file = await durableFile(fs, '/d/a', Uint8Array.of(1));
     await file.write([Uint8Array.of(2)], 0);
@@ -136,7 +136,7 @@ describe('a stopped machine', () => {
     expect(seen).toEqual(new Set(['1', '2']));
   });
 
-  it('holds no lock any more', async () => {
+  it('holds no locks', async () => {
     const fs = await withDirectory();
     const held = await fs.lock('/d/lock', 'me');
     expect(await fs.lock('/d/lock', 'you')).toEqual({ heldBy: 'me' });

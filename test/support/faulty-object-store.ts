@@ -1,5 +1,5 @@
-// An object store with the troubles that are left when a client has done its best: calls are slow or fail, with or without an
-// effect, and requests that were given up arrive later, once or twice. Everything follows from the given chance and clock.
+// Injects the object store faults that remain after a client's retries: calls are slow, or fail with or without taking
+// effect, and abandoned or duplicate requests arrive late. Deterministic for a given random source and clock.
 
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { CairnError } from '../../src/base/errors.js';
@@ -13,17 +13,17 @@ import type {
 import type { SeededRandom } from './random.js';
 
 export interface ObjectFaults {
-  /** The longest time that a call usually takes, and that a slow one does. */
+  /** The maximum latency of a normal call, and of a slow one. */
   readonly usualMilliseconds: number;
   readonly slowMilliseconds: number;
-  /** How long after it was given up a request may still arrive. */
+  /** The maximum delay of a late request. */
   readonly lateMilliseconds: number;
-  /** How many of all calls are slow; fail without any effect; take effect, and fail; fail, and take effect later. */
+  /** Probabilities that a call is slow; fails without effect; takes effect but fails; fails and takes effect later. */
   readonly slow: number;
   readonly refused: number;
-  readonly answerLost: number;
+  readonly responseLost: number;
   readonly late: number;
-  /** How many of all calls that are answered take effect a second time, later. */
+  /** The probability that a mutation is applied a second time, later. */
   readonly repeated: number;
 }
 
@@ -31,7 +31,7 @@ export interface FaultyObjectStoreDeps {
   readonly inner: ObjectStore;
   readonly random: SeededRandom;
   readonly clock: Pick<Clock, 'after'>;
-  /** Read anew for each call, so that a test can change them. */
+  /** Read on every call, so that a test can change them. */
   readonly faults: ObjectFaults;
 }
 
@@ -43,7 +43,7 @@ export class FaultyObjectStore implements ObjectStore {
   }
 
   put(name: string, pieces: readonly Uint8Array[], options?: ObjectCallOptions): Promise<void> {
-    // The caller may use its memory again, while the request still is on its way.
+    // Copy, since the caller may reuse its buffers while the request is in flight.
     const sent = pieces.map((piece) => new Uint8Array(piece));
     return this.#change(() => this.#deps.inner.put(name, sent), options);
   }
@@ -89,12 +89,12 @@ export class FaultyObjectStore implements ObjectStore {
     this.#mayRefuse();
     if (random.chance(faults.late)) {
       this.#later(change);
-      throw new CairnError('unavailable', 'no answer came in time');
+      throw new CairnError('unavailable', 'the request timed out');
     }
     await change();
     if (random.chance(faults.repeated)) this.#later(change);
     await this.#passTime();
-    if (random.chance(faults.answerLost)) throw new CairnError('unavailable', 'the answer was lost');
+    if (random.chance(faults.responseLost)) throw new CairnError('unavailable', 'the response was lost');
   }
 
   #later(change: () => Promise<void>): void {

@@ -1,5 +1,5 @@
-// A bad road to an object store: an HTTP proxy that delays, refuses, repeats and loses requests and answers, as often as a test says.
-// What happens to which request follows from a seed and the order in which they come.
+// An unreliable network in front of an object store: an HTTP proxy that delays, rejects, duplicates and drops requests
+// and responses. The faults are determined by a seed and the order of arrival.
 
 import { Agent, createServer, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,16 +8,15 @@ import type { SeededRandom } from './random.js';
 
 export interface FaultyProxy {
   readonly url: string;
-  /** How many requests each kind of trouble takes, as a part of 1. */
+  /** The probability of each kind of fault, per request. */
   share: number;
-  /** How often each kind of trouble has happened. */
+  /** Counts of injected faults, by kind. */
   readonly happened: ReadonlyMap<string, number>;
-  /** How many requests have come. */
   readonly requestsCount: number;
   close(): Promise<void>;
 }
 
-interface Answer {
+interface UpstreamResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly body: Buffer;
@@ -37,11 +36,11 @@ export async function startFaultyProxy(targetUrl: string, random: SeededRandom):
     return true;
   };
   const forward = ({ method, url, headers }: IncomingMessage, body: Buffer) =>
-    new Promise<Answer>((resolve, reject) => {
+    new Promise<UpstreamResponse>((resolve, reject) => {
       const { hostname, port } = target;
-      const sent = request({ agent, hostname, port, method, path: url, headers }, async (answer) => {
-        const bytes = await readAll(answer).catch(reject);
-        if (bytes) resolve({ status: answer.statusCode!, headers: answer.headers, body: bytes });
+      const sent = request({ agent, hostname, port, method, path: url, headers }, async (response) => {
+        const bytes = await readAll(response).catch(reject);
+        if (bytes) resolve({ status: response.statusCode!, headers: response.headers, body: bytes });
       });
       sent.on('error', reject).end(body);
     });
@@ -61,20 +60,20 @@ export async function startFaultyProxy(targetUrl: string, random: SeededRandom):
         return void (await forward(incoming, body));
       }
       if (happens('slow')) await sleep(systemClock, random.below(slowMillisecondsMax));
-      const answer = await forward(incoming, body);
+      const response = await forward(incoming, body);
       if (isChange && happens('arrives twice')) await forward(incoming, body);
-      if (happens('answer lost')) return void cut();
+      if (happens('response lost')) return void cut();
       if (isChange && happens('an error that looks like a success')) return void outgoing.writeHead(200).end(errorBody);
-      // A server that has sent its answer in chunks has not told its length.
-      const { 'transfer-encoding': _, ...headers } = answer.headers;
-      outgoing.writeHead(answer.status, {
+      // A chunked response has no Content-Length, so set one.
+      const { 'transfer-encoding': _, ...headers } = response.headers;
+      outgoing.writeHead(response.status, {
         ...headers,
-        ...(incoming.method !== 'HEAD' && { 'content-length': answer.body.length }),
+        ...(incoming.method !== 'HEAD' && { 'content-length': response.body.length }),
       });
-      if (answer.body.length === 0 || !happens('answer cut')) return void outgoing.end(answer.body);
-      outgoing.write(answer.body.subarray(0, random.below(answer.body.length)), cut);
+      if (response.body.length === 0 || !happens('response truncated')) return void outgoing.end(response.body);
+      outgoing.write(response.body.subarray(0, random.below(response.body.length)), cut);
     } catch {
-      // One of the two has gone.
+      // The client or the server has disconnected.
       cut();
     }
   });

@@ -1,4 +1,4 @@
-// For servers that tests script by hand: the headers by which a client checks a download.
+// For scripted servers: the headers with which a client verifies a download.
 
 import { createHash } from 'node:crypto';
 import { formatHash } from '../../src/base/digest.js';

@@ -1,5 +1,5 @@
-// A real server over a data directory of its own, for tests of the file API.
-// Every JSON answer is checked against the server's own OpenAPI document.
+// A real server with its own data directory, for file API tests. `call` validates responses against its OpenAPI
+// document.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { expect } from 'vitest';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
 import { type Answered, type Asked, ask, type HttpVersion } from './http-client.js';
-import { answerChecker, type CheckAnswer } from './openapi.js';
+import { answerChecker, type CheckResponse } from './openapi.js';
 
 export interface JsonBody {
   readonly code: number;
@@ -31,7 +31,7 @@ export class FileServer {
   readonly #directory: string;
   readonly #settings: Partial<ServerConfig>;
   #server: RunningServer | undefined;
-  #check: CheckAnswer | undefined;
+  #check: CheckResponse | undefined;
 
   private constructor(directory: string, settings: Partial<ServerConfig>) {
     this.#directory = directory;
@@ -74,14 +74,14 @@ export class FileServer {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  /** Sends a request and returns the answer as it is. */
+  /** Sends a request and returns the raw response. */
   ask(method: string, path: string, { json, version = 'h1', ...asked }: CallOptions = {}): Promise<Answered> {
     const headers = { ...(json !== undefined && { 'content-type': 'application/json' }), ...asked.headers };
     const body = json === undefined ? asked.body : Buffer.from(JSON.stringify(json));
     return ask(version, this.url + path, { method, headers, body });
   }
 
-  /** Sends a request and returns its JSON answer, which must have the shape that the server describes. */
+  /** Sends a request and returns its JSON response, which must match the OpenAPI schema. */
   async call(method: string, path: string, options: CallOptions = {}): Promise<{ status: number } & JsonBody> {
     const { status, body } = await this.ask(method, path, options);
     const parsed = JSON.parse(body.toString()) as JsonBody;

@@ -1,4 +1,4 @@
-// A `FileService` over real parts: metadata in LevelDB in a directory, blobs in memory or in a given store.
+// A `FileService` with real dependencies: metadata in an on-disk LevelDB, blobs in memory or in a given store.
 
 import { join } from 'node:path';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';

@@ -1,10 +1,9 @@
-// Records what a directory contains, so that tests can compare it:
-// names, kinds, modes and contents, and whether something was touched.
+// Snapshots a directory for comparison: names, kinds, modes and contents, and whether an entry was touched.
 
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Maps each entry below the directory to its kind with its content or target. Directories that hold something are left out. */
+/** Maps each entry below the directory to its kind and its content or target. Non-empty directories are omitted. */
 export async function snapshot(directory: string, below = ''): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const name of (await readdir(join(directory, below))).sort()) {

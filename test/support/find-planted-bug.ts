@@ -1,10 +1,10 @@
-// Lives of a simulation, one after the other, until one shows a planted bug.
+// Runs a simulation with successive seeds until one exposes a planted bug.
 
 import { type SeededRandom, seededRandom } from './random.js';
 
 /**
- * Returns the error of the first life that fails, or what it answers if that is not undefined. `seed` should be one that shows the bug,
- * since others may have to be tried for long. When the code has changed, it may be another: that one is printed.
+ * Returns the first run's error or result that is not undefined. `seed` should expose the bug, since a search can take
+ * long. If a code change makes a different seed necessary, that seed is printed.
  */
 export async function findPlantedBug(
   seed: number,

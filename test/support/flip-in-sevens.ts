@@ -1,8 +1,8 @@
-// A lie for a proxy to tell about blobs that have nothing but sevens.
+// Corruption for a proxy to inject into blobs that consist of the byte 7.
 
 const run = Buffer.alloc(256, 7);
 
-/** Changes one bit of such a blob, once, after so many bytes have gone by: in the middle of a run, so that it is no frame's head. */
+/** Flips one bit, once, after `afterBytes`. It picks the middle of a run of sevens, so that no frame header is hit. */
 export function flipInSevens(afterBytes: number): (bytes: Buffer) => void {
   let seenBytes = 0;
   let isDone = false;

@@ -1,4 +1,4 @@
-// Rows as a process finds them after a crash: every write that was answered is there; the one that the crash interrupted may be.
+// A `RowDb` that simulates crashes: acknowledged writes survive, and the interrupted write may or may not.
 
 import { CairnError } from '../../src/base/errors.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';

@@ -1,11 +1,11 @@
-// Finds ports of loopback that are free, for programs that must know each other's ports before they start. They lie below those that
-// a system gives to whoever asks for any, so that nobody gets one before its program does, or while that is started again.
+// Finds free loopback ports for programs that must know each other's ports before they start. The ports are below the
+// ephemeral range, so the kernel does not hand them out before the program binds or while it restarts.
 
 import { createServer } from 'node:net';
 
 const first = 10_000;
 const end = 32_000;
-/** Test files run in several processes at once, of which each begins somewhere else. */
+/** Test files run in concurrent processes, so each process starts at a different port. */
 let next = first + ((process.pid * 7919) % (end - first));
 
 export async function freePorts(count: number): Promise<number[]> {

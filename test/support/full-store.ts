@@ -1,5 +1,5 @@
-// A small data directory with something of everything that a server keeps: blobs in the log and in files of their own, deleted
-// ones, files in versions, an upload under way, and a named tree.
+// Builds a small data directory with every kind of data: blobs in the log and in their own files, deleted blobs,
+// versioned files, an unfinished upload and a named tree.
 
 import { parseHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/client.js';
@@ -46,10 +46,10 @@ export async function fillStore(data: string): Promise<string> {
       client.close();
     }
   });
-  // LevelDB makes tables of its logs when it is opened again.
+  // LevelDB converts its logs to tables on reopen.
   await serveDirectory(data, async (url) => {
     const files = new FileClient({ addresses: [url], retryCount: 0 });
-    await files.upload('note', letter.subarray(2));
+    await files.upload('memo', letter.subarray(2));
     files.close();
   });
   return filmId;

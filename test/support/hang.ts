@@ -1,13 +1,12 @@
-// Ends a test that hangs. A random test may run for hours, so its own
-// time limit would come too late: each round has a limit instead.
+// Fails a hung round of a random test. The test may run for hours, so its overall timeout would come too late.
 
-const patienceMilliseconds = 60_000;
+const timeoutMilliseconds = 60_000;
 
-/** Returns the result of `work`. Fails when it takes longer than a minute, since it then waits for something that never comes. */
+/** Returns the result of `work`, or fails if it takes longer than a minute. */
 export async function withinAMinute<T>(work: Promise<T>, what: () => string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const tooLate = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`no end after a minute: ${what()}`)), patienceMilliseconds);
+    timer = setTimeout(() => reject(new Error(`timed out after a minute: ${what()}`)), timeoutMilliseconds);
   });
   try {
     return await Promise.race([work, tooLate]);

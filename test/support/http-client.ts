@@ -1,5 +1,4 @@
-// Sends one request over HTTP/1.1 or HTTP/2, exactly as the caller describes
-// it, and returns the whole answer. Each request has a connection of its own.
+// Sends one HTTP/1.1 or HTTP/2 request exactly as specified, on a new connection, and returns the whole response.
 
 import { request as http1Request } from 'node:http';
 import { connect as http2Connect } from 'node:http2';
@@ -20,7 +19,7 @@ export interface Answered {
   readonly continued: boolean;
 }
 
-/** Sends the body at once, or after `100 Continue` when there is an `expect` header. */
+/** Sends the body immediately, or after `100 Continue` if there is an `expect` header. */
 export function ask(version: HttpVersion, url: string, asked: Asked = {}): Promise<Answered> {
   return version === 'h1' ? askHttp1(url, asked) : askHttp2(url, asked);
 }
@@ -64,14 +63,14 @@ function askHttp2(url: string, { method = 'GET', headers = {}, body }: Asked): P
       { endStream: body === undefined && headers.expect === undefined },
     );
     let continued = false;
-    let answer: Record<string, unknown> = {};
+    let responseHeaders: Record<string, unknown> = {};
     const pieces: Buffer[] = [];
     stream.on('continue', () => {
       continued = true;
       stream.end(body);
     });
     stream.on('response', (received) => {
-      answer = received;
+      responseHeaders = received;
     });
     stream.on('data', (piece: Buffer) => pieces.push(piece));
     stream.on('error', (error) => {
@@ -79,7 +78,7 @@ function askHttp2(url: string, { method = 'GET', headers = {}, body }: Asked): P
       reject(error);
     });
     stream.on('end', () => {
-      const { ':status': status, ...others } = answer;
+      const { ':status': status, ...others } = responseHeaders;
       session.destroy();
       resolve({
         status: Number(status),

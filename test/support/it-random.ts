@@ -27,7 +27,7 @@ export function itRandom(
   name: string,
   rounds: number,
   round: (random: SeededRandom) => void | Promise<void>,
-  /** Runs after the default rounds, to check what they cover. Those of other seeds may cover less. */
+  /** Runs after the default rounds, to check their coverage. Skipped for other seeds, which may cover less. */
   afterwards?: () => void | Promise<void>,
 ): void {
   const timeout = 1000 * (900 + soakSeconds);

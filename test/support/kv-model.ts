@@ -1,5 +1,5 @@
-// A model of the metadata store, made as simple as possible: it keeps the list of all changes, and replays it for every question.
-// `RandomTxns` makes random transactions to compare the two with, over few keys, so that the transactions affect each other.
+// A reference model of the metadata store: it keeps the full history and replays it for reads at a revision.
+// `RandomTxns` generates transactions for comparing the two, over few keys so that they conflict.
 
 import { assert, CairnError } from '../../src/base/errors.js';
 import { compareKeys, isInRange, keyName, textKey } from '../../src/meta/keys.js';
@@ -74,7 +74,7 @@ export class KvModel {
 
   /** The batches that a watch of the range gets from revision `from` up to the present. */
   changes(range: KeyRange, from: number): WatchBatch[] {
-    assert(from > this.compacted, 'the model watches what is not forgotten');
+    assert(from > this.compacted, 'the model cannot watch from a compacted revision');
     return this.#history.flatMap(({ revision, events }) => {
       const seen = events.filter((event) => isInRange(keyOf(event), range));
       return revision < from || seen.length === 0 ? [] : [{ revision, events: seen }];
@@ -149,7 +149,7 @@ export class RandomTxns {
     };
   }
 
-  /** `revision` is about the present one: comparisons use revisions near it. */
+  /** `revision` is roughly the current one; comparisons use revisions near it. */
   txn(revision: number): Txn {
     const random = this.#random;
     const list = <T>(countMax: number, make: () => T) =>

@@ -1,4 +1,4 @@
-// Opens a `LocalStore` on the machine's real disk. Maintenance runs only when a test asks for it.
+// Opens a `LocalStore` on the real disk. Maintenance runs only when a test triggers it.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,12 +1,12 @@
-// The LumeoFS document as tests read it: its examples in order, each followed by the answer that is printed after it.
+// Parses the LumeoFS document for tests: its examples in order, each followed by its documented response.
 
 import { readFileSync } from 'node:fs';
 
 export interface Block {
-  /** `http`, `json`, `bash`, or empty where the document says nothing. */
+  /** `http`, `json`, `bash`, or empty if unspecified. */
   readonly language: string;
   readonly text: string;
-  /** The nearest heading of the fourth level above the block, and the nearest line above it that begins in bold. */
+  /** The nearest preceding level-4 heading, and the nearest preceding line that starts in bold. */
   readonly heading: string;
   readonly label: string;
 }
@@ -51,12 +51,12 @@ function blocksOf(chapter: string): Block[] {
   return blocks;
 }
 
-/** Lists where an answer lacks something that the printed one has, or has a value of another kind. Empty when the answer fits. */
-export function misfits(printed: unknown, actual: unknown, at = 'answer'): string[] {
+/** Lists the documented fields that a response lacks or has with a different type. Empty if the response conforms. */
+export function misfits(printed: unknown, actual: unknown, at = 'response'): string[] {
   const kinds = [kindOf(printed), kindOf(actual)];
   if (kinds[0] !== kinds[1]) return [`${at} is ${kinds[1]}, not ${kinds[0]}`];
   if (Array.isArray(printed)) {
-    // An example has one item, or several of the same kind; the answer may have none.
+    // An example's items all have the same shape; the response may have none.
     return (actual as unknown[]).flatMap((item, i) => misfits(printed[0], item, `${at}[${i}]`));
   }
   if (kinds[0] !== 'object') return [];

@@ -15,12 +15,12 @@ export class ManualClock implements Clock {
     return () => this.#alarms.delete(alarm);
   }
 
-  /** The number of alarms that are set. */
+  /** The number of pending timers. */
   get waiting(): number {
     return this.#alarms.size;
   }
 
-  /** Moves the clock, then rings the alarms that are due, in order. */
+  /** Advances the clock, then fires the due timers in order. */
   advance(milliseconds: number): void {
     this.#now += milliseconds;
     const due = [...this.#alarms].filter(({ at }) => at <= this.#now).sort((a, b) => a.at - b.at);

@@ -1,4 +1,4 @@
-// The nodes of a cluster in one process, with stores in memory, whose connections can be cut.
+// An in-process cluster with in-memory stores, whose connections can be cut.
 
 import { unlessCanceled } from '../../src/base/async/interruptible.js';
 import { Semaphore } from '../../src/base/async/semaphore.js';
@@ -29,7 +29,7 @@ export interface MemoryClusterOptions {
   readonly openStore?: () => BlobStore;
 }
 
-/** Each group has the `copies` nodes that follow one another. */
+/** Places each partition on `copies` consecutive nodes. */
 export function roundPlacement(names: readonly string[], copies: number, bits = 3): Placement {
   const groups = Array.from({ length: 2 ** bits }, (_, at) => ({
     replicas: Array.from({ length: copies }, (_, copy) => names[(at + copy) % names.length]!),
@@ -45,12 +45,12 @@ export class MemoryCluster {
   readonly kv: LevelKv;
   readonly behind: StaleMarks;
   readonly tombstones: Tombstones;
-  /** False stands for a node of release 0.2.0 in the cluster. */
+  /** False simulates a cluster that contains a 0.2.0 node. */
   recordsDeletions = true;
   placement: Placement;
-  /** Nodes that do not answer, though everybody believes that they are up. */
+  /** Nodes that are unreachable but still considered up. */
   readonly silent = new Set<string>();
-  /** Nodes that take every call, and answer none. */
+  /** Nodes that accept calls and never respond. */
   readonly hanging = new Set<string>();
   readonly down = new Set<string>();
   readonly inMaintenance = new Set<string>();
@@ -76,7 +76,7 @@ export class MemoryCluster {
     return new MemoryCluster(options, new LevelKv(await KvState.open(new MemoryRowDb()), 'meta'));
   }
 
-  /** The store of the cluster as this node has it. */
+  /** The replicated store as seen from node `self`. */
   storeAt(self: string): ReplicatedStore {
     const of = (nodeId: string): BlobStore => {
       if (nodeId === self) return this.stores.get(nodeId)!;
@@ -92,7 +92,7 @@ export class MemoryCluster {
     });
   }
 
-  /** What this node fills and leaves groups with. */
+  /** The dependencies for backfill and hand-off on node `self`. */
   movePartsAt(
     self: string,
     known: Partial<Pick<MoveDeps, 'isExpected' | 'hasOldBlobs' | 'writesSettled'>> = {},
@@ -146,7 +146,7 @@ export class MemoryCluster {
     };
   }
 
-  /** Has all nodes know which of them are behind, and returns that: `NAME/GROUP`, sorted. */
+  /** Loads the stale marks into every node's map, and returns them as sorted `NAME/PARTITION` strings. */
   async readBehind(): Promise<string[]> {
     const { items } = await this.kv.range(prefixRange(textKey(behindPrefix)));
     this.#behind.clear();
@@ -178,7 +178,7 @@ export function readEach(
 
 function unreachable(nodeId: string): BlobStore {
   return everyCall(async () => {
-    throw new CairnError('unavailable', `${nodeId} does not answer`);
+    throw new CairnError('unavailable', `${nodeId} does not respond`);
   });
 }
 

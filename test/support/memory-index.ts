@@ -1,4 +1,5 @@
-// An `IndexDb` in memory that remembers its batches, so that a crash can undo the last of them, as may happen with LevelDB.
+// An in-memory `IndexDb` that records its batches, so that a simulated crash can drop the most recent ones, as LevelDB
+// may.
 
 import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { assert, CairnError } from '../../src/base/errors.js';

@@ -1,4 +1,4 @@
-// The notes of one node, in memory.
+// One node's key records, in memory.
 
 import { type BlobHash, type Digest, hashKey, toDigest } from '../../src/base/digest.js';
 import {
@@ -9,7 +9,7 @@ import {
 } from '../../src/base/key-record-store.js';
 
 export class MemoryNotes implements LocalKeyRecordStore {
-  onWritten: (note: Digest) => void = () => {};
+  onWritten: (keyRecord: Digest) => void = () => {};
   readonly #keyRecords = new Map<string, FoundKeyRecord>();
   #writes = 0;
 
@@ -22,11 +22,11 @@ export class MemoryNotes implements LocalKeyRecordStore {
   }
 
   async write(keyRecords: readonly KeyRecord[], replaces?: Parameters<LocalKeyRecordStore['write']>[1]): Promise<void> {
-    for (const note of keyRecords) {
-      const known = this.#keyRecords.get(hashKey(note.key))?.bytes;
-      if (known !== undefined && replaces?.(known, note) === false) continue;
-      this.#keyRecords.set(hashKey(note.key), { ...note, version: `${++this.#writes}` });
-      this.onWritten(toDigest(note.key, note.bytes.length));
+    for (const keyRecord of keyRecords) {
+      const known = this.#keyRecords.get(hashKey(keyRecord.key))?.bytes;
+      if (known !== undefined && replaces?.(known, keyRecord) === false) continue;
+      this.#keyRecords.set(hashKey(keyRecord.key), { ...keyRecord, version: `${++this.#writes}` });
+      this.onWritten(toDigest(keyRecord.key, keyRecord.bytes.length));
     }
   }
 

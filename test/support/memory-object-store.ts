@@ -13,7 +13,7 @@ import type {
 } from '../../src/lib/object-store/object-store.js';
 
 export class MemoryObjectStore implements ObjectStore {
-  /** The bucket; several stores over the same one are like several clients of one server. */
+  /** The bucket. Stores that share it act as clients of one server. */
   readonly objects: Map<string, Uint8Array>;
   #closed = false;
 
@@ -34,7 +34,7 @@ export class MemoryObjectStore implements ObjectStore {
       pieces.push(new Uint8Array(piece));
     }
     const bytes = concatBytes(pieces);
-    assert(bytes.length === sizeBytes, `${sizeBytes} bytes were promised, and ${bytes.length} came`);
+    assert(bytes.length === sizeBytes, `expected ${sizeBytes} bytes, got ${bytes.length}`);
     this.objects.set(name, bytes);
   }
 
@@ -49,7 +49,7 @@ export class MemoryObjectStore implements ObjectStore {
 
   async *list(prefix: string): AsyncGenerator<StoredObject> {
     this.#refuse();
-    // Backwards, so that nobody comes to rely on the order that most servers have.
+    // Reverse order, so that no caller relies on the sorted order that most servers return.
     const names = [...this.objects.keys()]
       .filter((name) => name.startsWith(prefix))
       .sort()

@@ -1,4 +1,4 @@
-// Lets a test kill a worker thread of a real server, by an exception that nothing catches.
+// Lets a test kill a worker thread of a real server with an uncaught exception.
 
 import { once } from 'node:events';
 import { connect } from 'node:net';

@@ -1,4 +1,4 @@
-// Encodes forms as clients send them, and decodes answers of several parts.
+// Encodes multipart forms and decodes multipart responses.
 
 const boundary = 'xYzZy';
 
@@ -31,7 +31,7 @@ export interface MixedPart {
   readonly body: Buffer;
 }
 
-/** Decodes the parts of a `multipart/mixed` answer; each must be as long as it says. */
+/** Decodes a `multipart/mixed` response. Each part must match its Content-Length. */
 export function partsOf({ headers, body }: { headers: Readonly<Record<string, string>>; body: Buffer }): MixedPart[] {
   const delimiter = `--${/boundary=(\S+)/.exec(headers['content-type'] ?? '')?.[1]}`;
   const parts: MixedPart[] = [];

@@ -1,4 +1,4 @@
-// A browser that tests use as people do. It needs `npm run build`, which makes the page.
+// Drives the web UI in a real browser. Requires `npm run build`.
 
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -14,10 +14,10 @@ export const browserPath: string | undefined =
     .map((folder) => join(folder, browserProgram!))
     .find(existsSync);
 
-/** `cairn` as it is installed: the bundle that other tests run has no page. */
+/** The installed `cairn`; the bundle that other tests run has no web UI. */
 export const installedCairn = join(projectRoot, 'bin/cairn');
 
-/** Makes the page, unless it is up to date. */
+/** Builds the web UI, unless it is up to date. */
 export function buildPage(): void {
   execFileSync(process.execPath, [join(projectRoot, 'src/web/build.js')]);
 }
@@ -28,7 +28,7 @@ export function startBrowser(path: string): Promise<Browser> {
 
 export interface WatchedPage {
   readonly page: Page;
-  /** What the browser has complained of: errors of scripts, and what the policy of the page forbids. */
+  /** Script errors and Content Security Policy violations. */
   readonly complaints: readonly string[];
 }
 
@@ -38,13 +38,13 @@ export async function openPage(
   options: BrowserContextOptions = {},
 ): Promise<WatchedPage> {
   const context = await browser.newContext({ locale: 'en-GB', viewport: { width: 1200, height: 800 }, ...options });
-  // As long as tests wait for anything else.
+  // The same timeout as other waits in tests.
   context.setDefaultTimeout(240_000);
   const page = await context.newPage();
   const complaints: string[] = [];
   page.on('pageerror', (error) => complaints.push(String(error)));
   page.on('console', (message) => {
-    // That a server refuses something is shown to people, and need not be an error of the page.
+    // A request that the server rejects is shown to the user, and is not necessarily a bug in the UI.
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
       complaints.push(message.text());
   });

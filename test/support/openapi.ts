@@ -1,4 +1,4 @@
-// Checks real answers against the OpenAPI document of the same server.
+// Validates responses against the server's own OpenAPI document.
 
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 import formats from 'ajv-formats';
@@ -11,19 +11,19 @@ export interface OpenApi {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
 }
 
-/** Says what is wrong with a JSON answer to `METHOD /path`; an empty text if nothing is. */
-export type CheckAnswer = (method: string, path: string, status: number, body: unknown) => string;
+/** Returns the schema violations of a JSON response to `METHOD /path`, or an empty string. */
+export type CheckResponse = (method: string, path: string, status: number, body: unknown) => string;
 
-const checkers = new Map<string, CheckAnswer>();
+const checkers = new Map<string, CheckResponse>();
 
-/** For a document as a server sends it. All servers send the same, and to compile it takes longer than most tests. */
-export function answerChecker(document: string): CheckAnswer {
+/** Cached by document text: all servers send the same one, and compiling it takes longer than most tests. */
+export function answerChecker(document: string): CheckResponse {
   const checker = checkers.get(document) ?? compileChecker(JSON.parse(document) as OpenApi);
   checkers.set(document, checker);
   return checker;
 }
 
-function compileChecker(document: OpenApi): CheckAnswer {
+function compileChecker(document: OpenApi): CheckResponse {
   const ajv = new Ajv2020({ allErrors: true, strict: false });
   formats.default(ajv);
   ajv.addSchema(document, 'api');

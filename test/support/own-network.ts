@@ -1,5 +1,6 @@
-// A network of a test's own. A test file runs itself again in it, where nothing else can be reached and every process ends with the
-// test. There it makes hosts for its servers, and loses packets between them. On Linux root can do this, and nobody else.
+// Network partitions for chaos tests. A test file reruns itself in isolated network and PID namespaces, where every
+// process ends with the test. There it creates a host for each server and drops packets between them. Requires root on
+// Linux.
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,7 +9,7 @@ import type { Chaos } from './it-random.js';
 import { withDirectory } from './local-store.js';
 import { projectRoot } from './project-root.js';
 
-/** The test that runs itself again is in the middle: it reaches all hosts, and passes on what they send to each other. */
+/** The rerun test is the router: it reaches every host and forwards their packets. */
 const inOwnNetwork = (command: string, args: readonly string[]) => [
   ...['--net', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c'],
   `ip link set lo up && echo 1 >/proc/sys/net/ipv4/ip_forward && ${command}`,
@@ -18,14 +19,14 @@ const inOwnNetwork = (command: string, args: readonly string[]) => [
 const variable = 'CAIRN_OWN_NETWORK';
 export const isInOwnNetwork = process.env[variable] !== undefined;
 
-/** Undefined where this machine cannot make networks. */
+/** Undefined if this machine cannot create network namespaces. */
 export const ownNetworks: 'possible' | undefined =
   isInOwnNetwork ||
   spawnSync('unshare', inOwnNetwork('ip rule add from 192.0.2.1 blackhole && ip link add type veth', [])).status === 0
     ? 'possible'
     : undefined;
 
-/** Runs the chaos test of a file in a network of its own, in which `isInOwnNetwork` is true. Resolves with the exit code. */
+/** Reruns a file's chaos test in its own namespaces, where `isInOwnNetwork` is true. Resolves with the exit code. */
 export function runInOwnNetwork(file: string, { seed, seconds, signal }: Chaos): Promise<number | null> {
   return withDirectory(async (temporary) => {
     const vitest = join(projectRoot, 'node_modules/vitest/vitest.mjs');
@@ -46,11 +47,11 @@ export function runInOwnNetwork(file: string, { seed, seconds, signal }: Chaos):
 
 export interface Host {
   readonly address: string;
-  /** What a command line begins with that is to run on this host. */
+  /** The command line prefix that runs a command on this host. */
   readonly entry: readonly string[];
 }
 
-/** The hosts get addresses that are nobody's anywhere, four for each link. */
+/** Each link gets a /30 of the address range reserved for documentation. */
 const linkAddress = (index: number, end: 1 | 2) => `192.0.2.${4 * index + end}`;
 
 function ip(args: string): void {
@@ -58,7 +59,7 @@ function ip(args: string): void {
   if (status !== 0) throw new Error(`ip ${args}: ${stderr}`);
 }
 
-/** To be called once, in a network of the test's own. The hosts end with it. */
+/** Call once, inside the test's own namespaces. The hosts end with them. */
 export async function makeHosts(count: number): Promise<Host[]> {
   const hosts: Host[] = [];
   for (let index = 0; index < count; index++) {
@@ -79,7 +80,7 @@ export async function makeHosts(count: number): Promise<Host[]> {
   return hosts;
 }
 
-/** From now on what one host sends to the other is lost, and nobody is told. Returns what ends this. */
+/** Silently drops packets in one direction. Returns a function that restores the link. */
 export function losePackets(from: Host, to: Host): () => void {
   const rule = `from ${from.address} to ${to.address} blackhole`;
   ip(`rule add ${rule}`);

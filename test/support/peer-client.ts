@@ -1,4 +1,4 @@
-// A caller of a node's peer port that is no member of its group.
+// Calls a node's peer port from outside its Raft group.
 
 import { type Client, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';

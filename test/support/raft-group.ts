@@ -1,6 +1,6 @@
-// A group of Raft cores in one place, for scripted tests: nothing happens unless the script says so. Messages wait in
-// one queue until `deliver`, and writes wait with their node while its disk is held. Every delivered message adds a line
-// to the transcript. What a node has stored durably is kept apart from its core, so that the node can be started again.
+// A group of Raft cores for scripted tests: nothing happens unless the script asks for it. Messages queue until
+// `deliver`, and writes queue while a node's disk is held. Each delivered message adds a line to the transcript.
+// Durable state is kept outside the core, so that a node can restart.
 
 import { type ConfigChange, decodeConfigChange } from '../../src/lib/raft/config-change.js';
 import type { Entry, GroupState } from '../../src/lib/raft/entry.js';
@@ -18,7 +18,7 @@ export interface GroupOptions {
 
 export class GroupNode {
   core: RaftCore;
-  /** What the disk holds. */
+  /** The durable log. */
   log: StoredLog;
   group: GroupState;
   readonly unwritten: WriteBatch[] = [];
@@ -91,7 +91,7 @@ export class RaftGroup {
     this.nodes.set(id, new GroupNode(id, group, this.#limits));
   }
 
-  /** Adds a node that knows nothing yet. */
+  /** Adds a node with empty state. */
   join(id: NodeId): void {
     this.#add(id, joiningGroup);
   }

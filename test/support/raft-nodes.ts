@@ -44,7 +44,7 @@ export function restartNode(directory: string, { options }: StartedNode): Promis
   return startNode(directory, options);
 }
 
-/** Founds a group of `count` nodes, named `node-1` and so on. */
+/** Bootstraps a group of `count` nodes, named `node-1` and so on. */
 export async function foundGroup(
   directory: string,
   count: number,

@@ -6,7 +6,7 @@ import { type CairnServerProcess, type RunOptions, runCairn, startCairnServer } 
 import { freePorts } from './free-ports.js';
 import type { Host } from './own-network.js';
 
-/** They are killed and frozen, which nothing else should suffer from. */
+/** Each server needs a dedicated process, because tests kill and freeze it. */
 const startAlone = (
   args: readonly string[],
   { entry, program, env }: Pick<RunOptions, 'entry' | 'program' | 'env'> = {},
@@ -23,7 +23,7 @@ export interface RaftStatus {
 
 export interface RaftProcessesOptions {
   readonly program?: string | undefined;
-  /** More flags of every server. */
+  /** Extra flags for every server. */
   readonly flags?: readonly string[] | undefined;
   /** Added to the environment of every server. */
   readonly env?: RunOptions['env'];
@@ -33,16 +33,16 @@ export class RaftProcesses {
   readonly names: readonly string[];
   readonly #directory: string;
   readonly #peers: readonly string[];
-  /** Where clients find the servers, also after a restart. */
+  /** Client addresses, stable across restarts. */
   readonly #listen: readonly string[];
-  /** Those that the servers run on; empty when it is this one. */
+  /** The servers' hosts; empty if they run on this one. */
   readonly #hosts: readonly Host[];
-  /** The path of the command that servers start with; undefined for that of this version. */
+  /** The command that servers start with; undefined for the current version. */
   program: string | undefined;
   readonly #flags: readonly string[];
   readonly #env: RunOptions['env'];
   readonly #running = new Map<string, CairnServerProcess>();
-  /** Servers that have lost their disks since the group was founded. */
+  /** Servers that have lost their disks since bootstrap, and must join instead. */
   readonly #newcomers = new Set<string>();
 
   private constructor(
@@ -62,14 +62,14 @@ export class RaftProcesses {
     this.names = peers.map((_, i) => `master-${i + 1}`);
   }
 
-  /** Founds a group of `count` servers, with their data in `directory`. */
+  /** Bootstraps a group of `count` servers, with their data in `directory`. */
   static async start(directory: string, count: number, options?: RaftProcessesOptions): Promise<RaftProcesses> {
     const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
     const [peers, listen] = [addresses.slice(0, count), addresses.slice(count)];
     return RaftProcesses.#found(new RaftProcesses(directory, peers, listen, [], options));
   }
 
-  /** Founds a group with a server on each host. */
+  /** Bootstraps a group with one server on each host. */
   static async startOn(hosts: readonly Host[], directory: string): Promise<RaftProcesses> {
     const at = (port: number) => hosts.map(({ address }) => `${address}:${port}`);
     return RaftProcesses.#found(new RaftProcesses(directory, at(9100), at(9000), hosts));
@@ -98,7 +98,7 @@ export class RaftProcesses {
     );
   }
 
-  /** Starts a stopped server that has lost its disk. The others let the old one go first. */
+  /** Wipes a stopped server's disk, removes it from the group, and starts it as a new member. */
   async startEmpty(name: string): Promise<void> {
     const data = join(this.#directory, name);
     for (const entry of await readdir(data)) await rm(join(data, entry), { recursive: true });
@@ -117,14 +117,14 @@ export class RaftProcesses {
     this.#running.set(name, await startAlone([...flags, ...known, ...own], { program: this.program }));
   }
 
-  /** Ends the process, by default at once and without a shutdown. */
+  /** Ends the process, by default with SIGKILL. */
   async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const process = this.#running.get(name);
     this.#running.delete(name);
     await process?.stop(signal);
   }
 
-  /** A stopped process hangs: its connections stay open, and nothing answers. */
+  /** SIGSTOP simulates a hang: connections stay open, but the server does not respond. */
   signal(name: string, signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#running.get(name)?.child.kill(signal);
   }
@@ -149,12 +149,12 @@ export class RaftProcesses {
 
   /** The status of the group as each running server sees it. */
   async statuses(): Promise<RaftStatus[]> {
-    const answers = this.urls.map(async (url) => {
-      const answer = await fetch(`${url}/api/v1/raft/status`, { signal: AbortSignal.timeout(2000) });
-      return ((await answer.json()) as { data: RaftStatus }).data;
+    const responses = this.urls.map(async (url) => {
+      const response = await fetch(`${url}/api/v1/raft/status`, { signal: AbortSignal.timeout(2000) });
+      return ((await response.json()) as { data: RaftStatus }).data;
     });
-    return (await Promise.allSettled(answers)).flatMap((answer) =>
-      answer.status === 'fulfilled' ? [answer.value] : [],
+    return (await Promise.allSettled(responses)).flatMap((response) =>
+      response.status === 'fulfilled' ? [response.value] : [],
     );
   }
 

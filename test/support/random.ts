@@ -49,7 +49,7 @@ export function seededRandom(seed: number): SeededRandom {
     seed,
     bytes(count) {
       if (count < 10_000) return new Uint8Array(words(Math.ceil(count / 4)).buffer, 0, count);
-      // Tests make gigabytes, for which a cipher needs less than half the time.
+      // Tests generate gigabytes, and a cipher is more than twice as fast.
       const { buffer, byteOffset } = createCipheriv('aes-128-ctr', words(4), words(4)).update(new Uint8Array(count));
       return new Uint8Array(buffer as ArrayBuffer, byteOffset, count);
     },

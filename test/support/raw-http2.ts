@@ -1,4 +1,5 @@
-// Speaks HTTP/2 frame by frame, by the rules or not, for tests of servers. What the server sends is only cut into frames.
+// A frame-level HTTP/2 client for testing servers, which can violate the protocol. Received bytes are only split into
+// frames.
 
 import { connect, type Socket } from 'node:net';
 import { HeaderBlock, type HeaderFields } from '../../src/lib/http2/header-block.js';
@@ -23,7 +24,7 @@ export function frame(type: number, flags = 0, streamId = 0, payload: Uint8Array
   return Buffer.concat([head, payload]);
 }
 
-/** The payload of frames that hold numbers. */
+/** Encodes 32-bit values as a frame payload. */
 export function numbers(...values: readonly number[]): Uint8Array {
   const payload = new Uint8Array(4 * values.length);
   for (const [index, value] of values.entries()) writeUint32(payload, 4 * index, value);
@@ -39,7 +40,7 @@ export function setting(name: number, value: number): Buffer {
 
 export const ordinary = { ':method': 'POST', ':scheme': 'http', ':path': '/', ':authority': 'localhost' };
 
-/** Begins a request; by default the whole of one. */
+/** Encodes a HEADERS frame, by default with END_STREAM. */
 export function request(streamId: number, fields: HeaderFields = {}, flags: number = frameFlags.endStream): Buffer {
   const { bytes } = new HeaderBlock({ ...ordinary, ...fields });
   return frame(frameTypes.headers, frameFlags.endHeaders | flags, streamId, bytes);
@@ -63,7 +64,7 @@ export class RawHttp2 {
     });
   }
 
-  /** Begins as every client does, unless it is to say something else. */
+  /** Connects and sends `greeting`, by default the standard preface and SETTINGS. */
   static open(port: number, greeting: Uint8Array = Buffer.concat([preface, frame(frameTypes.settings)])): RawHttp2 {
     const client = new RawHttp2(connect({ port, host: '127.0.0.1', noDelay: true }));
     client.socket.write(greeting);
@@ -96,17 +97,17 @@ export class RawHttp2 {
     );
   }
 
-  /** Codes with which the server said farewell. */
+  /** The error codes of the GOAWAY frames received. */
   get farewells(): number[] {
     return this.of(frameTypes.goAway).map(({ payload }) => payload.readUInt32BE(4));
   }
 
-  /** All that came of an answer's body. */
+  /** The response body received so far. */
   body(streamId: number): Buffer {
     return Buffer.concat(this.of(frameTypes.data, streamId).map(({ payload }) => payload));
   }
 
-  /** The fields of a frame of HEADERS, as `name: value`. Each frame may be read once, in their order. */
+  /** Decodes a HEADERS frame to `name: value` lines. HPACK is stateful: decode each frame once, in order. */
   fields({ payload }: Frame): string[] {
     const headers = this.#headers.decode(payload) ?? [new Header('too', 'large')];
     return headers.map(({ name, value }) => `${name}: ${value}`);

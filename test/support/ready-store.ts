@@ -1,4 +1,4 @@
-// A store that has one small blob at hand, for as long as it is told to.
+// A store that serves one small blob synchronously through `readNow`, while `isReady` is set.
 
 import { type BlobHash, hashesEqual } from '../../src/base/digest.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';

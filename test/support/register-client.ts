@@ -1,4 +1,4 @@
-// A client of a register in the metadata, over RPC. It records what it asked and what the server answered.
+// An RPC client of one register in the metadata. It records a history for the linearizability checker.
 
 import type { HistoryOperation, RegisterOperation, RegisterValue } from '../sim/linearizability.js';
 
@@ -15,7 +15,7 @@ export class RegisterClient {
     this.#url = url;
   }
 
-  /** Returns whether the server answered. */
+  /** Returns whether the server responded. */
   async read(): Promise<boolean> {
     return this.#record(async () => {
       const { status, body } = await this.#call('GetKey', { key: this.#key });
@@ -51,8 +51,8 @@ export class RegisterClient {
   }
 
   /**
-   * Records an operation. `unknown` is recorded if no answer came;
-   * without it nothing is, since an unanswered read proves nothing.
+   * Records an operation. If no response arrives, records `unknown` if given; a failed read proves nothing and is
+   * omitted.
    */
   async #record(run: () => Promise<RegisterOperation>, unknown?: RegisterOperation): Promise<boolean> {
     const called = performance.now();
@@ -68,15 +68,15 @@ export class RegisterClient {
 
   async #call(method: string, request: object): Promise<{ readonly status: number; readonly body: unknown }> {
     const url = this.#url();
-    if (url === undefined) throw new Error('no server is there');
-    const answer = await fetch(`${url}/cairn.v1.MetaService/${method}`, {
+    if (url === undefined) throw new Error('no server is running');
+    const response = await fetch(`${url}/cairn.v1.MetaService/${method}`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(request),
       signal: AbortSignal.timeout(15_000),
     });
-    const body: unknown = await answer.json();
-    if (!answer.ok && answer.status !== 404) throw new Error(JSON.stringify(body));
-    return { status: answer.status, body };
+    const body: unknown = await response.json();
+    if (!response.ok && response.status !== 404) throw new Error(JSON.stringify(body));
+    return { status: response.status, body };
   }
 }

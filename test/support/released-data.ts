@@ -15,7 +15,7 @@ export interface Connected {
   readonly files: FileClient;
 }
 
-/** Ids and digests that only the server that stored the data could tell. */
+/** Ids and digests assigned by the server that stored the data. */
 export interface StoredNames {
   readonly tree: string;
   readonly report: string;
@@ -23,7 +23,7 @@ export interface StoredNames {
   readonly uploadId: string;
 }
 
-/** Bytes that are the same each time. No two lines are alike, so that chunks end where the content decides. */
+/** Deterministic bytes. All lines differ, so that chunk boundaries are content-defined. */
 function lines(name: string, size: number): Buffer {
   const count = Math.ceil(size / (name.length + 8));
   return Buffer.from(

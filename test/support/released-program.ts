@@ -1,4 +1,4 @@
-// The command of a version that was released, compiled from the history of this repository.
+// Compiles a released version's command from this repository's history.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { symlink } from 'node:fs/promises';
@@ -9,15 +9,15 @@ const commits = { '0.1.0': '76b99b4', '0.2.0': 'b8ae4d9' } as const;
 
 type Release = keyof typeof commits;
 
-/** Undefined where the history is not whole, or git is missing. */
+/** Undefined if the history is incomplete or git is missing. */
 export function findRelease(release: Release): Release | undefined {
   const { status } = spawnSync('git', ['cat-file', '-e', `${commits[release]}^{tree}`], { cwd: projectRoot });
   return status === 0 ? release : undefined;
 }
 
 /**
- * Compiles a release in an empty directory, with the packages that this version has: what only the release needs is one for
- * development. Returns the path of its command.
+ * Compiles a release in an empty directory and returns the path of its command. It uses this checkout's node_modules;
+ * packages that only a release needs are dev dependencies.
  */
 export async function compileRelease(release: Release, directory: string): Promise<string> {
   const paths = ['src', 'bin', 'package.json', 'tsconfig.json', 'tsconfig.build.json'];

@@ -1,5 +1,5 @@
-// Runs the command in a process that stays and takes one command line after another, since loading its modules takes most of
-// the time that a command needs. `bundle-command.ts` puts this file beside those modules, and `command-processes.ts` starts it.
+// Runs many command lines in one long-lived process, since loading modules dominates a command's run time.
+// `bundle-command.ts` bundles this file with the command, and `command-processes.ts` starts it.
 
 import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
@@ -21,7 +21,7 @@ export interface CommandEnd {
   readonly isClean: boolean;
 }
 
-/** Thrown where a command calls `process.exit`, so that none of its code goes on. */
+/** Thrown in place of `process.exit`, to unwind the command. */
 class Exit extends Error {}
 
 let exited: ((code: number) => void) | undefined;
@@ -36,12 +36,12 @@ process.on('uncaughtException', (error) => {
   if (exited === undefined) endProcess(1);
   else exited(1);
 });
-// A server would go on without the tests that have started it.
+// Otherwise a server would outlive the tests that started it.
 process.on('disconnect', () => endProcess(0));
 const workers: Worker[] = [];
 process.on('worker', (worker) => workers.push(worker));
 
-// `main.js` runs the command line that it is loaded with. It gets a wrong one, which ends with a message before the first mark.
+// `main.js` runs a command line on load. Give it an invalid one, whose error message precedes the first mark.
 process.argv = [process.execPath, fileURLToPath(new URL('../../bin/cairn', import.meta.url)), 'ls', '--no-such-option'];
 const { main } = (await import(new URL('./main.js', import.meta.url).href)) as typeof import('../../src/cli/main.js');
 
@@ -55,7 +55,7 @@ async function run({ args, env, cwd, input, mark }: CommandLine): Promise<Comman
   await sayMark(mark);
   const forget = [process, process.stdout, process.stderr].map(listenersSince);
   const openBefore = process.getActiveResourcesInfo().length;
-  /** Whether nothing is going on, for several turns: loading a module pauses between its steps. */
+  /** Whether the process stays idle for several turns; module loading pauses between its steps. */
   const isIdle = async () => {
     for (let turn = 0, quiet = 0; turn < 100; turn++) {
       quiet = process.getActiveResourcesInfo().length <= openBefore ? quiet + 1 : 0;
@@ -88,7 +88,7 @@ async function sayMark(mark: string): Promise<void> {
   );
 }
 
-/** Returns a function that removes the listeners which `emitter` has got since. */
+/** Returns a function that removes the listeners added to `emitter` after this call. */
 function listenersSince(emitter: NodeJS.EventEmitter): () => void {
   const before = new Set(emitter.eventNames().flatMap((name) => emitter.rawListeners(name)));
   return () => {

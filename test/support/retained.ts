@@ -1,4 +1,4 @@
-// Files, uploads and named trees over a store that minds what they need, all of it in memory.
+// Files, uploads and named trees over a garbage-collected store, all in memory.
 
 import { BackgroundTime } from '../../src/base/async/background-time.js';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
@@ -44,15 +44,15 @@ export interface RetainedDeps<Plain extends BlobStore>
   readonly random?: Random | undefined;
   readonly chunking?: Chunking | undefined;
   readonly plain: Plain;
-  /** Changes the store for those who use it; by default it holds parts for them. */
+  /** Wraps the plain store; by default in a `LeasingStore` that honours holds. */
   readonly adapt?: (plain: Plain, holds: SharedHolds) => BlobStore;
   readonly rows?: RowDb | undefined;
   /** Metadata of another engine, instead of `rows`. */
   readonly kv?: KvStore | undefined;
   readonly place?: KnownMetadataStorage | undefined;
-  /** Kinds of roots that are forgotten. */
+  /** A kind of GC root to omit. */
   readonly forgets?: 'trees' | undefined;
-  /** Changes how it is found out what is needed; by default it does not. */
+  /** Wraps the reachability check. */
   readonly adaptNeeded?: ((needed: Reachability) => RetainingStoreDeps['needed']) | undefined;
 }
 
@@ -60,7 +60,7 @@ export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
   return openRetainedOver({ plain: new MemoryStore(), ...deps });
 }
 
-/** Remembers in memory. */
+/** An in-memory `KnownMetadataStorage`. */
 export function memoryPlace(): KnownMetadataStorage {
   let known: KnownMetadata | undefined;
   return {
@@ -86,7 +86,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   place = memoryPlace(),
   forgets,
   adaptNeeded = (needed) => needed,
-  ...told
+  ...callbacks
 }: RetainedDeps<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
   const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
@@ -104,7 +104,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
     isSuspended: () => witness.refusal !== undefined,
     onCollected: () => {},
     onFailed: () => {},
-    ...told,
+    ...callbacks,
   });
   const budget = new ByteBudget(64 << 20);
   const deps = { store, retention: store, kv, clock, random, chunking, budget };
@@ -116,7 +116,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
     names: new TreeNames(deps),
     numbered: new NumberedFiles(deps),
     pins: new Pins(deps),
-    /** The live streams of one of the nodes that share all this. The caller closes them. */
+    /** Opens the live streams of one node that shares this store. The caller closes them. */
     async streamsOf(nodeId: string, special: Partial<LiveStreamsDeps> = {}): Promise<LiveStreams> {
       const streams = new LiveStreams({
         ...{ ...deps, nodeId, standsInFor: () => false, diskSpace: async () => ({ totalBytes: 0, freeBytes: 0 }) },

@@ -1,4 +1,4 @@
-// An HTTP server that answers as a test says, and remembers what it was asked.
+// An HTTP server that responds from a script and records its requests.
 
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,11 +15,11 @@ export interface ScriptedAnswer {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** The connection ends after so many bytes of the body. */
+  /** Closes the connection after this many bytes of the body. */
   readonly cutAt?: number;
 }
 
-/** `cut` ends the connection in place of an answer, `silence` never answers. */
+/** `cut` closes the connection without a response; `silence` never responds. */
 export type Script = (request: SeenRequest, index: number) => ScriptedAnswer | 'cut' | 'silence';
 
 export interface ScriptedServer {
@@ -35,18 +35,18 @@ export async function startScriptedServer(script: Script): Promise<ScriptedServe
     try {
       for await (const piece of incoming) pieces.push(piece);
     } catch {
-      return; // The client has gone in the middle of its request.
+      return; // The client disconnected mid-request.
     }
     const { pathname, searchParams } = new URL(incoming.url!, 'http://here');
     const { headers, method = '' } = incoming;
     const request = { method, path: pathname, query: searchParams, headers, body: Buffer.concat(pieces) };
-    const answer = script(request, requests.push(request) - 1);
-    if (answer === 'silence') return;
-    if (answer === 'cut') return void incoming.socket.destroy();
-    const body = Buffer.from(answer.body ?? '');
-    outgoing.writeHead(answer.status ?? 200, { 'content-length': body.length, ...answer.headers });
-    if (answer.cutAt === undefined || method === 'HEAD') return void outgoing.end(body);
-    outgoing.write(body.subarray(0, answer.cutAt), () => incoming.socket.destroy());
+    const response = script(request, requests.push(request) - 1);
+    if (response === 'silence') return;
+    if (response === 'cut') return void incoming.socket.destroy();
+    const body = Buffer.from(response.body ?? '');
+    outgoing.writeHead(response.status ?? 200, { 'content-length': body.length, ...response.headers });
+    if (response.cutAt === undefined || method === 'HEAD') return void outgoing.end(body);
+    outgoing.write(body.subarray(0, response.cutAt), () => incoming.socket.destroy());
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return {

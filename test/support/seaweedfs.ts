@@ -15,9 +15,9 @@ import { freePorts } from './free-ports.js';
 export const weedProgram: string | undefined = findEngine('weed');
 
 export interface Seaweed extends LocalProcess {
-  /** `AWS_…`, for whoever may use the bucket `cairn`. */
+  /** The `AWS_…` environment variables that give access to the bucket `cairn`. */
   readonly variables: Readonly<Record<string, string>>;
-  /** Objects in a folder of the bucket, perhaps by way of another address. */
+  /** Opens a folder of the bucket, optionally through another address such as a proxy. */
   open(folder: string, url?: string): Promise<ObjectStore>;
   /** Ends it and removes its data. */
   stop(): Promise<void>;

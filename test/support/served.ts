@@ -1,4 +1,4 @@
-// A server on a free loopback port over a store in memory that counts its open handles, for tests of the protocols.
+// A loopback server over an in-memory store that counts open handles, for protocol tests.
 
 import type { BlobHandle, BlobSource, BlobStore, WriteOptions, WriteResult } from '../../src/base/blob-store.js';
 import type { BlobHash } from '../../src/base/digest.js';
@@ -11,7 +11,7 @@ import { MemoryStore } from '../../src/store/cas/memory-store.js';
 export class WatchedStore extends MemoryStore {
   openHandles = 0;
   writesBegun = 0;
-  /** Reads that were still under way when their handle was closed. */
+  /** Reads that were still in flight when their handle was closed. */
   misuses = 0;
   /** Called with the range of each read. */
   onRead: (range: ByteRange) => void = () => {};

@@ -23,7 +23,7 @@ export class ShellTerminal {
   constructor(cwd: string, env: NodeJS.ProcessEnv) {
     const shell = `stty cols ${columns} rows ${rows}; exec env PS1='${prompt}' bash --norc --noprofile --noediting -i`;
     this.#shell = spawn(terminalProgram!, ['-qec', shell, '/dev/null'], { cwd, env: { ...env, TERM: 'xterm' } });
-    this.#screen.onData((answer) => this.#shell.stdin.write(answer));
+    this.#screen.onData((reply) => this.#shell.stdin.write(reply));
     this.#shell.stdout.on('data', (bytes) => {
       this.#screen.write(bytes, () => {
         for (const look of this.#looks.splice(0)) look();
@@ -31,16 +31,13 @@ export class ShellTerminal {
     });
   }
 
-  /**
-   * Types a line when the shell shows its prompt. Returns what stands below
-   * the line once there is a new prompt, or once `ends` stands there.
-   */
+  /** Waits for the prompt and types a line. Returns the output below it once a new prompt or `ends` appears. */
   async type(line: string, ends?: string): Promise<string> {
     await this.#until(() => this.#asks());
     return this.answer(line, ends);
   }
 
-  /** Like `type`, but without waiting for a prompt: for a program that asks a question. */
+  /** Like `type`, but does not wait for the shell's prompt: for replying to a program's own prompt. */
   async answer(line: string, ends?: string): Promise<string> {
     const { baseY, cursorX, cursorY } = this.#screen.buffer.active;
     const next = baseY + cursorY + Math.floor((cursorX + line.length) / columns) + 1;

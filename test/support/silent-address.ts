@@ -1,5 +1,5 @@
-// An address of this process where nobody listens. Its port is the near end of a connection between two sockets here, so that
-// no other program can get it meanwhile.
+// An address that refuses connections. Its port is the client end of a loopback connection in this process, so no other
+// program can bind it.
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';

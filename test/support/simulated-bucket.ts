@@ -1,6 +1,6 @@
-// Nodes over one bucket and one metadata, in one process, while everything goes wrong that may: requests are slow, lost, or arrive when
-// they were given up; answers are lost; processes are killed and frozen. Clients write, delete, ask and read meanwhile. What they are
-// told must fit one order of events, and in the end all nodes, and a new one, must have the same blobs, whole.
+// Simulates nodes that share a bucket and metadata, in one process. Requests are delayed, dropped or delivered late,
+// responses are lost, and processes are killed and frozen, while clients write, delete, stat and read. The history must
+// be linearizable, and at the end every node, including a new one, must have the same intact blobs.
 
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
@@ -38,8 +38,8 @@ import type { NamingNode } from './simulated-names.js';
 import { TurnClock } from './turn-clock.js';
 
 /**
- * Small mistakes that the simulation must notice. Changes by sessions that are over are none of them: only a name for an object that
- * others have just deleted does harm, which hardly a life has. `own-changes.unit.test.ts` looks for them.
+ * Bugs that the simulation must detect. Commits by expired sessions are not among them: they do harm only if they name
+ * an object that was just deleted, which few runs produce. `own-changes.unit.test.ts` covers them.
  */
 export type PlantedBug =
   | 'nobody looks at the end of the order'
@@ -57,10 +57,10 @@ interface Faults extends ObjectFaults {
 
 const calm: Faults = {
   ...{ usualMilliseconds: 30, slowMilliseconds: 30, lateMilliseconds: 0 },
-  ...{ slow: 0, refused: 0, answerLost: 0, late: 0, repeated: 0, lost: 0 },
+  ...{ slow: 0, refused: 0, responseLost: 0, late: 0, repeated: 0, lost: 0 },
 };
 
-/** What a process finds again when it was stopped, and is started again. */
+/** The state that survives a clean restart. */
 interface Machine {
   readonly fs: FaultFileSystem;
   index: MemoryIndex | undefined;
@@ -69,9 +69,9 @@ interface Machine {
 interface Process {
   readonly machine: Machine;
   isKilled: boolean;
-  /** Tells its clients that no answer will come. */
+  /** Notifies clients that their calls will never return. */
   onKilled: () => void;
-  /** Until then it does nothing. */
+  /** A frozen process does nothing until this resolves. */
   thawed: Promise<void>;
   isFrozen: boolean;
   store: BucketStore | undefined;
@@ -99,12 +99,12 @@ export class SimulatedBucket {
   #processes: Process[] = [];
   #faults = calm;
   #kv!: KvStore;
-  #moment = 0;
+  #sequence = 0;
 
   constructor(random: SeededRandom, bug?: PlantedBug) {
     this.#random = random;
     this.#bug = bug;
-    // Some are too long to be read as soon as they are opened.
+    // Some are too large to be read on open.
     this.#blobs = [100, 101, 102, 200_000, 300_000].map((size) => {
       const bytes = random.bytes(size);
       return { bytes, digest: digestBlob(bytes), history: [] };
@@ -122,7 +122,7 @@ export class SimulatedBucket {
       ...{
         slow: chance(),
         refused: chance(),
-        answerLost: chance(),
+        responseLost: chance(),
         late: chance(),
         repeated: chance(),
         lost: chance(),
@@ -154,7 +154,7 @@ export class SimulatedBucket {
     });
     if (this.#bug === 'all deletions are forgotten') {
       const get = faulty.get.bind(faulty);
-      // Whoever looks for what objects mention finds nothing.
+      // Every object's table of contents appears empty.
       faulty.get = async (name, range, options) =>
         range?.end === limits.bucketContentsReadBytes
           ? encodeLogObject(name, { revision: 0, replaces: [] }, []).bytes
@@ -177,7 +177,7 @@ export class SimulatedBucket {
       });
     let store: BucketStore | undefined;
     while (store === undefined) {
-      // Whoever starts a server that fails starts it again.
+      // Restart on failure, as a supervisor would.
       store = await open().catch((error: unknown) => {
         if (errorCode(error) !== 'unavailable') throw error;
         return undefined;
@@ -199,7 +199,7 @@ export class SimulatedBucket {
 
   #clockOf(): Clock {
     if (this.#bug !== 'a node takes itself for alive for ever') return this.clock;
-    // Leases are measured by this clock alone.
+    // Metadata leases are measured only by the monotonic clock.
     return {
       now: this.clock.now,
       after: (milliseconds, callback) => this.clock.after(milliseconds, callback),
@@ -207,7 +207,7 @@ export class SimulatedBucket {
     };
   }
 
-  /** Calls of a process that was killed have no effect any more, and no answer. Those of a frozen one come later. */
+  /** Blocks a call while its process is frozen, and forever if it was killed. */
   async #live(process: Process): Promise<void> {
     do await process.thawed;
     while (process.isFrozen);
@@ -233,7 +233,7 @@ export class SimulatedBucket {
 
   #kvOf(process: Process): KvStore {
     const lose = () => this.#random.chance(this.#faults.lost);
-    const noAnswer = () => new CairnError('unavailable', 'the metadata does not answer');
+    const unavailable = () => new CairnError('unavailable', 'the metadata store does not respond');
     const passTime = async () => {
       const isSlow = this.#random.chance(this.#faults.slow);
       await sleep(this.clock, isSlow ? this.#random.between(0, 3000) : this.#random.below(4));
@@ -241,10 +241,10 @@ export class SimulatedBucket {
     };
     const read = async <T>(work: () => Promise<T>): Promise<T> => {
       await passTime();
-      if (lose()) throw noAnswer();
-      const answer = await work();
+      if (lose()) throw unavailable();
+      const result = await work();
       await passTime();
-      return answer;
+      return result;
     };
     const kv = this.#kv;
     const simulation = this;
@@ -268,20 +268,20 @@ export class SimulatedBucket {
         if (lose()) {
           const late = this.#random.between(0, 15_000);
           if (this.#random.chance(0.5)) this.clock.after(late, () => void kv.txn(txn).catch(() => {}));
-          throw noAnswer();
+          throw unavailable();
         }
-        const answer = await kv.txn(txn);
+        const result = await kv.txn(txn);
         await passTime();
-        if (lose()) throw noAnswer();
-        return answer;
+        if (lose()) throw unavailable();
+        return result;
       },
       async *watch(range, options): AsyncGenerator<never, never> {
         for await (const batch of kv.watch(range, options)) {
           await passTime();
           yield batch as never;
-          if (simulation.#random.chance(simulation.#faults.lost / 10)) throw noAnswer();
+          if (simulation.#random.chance(simulation.#faults.lost / 10)) throw unavailable();
         }
-        throw noAnswer();
+        throw unavailable();
       },
       compact: (revision) => kv.compact(revision),
       status: () => kv.status(),
@@ -307,7 +307,7 @@ export class SimulatedBucket {
     return { ...txn, success: [...txn.success, ...consents] };
   }
 
-  /** One that answers questions, or did until just now. */
+  /** A random node that is serving, or was until just now. */
   anyNode(): NamingNode {
     return this.#random.pick(this.#processes.flatMap(({ node }) => node ?? []));
   }
@@ -320,7 +320,7 @@ export class SimulatedBucket {
     const end = this.clock.monotonic() + 600_000;
     while (!(await isTrue())) {
       if (this.errors.length > 0) throw this.errors[0];
-      if (this.clock.monotonic() > end) throw new Error(`there was no end to waiting for ${what}`);
+      if (this.clock.monotonic() > end) throw new Error(`timed out waiting for ${what}`);
       await sleep(this.clock, 100);
     }
   }
@@ -335,8 +335,8 @@ export class SimulatedBucket {
 
   async #use({ digest, bytes, history }: Blob, store: BlobStore): Promise<void> {
     const what = this.#random.below(10);
-    const called = ++this.#moment;
-    const note = (operation: RegisterOperation, returned?: number) => history.push({ operation, called, returned });
+    const called = ++this.#sequence;
+    const record = (operation: RegisterOperation, returned?: number) => history.push({ operation, called, returned });
     const change: RegisterOperation | undefined =
       what < 3 ? { kind: 'write', value: 1 } : what < 5 ? { kind: 'write', value: undefined } : undefined;
     const work = async (): Promise<boolean> => {
@@ -346,16 +346,16 @@ export class SimulatedBucket {
       else return this.#isReadable(store, digest, bytes);
       return true;
     };
-    const timeout = sleep(this.clock, 60_000).then(() => Promise.reject(new CairnError('timeout', 'no answer')));
+    const timeout = sleep(this.clock, 60_000).then(() => Promise.reject(new CairnError('timeout', 'no response')));
     timeout.catch(() => {});
     try {
       const isThere = await Promise.race([work(), timeout]);
-      // While a node is cut off, it goes on reading what it knows, also when others have deleted it.
+      // A partitioned node may still read a blob that other nodes have deleted.
       const isCertain = what < 8 || !isThere;
-      if (isCertain) note(change ?? { kind: 'read', value: isThere ? 1 : undefined }, ++this.#moment);
+      if (isCertain) record(change ?? { kind: 'read', value: isThere ? 1 : undefined }, ++this.#sequence);
     } catch (error) {
       if (!['unavailable', 'timeout'].includes(errorCode(error))) throw error;
-      if (change !== undefined) note(change);
+      if (change !== undefined) record(change);
     }
   }
 
@@ -372,7 +372,7 @@ export class SimulatedBucket {
     }
   }
 
-  /** Kills and freezes processes for so long. */
+  /** Kills and freezes processes for the given time. */
   async nemesis(milliseconds: number): Promise<void> {
     const end = this.clock.monotonic() + milliseconds;
     while (this.clock.monotonic() < end) {
@@ -410,10 +410,10 @@ export class SimulatedBucket {
     this.isOver = true;
   }
 
-  /** Ends all trouble, and compares what there is. */
+  /** Stops injecting faults and checks the invariants. */
   async check(): Promise<void> {
     this.#faults = calm;
-    // Late requests arrive.
+    // Let late requests arrive.
     await sleep(this.clock, 70_000);
     this.#processes.push(this.#start());
     await this.until('a new node to begin', () => this.#processes.at(-1)!.store !== undefined);

@@ -1,5 +1,5 @@
-// A cluster whose nodes come and go while everybody writes, reads and deletes, and what must hold all the while: an answered write can
-// be read, and in the end every blob is where it should be.
+// Simulates a cluster whose nodes come and go while clients write, read and delete. Invariants: an acknowledged write
+// stays readable, and at the end every blob is on its replicas.
 
 import { Semaphore } from '../../src/base/async/semaphore.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
@@ -41,7 +41,7 @@ import { TurnClock } from './turn-clock.js';
 
 const copies = 3;
 
-/** What clients are told when nodes are lost. */
+/** Error codes that clients may get when nodes fail. */
 export const lossCodes: readonly string[] = [
   'unavailable',
   'timeout',
@@ -55,15 +55,18 @@ export const lossCodes: readonly string[] = [
 interface Machine {
   readonly name: string;
   store: BlobStore;
-  /** How often it got a new one. */
+  /** How often the store was replaced. */
   storeTurn: number;
-  /** The file in its data directory. */
+  /** The generation file in its data directory. */
   generation: GenerationRecord | undefined;
-  /** Its process writes nothing more while it is closed. */
+  /** Blocks writes to the generation file while the node closes, to simulate a kill. */
   isKilled: boolean;
-  /** Others cannot reach it, nor it them. */
+  /** Partitioned from all other nodes. */
   isSilent: boolean;
-  /** Until then it does nothing, like a process that was stopped. What others ask of it meanwhile it does afterwards. */
+  /**
+   * A frozen node does nothing until this resolves, like a process after SIGSTOP. It then handles the calls that
+   * queued.
+   */
   thawed: Promise<void>;
   isFrozen: boolean;
   isOnline: boolean;
@@ -91,7 +94,7 @@ interface Blob {
   isBusy: boolean;
 }
 
-/** What the simulation must notice. */
+/** Bugs that the simulation must detect. */
 export type PlantedBug = 'holds are not asked for' | 'roots are stored in any epoch';
 
 export class SimulatedCluster {
@@ -103,10 +106,10 @@ export class SimulatedCluster {
   readonly #blobs: Blob[];
   #kv!: LevelKv;
   isOver = false;
-  /** While things happen to the nodes, the metadata fail now and then, too. */
+  /** While the nemesis runs, metadata calls also fail occasionally. */
   #isTroubled = false;
   #addedCount = 0;
-  /** How often a node has noticed that its store had gone back. */
+  /** How often a node detected that its store was rolled back. */
   rollbacksCount = 0;
   readonly agreesOnOrders = true;
   readonly errors: unknown[] = [];
@@ -156,7 +159,7 @@ export class SimulatedCluster {
     let isClosed = false;
     const kv = through(this.#kv, async (work) => {
       if (isClosed) throw new CairnError('unavailable', 'the process has ended');
-      // Now and then others are faster.
+      // Add occasional latency, so that other nodes win races.
       if (this.#random.chance(0.05)) await sleep(clock, this.#random.between(0, 1000));
       await machine.thawed;
       return work();
@@ -206,9 +209,9 @@ export class SimulatedCluster {
     const behind = new StaleMarks({
       ...{ map, clock },
       kv: through(kv, async (work) => {
-        // The metadata may have lost its leader, for longer than anybody waits.
+        // Simulate a leaderless metadata store that outlasts the caller's timeout.
         if (this.#isTroubled && this.#random.chance(0.1))
-          throw new CairnError('unavailable', 'nobody leads the metadata');
+          throw new CairnError('unavailable', 'the metadata store has no leader');
         return work();
       }),
     });
@@ -231,14 +234,14 @@ export class SimulatedCluster {
         await Promise.all(running.map((node) => node.replicated.settled(blobs, placementRevision)));
       },
     });
-    const keeper = new PlacementController({
+    const controller = new PlacementController({
       kv,
       clock,
       compare: () => absent(textKey('cluster/steward')),
       beginsPlacing: async () => {},
       onFailed,
       state: () => {
-        // Mostly one node looks after the cluster, and sometimes two.
+        // Usually one node acts as coordinator, and sometimes two.
         const isTurn = [...this.machines.values()].find((each) => each.node !== undefined)?.name === self;
         if (!isTurn && !this.#random.chance(0.05)) return undefined;
         const aims = {
@@ -260,7 +263,9 @@ export class SimulatedCluster {
           .map(({ name }) => name),
       nodeOf: (nodeId) => {
         const other = this.machines.get(nodeId);
-        return through(sweptNode(other?.node), (work) => (nodeId === self ? work() : this.#call(machine, other, work)));
+        return through(deleteParticipant(other?.node), (work) =>
+          nodeId === self ? work() : this.#call(machine, other, work),
+        );
       },
     });
     const sharedHolds = shareHolds();
@@ -278,7 +283,7 @@ export class SimulatedCluster {
       map,
       mover,
       async close() {
-        await keeper.close();
+        await controller.close();
         await mover.close();
         await retaining.close();
         await generation.close(mover.isCompared);
@@ -289,23 +294,23 @@ export class SimulatedCluster {
     };
     mover.start();
     generation.start({ changesCount: () => own.changesCount, isReplica: () => true });
-    keeper.look();
+    controller.look();
   }
 
-  /** Fails while one of the two cannot be reached, also after the call has taken effect. */
+  /** Fails if either node is unreachable, even after the call has taken effect. */
   async #call(from: Machine, to: Machine | undefined, work: () => Promise<unknown>): Promise<unknown> {
     await from.thawed;
     const refuseSilence = () => {
       if (to?.node !== undefined && !from.isSilent && !to.isSilent) return;
-      throw new CairnError('unavailable', 'the node does not answer');
+      throw new CairnError('unavailable', 'the node does not respond');
     };
     refuseSilence();
     const working = to!.thawed.then(work);
     working.catch(() => {});
-    const answer = to!.isFrozen ? await Promise.race([working, this.#timeout()]) : await working;
+    const result = to!.isFrozen ? await Promise.race([working, this.#timeout()]) : await working;
     await from.thawed;
     refuseSilence();
-    return answer;
+    return result;
   }
 
   async #timeout(): Promise<never> {
@@ -327,7 +332,7 @@ export class SimulatedCluster {
   async until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
     const end = this.clock.monotonic() + 600_000;
     while (!(await isTrue())) {
-      if (this.clock.monotonic() > end) throw new Error(`there was no end to waiting for ${what}`);
+      if (this.clock.monotonic() > end) throw new Error(`timed out waiting for ${what}`);
       await sleep(this.clock, 100);
     }
   }
@@ -380,14 +385,14 @@ export class SimulatedCluster {
   async #read({ digest, bytes, state }: Blob, store: BlobStore): Promise<void> {
     const handle = await store.open(digest.hash);
     if (handle === undefined) {
-      if (state === 'present') throw new Error(`${hashHex(digest.hash)} was answered, and is gone`);
+      if (state === 'present') throw new Error(`${hashHex(digest.hash)} was acknowledged, and is gone`);
       return;
     }
     const read = await handle.read({ start: 0, end: digest.size }).finally(() => handle.close());
     if (Buffer.compare(read, bytes) !== 0) throw new Error(`${hashHex(digest.hash)} has other bytes`);
   }
 
-  /** Does one thing after the other to the nodes, never more than the copies are meant for. */
+  /** Injects one fault at a time, never more than the replication factor tolerates. */
   async nemesis(rounds: number): Promise<void> {
     this.#isTroubled = true;
     for (let round = 0; round < rounds; round++) {
@@ -423,7 +428,7 @@ export class SimulatedCluster {
       } else if (what === 3 && this.machines.size < 7) {
         await this.#add();
       } else if (what === 4) {
-        // Its disk is lost, and another machine comes in its place.
+        // The disk is lost, and a new machine replaces this one.
         await this.settled();
         await this.#stop(machine);
         machine.isOnline = false;
@@ -448,7 +453,7 @@ export class SimulatedCluster {
     this.isOver = true;
   }
 
-  /** Puts back a copy of a machine's store, which another machine may have been away since. */
+  /** Rolls a machine's store back to a snapshot. Another machine may be partitioned in the meantime. */
   async #goBack(machine: Machine): Promise<void> {
     const random = this.#random;
     const others = [...this.machines.values()].filter((other) => other !== machine && other.use === 'open');
@@ -464,12 +469,12 @@ export class SimulatedCluster {
     if (away === undefined) return;
     away.isSilent = false;
     if (isNoticed) return;
-    // A blob that both machines have is kept, although it may have been deleted in that moment.
+    // A blob that both machines have is kept, even if it was deleted in that window.
     await sleep(this.clock, 5000);
     for (const blob of this.#blobs) if (blob.state === 'absent') blob.state = 'unknown';
   }
 
-  /** Copies a machine's data directory. The function kills the node, and starts it again with the copy. */
+  /** Snapshots a machine's data directory. The returned function kills the node and restarts it from the snapshot. */
   async snapshot(name: string): Promise<() => Promise<void>> {
     const machine = this.machines.get(name)!;
     const { generation, store } = machine;
@@ -489,7 +494,7 @@ export class SimulatedCluster {
     };
   }
 
-  /** Has a machine hand off its blobs for a while, also where no other can take them. */
+  /** Drains a machine for a while, even if no other machine can take its blobs. */
   async #drain(machine: Machine): Promise<void> {
     machine.use = 'draining';
     this.#nodesChanged();
@@ -524,12 +529,12 @@ export class SimulatedCluster {
     await this.#start(machine);
   }
 
-  /** How many rows say that a node is behind in a group. */
+  /** Counts the stale marks in the metadata. */
   async countStale(): Promise<number> {
     return (await this.#kv.range(prefixRange(textKey(behindPrefix)))).items.length;
   }
 
-  /** Lets some time pass in which nothing happens to the nodes. */
+  /** Lets time pass without faults. */
   async peace(milliseconds: number): Promise<void> {
     await sleep(this.clock, milliseconds);
     this.isOver = true;
@@ -558,7 +563,7 @@ export class SimulatedCluster {
   }
 
   async check(): Promise<void> {
-    // A node that has just come back has yet to report the blobs that it has of other partitions.
+    // A node that has just returned has yet to report its blobs of other partitions.
     await sleep(this.clock, 5000);
     await this.settled();
     const { map } = this.anyNode();
@@ -586,13 +591,13 @@ export class SimulatedCluster {
   }
 }
 
-/** An object whose calls go through another function. */
+/** A proxy that routes each method call through `call`. */
 function through<T extends object>(target: T | undefined, call: (work: () => Promise<unknown>) => Promise<unknown>): T {
   return new Proxy({} as T, {
     get: (_, name) => {
       const method = (...args: unknown[]) => {
-        // The node was down when it was looked for, and may be up by now.
-        if (target === undefined) throw new CairnError('unavailable', 'nobody answers');
+        // The node was down at lookup, although it may be up by now.
+        if (target === undefined) throw new CairnError('unavailable', 'the node is down');
         return (target as Record<PropertyKey, (...args: unknown[]) => unknown>)[name]!(...args);
       };
       return name === 'watch' ? method : (...args: unknown[]) => call(async () => method(...args));
@@ -600,7 +605,7 @@ function through<T extends object>(target: T | undefined, call: (work: () => Pro
   });
 }
 
-function sweptNode(node: SimulatedNode | undefined): DeleteParticipant | undefined {
+function deleteParticipant(node: SimulatedNode | undefined): DeleteParticipant | undefined {
   return (
     node && {
       condemn: (...sweep) => node.own.condemn(...sweep),

@@ -1,6 +1,5 @@
-// Clients of a simulated cluster that store parts, hold them for a while and then name them, while others remove names, delete the parts
-// that nothing needs, and try to delete others by their digests. What has a name, or was stored for its own sake, can be read, all the
-// while.
+// GC workload for a simulation. Clients store collectable blobs, hold them and then pin them, while others remove pins,
+// collect garbage and attempt explicit deletes. Invariant: pinned and standalone blobs are always readable.
 
 import { type Clock, sleep } from '../../src/base/clock.js';
 import type { BlobHash, Digest } from '../../src/base/digest.js';
@@ -12,19 +11,19 @@ import type { ClusterListOptions } from '../../src/store/replicated/read/list-pa
 import type { SeededRandom } from './random.js';
 import { lossCodes, type SimulatedNode } from './simulated-cluster.js';
 
-/** What the simulation runs on. */
+/** The simulated cluster or bucket. */
 export interface NamedBlobs {
   readonly clock: Pick<Clock, 'after'>;
   readonly isOver: boolean;
-  /** Whether nobody deletes a blob by its digest for which another is storing a name. */
+  /** Whether explicit deletes are safe against a concurrent pin of the same blob. */
   readonly agreesOnOrders?: boolean;
-  /** Whether a node has stored the blob for its own sake, if only for a writer who was never answered. */
+  /** Whether any node has the blob as a standalone blob, even from an unacknowledged write. */
   isKeptAnywhere?(blob: BlobHash): Promise<boolean>;
   anyNode(): NamingNode;
 }
 
 export interface NamingNode extends Pick<SimulatedNode, 'retaining' | 'holds' | 'pins'> {
-  /** Resolves when its process is gone, if calls never end then. */
+  /** Resolves when the process is killed, for simulations in which its calls then hang. */
   readonly killed?: Promise<void>;
 }
 
@@ -38,11 +37,11 @@ export class SimulatedNames {
   readonly #random: SeededRandom;
   readonly #parts: readonly Part[];
   readonly #named = new Map<string, Part>();
-  /** Stored for their own sake, too. */
+  /** Blobs that were also stored as standalone blobs. */
   readonly #kept: Part[] = [];
   #lastName = 0;
   deletedCount = 0;
-  /** How often a client was told that a part is there, held it, and did not find it again. */
+  /** How often a blob disappeared while a client held it. */
   brokenHoldsCount = 0;
 
   constructor(cluster: NamedBlobs, random: SeededRandom) {
@@ -56,7 +55,7 @@ export class SimulatedNames {
 
   async client(): Promise<void> {
     await this.#repeat(async (node) => {
-      // With many names every part has one, and there is nothing to collect.
+      // Limit the pins, or every blob would be pinned and nothing collected.
       const isNaming = this.#named.size <= this.#random.below(8);
       await (isNaming ? this.#name(node) : this.#unname(node));
       if (this.#random.chance(0.02)) await this.#keep(node);
@@ -99,9 +98,9 @@ export class SimulatedNames {
       const name = `n${++this.#lastName}`;
       await pins.add({ name, blob: hash, kind: 'blob' }, async () => {
         if (await isThere()) return;
-        // Who deletes a blob by its digest does not ask who holds it.
+        // An explicit delete ignores holds.
         if (isHeld && !this.#orderable.includes(part)) this.brokenHoldsCount += 1;
-        throw new CairnError('conflict', 'the part is gone');
+        throw new CairnError('conflict', 'the blob is gone');
       });
       this.#named.set(name, part);
     } finally {
@@ -128,7 +127,7 @@ export class SimulatedNames {
   async #delete({ retaining }: NamingNode): Promise<void> {
     const { hash } = this.#random.pick(this.#orderable).digest;
     await retaining.delete([hash]).catch((error: unknown) => {
-      // A name needs it.
+      // The blob is pinned.
       if (errorCode(error) !== 'failed_precondition') throw error;
     });
   }
@@ -143,16 +142,16 @@ export class SimulatedNames {
     if (!isFound && this.#named.has(name)) throw new Error(`${hashHex(digest.hash)} has a name, and is gone`);
   }
 
-  /** Every part that has a name is there, and no other one. */
+  /** Checks that exactly the reachable and standalone blobs remain. */
   async check(): Promise<void> {
-    // What a sweep has condemned whose node froze is not swept by another before that one is given up.
+    // Blobs that a frozen node prepared for deletion cannot be collected until that delete expires.
     await sleep(this.#cluster.clock, limits.pendingDeleteMilliseconds);
     const node = this.#cluster.anyNode();
     await this.collect(node);
     const stored = [...this.#named.values(), ...this.#kept].map(({ digest }) => hashHex(digest.hash));
     for (const { digest } of this.#parts) {
       const hex = hashHex(digest.hash);
-      // A client may not have heard that a name was stored.
+      // A pin may exist although its response was lost.
       const [kept] = await node.retaining.stat([digest.hash], { intent: 'keep' });
       const isKept = kept !== undefined || (await this.#cluster.isKeptAnywhere?.(digest.hash));
       const isNeeded = stored.includes(hex) || isKept || (await node.retaining.referrersOf(digest.hash)) !== undefined;

@@ -1,4 +1,4 @@
-// Makes and opens slices of blobs in memory, with the code under test.
+// Encodes and decodes slices of in-memory blobs, with the code under test.
 
 import { concatBytes } from '../../src/base/bytes.js';
 import type { BlobHash } from '../../src/base/digest.js';
@@ -34,7 +34,7 @@ export async function sliceOf(
   return encoder.encode(blob.subarray(covered.start, covered.end));
 }
 
-/** The bytes that a slice proves, and the error that opening it ends with. */
+/** Returns the verified bytes of a slice, and the error that ended decoding, if any. */
 export function openSlice(
   pieces: Iterable<Uint8Array>,
   hash: BlobHash,

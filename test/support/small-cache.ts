@@ -1,4 +1,4 @@
-// A cache on a real disk that may not grow, and whose time passes when a test says so.
+// A size-limited cache on a real disk, with a manual clock.
 
 import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -11,12 +11,12 @@ import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';
 import { openMemoryKv } from './retained.js';
 
-/** For how long blobs stay that somebody was told of. */
+/** The lease duration. */
 export const keepSeconds = 60;
 
 interface CacheOptions {
   readonly bytesMax: number;
-  /** Blobs that a root needs. */
+  /** Hex hashes of the blobs that are reachable from a GC root. */
   readonly needed?: ReadonlySet<string>;
 }
 
@@ -41,7 +41,7 @@ async function openCache(directory: string, bytesMax: number, needed: ReadonlySe
     onEvicted: () => {},
     onFailed: (error) => failures.push(error),
   });
-  // Compaction copies a segment before it removes it: so little that there is room for it.
+  // Small segments, because compaction needs free space to copy a segment before removing it.
   const local = await openStoreIn(directory, { quota: evictor, segmentBytesTarget: 2 ** 16 });
   const roots = {
     find: async () => new Map(),

@@ -1,5 +1,4 @@
-// A small disk in memory: a tmpfs that is mounted only for a child process, and whose
-// files are reached through that process. On Linux root can do this, and nobody else.
+// A small in-memory disk: a tmpfs in a child process's mount namespace, reached through /proc. Requires root on Linux.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,7 +23,7 @@ export interface SmallDisk {
   readonly directory: string;
   /** Leaves no more than a MiB free. */
   fill(): Promise<void>;
-  /** Ends that. */
+  /** Undoes `fill`. */
   makeSpace(): void;
   makeReadOnly(): void;
   remove(): Promise<void>;

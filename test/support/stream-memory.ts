@@ -1,4 +1,4 @@
-// The budgets and the clock that limit how much memory requests take, and what else a bare port needs.
+// The memory budgets, clock and logger that a bare listener needs.
 
 import { AnonymousRequests } from '../../src/api/auth/anonymous-requests.js';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';

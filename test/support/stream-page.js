@@ -1,5 +1,5 @@
-// Runs in a browser: records a moving picture into a live stream, and plays the stream while it goes on. Plain JavaScript, so that the
-// project need not have the types of browsers.
+// Runs in a browser: records an animation into a live stream, and plays the stream while recording continues. Plain
+// JavaScript, so that the project needs no DOM types.
 
 const { url } = await (await fetch('/task')).json();
 const address = `${url}/streams/cam`;

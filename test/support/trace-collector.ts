@@ -1,4 +1,4 @@
-// A collector of OpenTelemetry on this machine, which keeps the spans that it is sent.
+// A local OpenTelemetry collector that records the spans it receives.
 
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -16,15 +16,15 @@ export interface ReceivedSpan {
   readonly milliseconds: number;
   readonly attributes: Readonly<Record<string, string | number | undefined>>;
   readonly isFailure: boolean;
-  /** Attributes of the program that has sent it. */
+  /** The sender's resource attributes. */
   readonly source: ReceivedSpan['attributes'];
 }
 
 export class TraceCollector {
   readonly spans: ReceivedSpan[] = [];
-  /** The sizes of the requests that were answered with 200. */
+  /** The span count of each accepted request. */
   readonly counts: number[] = [];
-  /** What the next requests are answered with; 200 when there is no more. */
+  /** Statuses for the next requests; 200 once the list is empty. */
   readonly statuses: number[] = [];
   /** The headers of the last request. */
   headers: NodeJS.Dict<string | string[]> = {};
@@ -42,7 +42,7 @@ export class TraceCollector {
     return collector;
   }
 
-  /** Has a server send its spans here, soon. */
+  /** Environment variables that make a server export its spans here, with a short delay. */
   get variables(): Record<string, string> {
     const { port } = this.#server.address() as AddressInfo;
     return { OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${port}`, OTEL_BSP_SCHEDULE_DELAY: '20' };

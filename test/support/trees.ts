@@ -37,8 +37,8 @@ export class NodeShelf {
     return digest;
   }
 
-  /** Stores a node that the test has made, and returns a part that describes it truly, except for `lies`. */
-  keepPart(node: TreeNode, lies: Partial<TreePart> = {}): TreePart {
+  /** Stores a hand-made node and returns its `TreePart`, with the fields in `overrides` falsified. */
+  keepPart(node: TreeNode, overrides: Partial<TreePart> = {}): TreePart {
     const under = node.kind === 'leaf' ? node.items : node.parts;
     const first = under[0];
     return {
@@ -46,7 +46,7 @@ export class NodeShelf {
       firstPath: first === undefined ? '' : 'firstPath' in first ? first.firstPath : first.path,
       itemCount: node.kind === 'leaf' ? node.items.length : sum(node.parts.map((part) => part.itemCount)),
       fileBytes: node.kind === 'leaf' ? sum(node.items.map(fileSize)) : sum(node.parts.map((part) => part.fileBytes)),
-      ...lies,
+      ...overrides,
     };
   }
 }
@@ -85,9 +85,9 @@ export function sorted(items: Iterable<TreeItem>): TreeItem[] {
 }
 
 export async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
-  const gathered: T[] = [];
-  for await (const value of values) gathered.push(value);
-  return gathered;
+  const collected: T[] = [];
+  for await (const value of values) collected.push(value);
+  return collected;
 }
 
 /** Names that sort around the slash, that UTF-16 and UTF-8 sort differently, or that tools often get wrong. */

@@ -1,6 +1,5 @@
-// Runs in a browser, on a page of another origin than Cairn's. It uploads files with Uppy in
-// its standard form, sends requests that pages send, and reports the results to the server of
-// the page. It is plain JavaScript, so that the project need not have the types of browsers.
+// Runs in a browser, cross-origin to Cairn. Uploads files with stock Uppy, sends typical browser requests, and reports
+// the results to the page's server. Plain JavaScript, so that the project needs no DOM types.
 
 import { Uppy } from '@uppy/core';
 import Tus from '@uppy/tus';
@@ -21,7 +20,7 @@ async function uploadWithUppy({ api, names, chunkSize }, content) {
   let pauses = 0;
   uppy.on('upload-progress', (_file, { bytesUploaded }) => {
     if (pauses > 0 || bytesUploaded === 0) return;
-    // To continue, Uppy asks the server how much it has.
+    // On resume, Uppy queries the server for the upload offset.
     pauses++;
     uppy.pauseResume(ids[0]);
     setTimeout(() => uppy.pauseResume(ids[0]), 50);
@@ -31,12 +30,12 @@ async function uploadWithUppy({ api, names, chunkSize }, content) {
 }
 
 async function downloadPart(api, fileId) {
-  const answer = await fetch(`${api}/files/${fileId}`, { headers: { range: 'bytes=10-19' } });
-  const { headers, status } = answer;
+  const response = await fetch(`${api}/files/${fileId}`, { headers: { range: 'bytes=10-19' } });
+  const { headers, status } = response;
   const names = ['Content-Range', 'Content-Disposition', 'ETag', 'Accept-Ranges'];
   return {
     status,
-    length: (await answer.arrayBuffer()).byteLength,
+    length: (await response.arrayBuffer()).byteLength,
     ...Object.fromEntries(names.map((name) => [name, headers.get(name)])),
   };
 }

@@ -1,12 +1,13 @@
-// A `BlobStore` that checks the answers of the store behind it, and fails with `corrupt` if they are wrong. It checks
-//   - writes: the digest in the answer against the bytes that passed through. If the store did not read the source to
-//     its end, because it had the blob already, the digest is only compared with `expect`;
-//   - handles: the hash of the digest against the one that was asked for;
+// A `BlobStore` decorator that verifies the inner store's results, and fails with `corrupt` if they are wrong. It
+// checks:
+//   - writes: the returned digest against the source's bytes, or only against `expect` if the store already had the
+//     blob and did not read the whole source;
+//   - handles: the hash against the requested one;
 //   - reads: the length;
-//   - whole blobs: the digest of all reads on one handle that begin at 0 and go on without gaps to the end, however long
-//     each is. If it is wrong, the last of them fails. A read elsewhere ends such a run, a read at 0 begins a new one,
-//     and empty reads do not count. Reads under way at the same time count in the order in which they are answered.
-// It cannot check single ranges, `localPath`, and what `stat` and `list` say.
+//   - whole blobs: the digest of contiguous reads on one handle from offset 0 to the end. On a mismatch the last read
+//     fails. A read at 0 starts a new run, any other jump ends the run, and empty reads are ignored. Concurrent reads
+//     count in order of completion.
+// It cannot check isolated ranges, `localPath`, `stat` or `list`.
 
 import type {
   BlobHandle,
@@ -30,14 +31,14 @@ export class VerifyingStore extends ForwardingStore {
       checkSame('a write', digestBlob(source), result.digest);
       return result;
     }
-    const witness = new Witness(source);
+    const hashing = new HashingSource(source);
     try {
-      const result = await this.store.write(witness, options);
-      const { hash, size = result.digest.size } = witness.digest() ?? options?.expect ?? result.digest;
+      const result = await this.store.write(hashing, options);
+      const { hash, size = result.digest.size } = hashing.digest() ?? options?.expect ?? result.digest;
       checkSame('a write', toDigest(hash, size), result.digest);
       return result;
     } finally {
-      witness.discard();
+      hashing.discard();
     }
   }
 
@@ -45,12 +46,12 @@ export class VerifyingStore extends ForwardingStore {
     blobs: readonly NamedBlob[],
     options?: WriteManyOptions,
   ): Promise<(WriteResult | CairnError)[]> {
-    const answers = await this.store.writeMany(blobs, options);
-    return answers.map((answer, index) => {
-      if (answer instanceof CairnError) return answer;
+    const results = await this.store.writeMany(blobs, options);
+    return results.map((result, index) => {
+      if (result instanceof CairnError) return result;
       try {
-        checkSame('a write', digestBlob(blobs[index]!.bytes), answer.digest);
-        return answer;
+        checkSame('a write', digestBlob(blobs[index]!.bytes), result.digest);
+        return result;
       } catch (error) {
         return error as CairnError;
       }
@@ -79,7 +80,7 @@ function checkSame(what: string, actual: Digest, claimed: Digest): void {
 }
 
 /** Hashes a source's pieces as they pass. */
-class Witness implements AsyncIterable<Uint8Array> {
+class HashingSource implements AsyncIterable<Uint8Array> {
   readonly #source: AsyncIterable<Uint8Array>;
   #hasher: Hasher | undefined;
   #complete: Digest | undefined;

@@ -1,4 +1,4 @@
-// VerifyingStore over stores that lie. That it leaves an honest one alone is for the conformance suite.
+// VerifyingStore over faulty stores. The conformance suite covers it over a correct store.
 
 import { describe, expect, it } from 'vitest';
 import type { BlobHandle, BlobSource, BlobStore, WriteResult } from '../../src/base/blob-store.js';
@@ -21,10 +21,10 @@ async function* pieces(of: Uint8Array = bytes): AsyncGenerator<Uint8Array> {
   yield* randomSplit(random, of, 50_000);
 }
 
-/** Answers this digest for every write; reads its source as far as it is told. */
-class LyingWriter extends MemoryStore {
+/** Returns a fixed digest for every write, after reading at most `piecesRead` pieces of the source. */
+class FaultyWriter extends MemoryStore {
   constructor(
-    readonly answer: Digest,
+    readonly claimed: Digest,
     readonly piecesRead = Number.POSITIVE_INFINITY,
   ) {
     super();
@@ -35,7 +35,7 @@ class LyingWriter extends MemoryStore {
     if (!(source instanceof Uint8Array)) {
       for await (const _ of source) if (++count >= this.piecesRead) break;
     }
-    return { digest: this.answer, existed: true, durability: 'memory' };
+    return { digest: this.claimed, existed: true, durability: 'memory' };
   }
 }
 
@@ -56,7 +56,7 @@ async function verifyingReader(
   return { store, handle: (await store.open(digest.hash))! };
 }
 
-/** Flips a bit of the byte at this place. */
+/** Flips a bit of the byte at this offset. */
 const flipAt =
   (place: number) =>
   (read: Uint8Array, { start, end }: ByteRange) => {
@@ -72,23 +72,23 @@ async function readInOrder(handle: BlobHandle, stepBytes: number): Promise<void>
 
 describe('VerifyingStore writes', () => {
   it.each([
-    { name: 'another hash', answer: other },
-    { name: 'another size', answer: toDigest(digest.hash, digest.size - 1) },
-  ])('finds an answer with $name', async ({ answer }) => {
-    const store = new VerifyingStore(new LyingWriter(answer));
+    { name: 'another hash', claimed: other },
+    { name: 'another size', claimed: toDigest(digest.hash, digest.size - 1) },
+  ])('detects a result with $name', async ({ claimed }) => {
+    const store = new VerifyingStore(new FaultyWriter(claimed));
     await expect(store.write(bytes)).rejects.toMatchObject(corrupt);
     await expect(store.write(pieces())).rejects.toMatchObject(corrupt);
     await expect(store.write(pieces(), { expect: digest })).rejects.toMatchObject(corrupt);
   });
 
-  it('holds an answer that came early against what was expected', async () => {
-    const early = new VerifyingStore(new LyingWriter(digest, 1));
+  it('checks an early result against the expected digest', async () => {
+    const early = new VerifyingStore(new FaultyWriter(digest, 1));
     expect((await early.write(pieces(), { expect: digest })).digest).toBe(digest);
     await expect(early.write(pieces(), { expect: other })).rejects.toMatchObject(corrupt);
     expect((await early.write(pieces())).digest).toBe(digest);
   });
 
-  it('ends the source of an answer that came early', async () => {
+  it('closes the source after an early result', async () => {
     let returned = false;
     async function* source() {
       try {
@@ -97,11 +97,11 @@ describe('VerifyingStore writes', () => {
         returned = true;
       }
     }
-    await new VerifyingStore(new LyingWriter(digest, 1)).write(source(), { expect: digest });
+    await new VerifyingStore(new FaultyWriter(digest, 1)).write(source(), { expect: digest });
     expect(returned).toBe(true);
   });
 
-  it('lets the error of the store behind it out', async () => {
+  it("propagates the inner store's error", async () => {
     const store = new VerifyingStore(new MemoryStore());
     await expect(store.write(pieces(), { expect: other })).rejects.toMatchObject({ code: 'digest_mismatch' });
     expect(await store.stat([digest.hash])).toEqual([undefined]);
@@ -133,7 +133,7 @@ describe('VerifyingStore reads', () => {
     await readInOrder(handle, 70_000);
   });
 
-  it('does not mind empty reads in between, and cannot check with a gap', async () => {
+  it('ignores empty reads, and cannot verify across a gap', async () => {
     const { handle } = await verifyingReader(flipAt(5));
     await handle.read({ start: 0, end: 1000 });
     await handle.read({ start: 77, end: 77 });

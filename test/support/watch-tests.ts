@@ -1,4 +1,4 @@
-// Set-up of every test file: starts the watchdog once per process, and tells it which test is running.
+// Setup for every test file: starts the watchdog once per process, and labels it with the running test.
 
 import { beforeEach, expect } from 'vitest';
 import { watchdog } from './watchdog.js';

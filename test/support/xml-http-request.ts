@@ -8,7 +8,7 @@ export class XmlHttpRequest {
   responseText = '';
   readonly #abort = new AbortController();
   readonly #headers = new Headers();
-  #answered = new Headers();
+  #responseHeaders = new Headers();
   #method = '';
   #url = '';
 
@@ -23,15 +23,15 @@ export class XmlHttpRequest {
   }
 
   getResponseHeader(name: string): string | null {
-    return this.#answered.get(name);
+    return this.#responseHeaders.get(name);
   }
 
   getAllResponseHeaders(): string {
-    return [...this.#answered].map(([name, value]) => `${name}: ${value}\r\n`).join('');
+    return [...this.#responseHeaders].map(([name, value]) => `${name}: ${value}\r\n`).join('');
   }
 
   send(body: string | Uint8Array<ArrayBuffer>): void {
-    // When no answer comes, the status stays 0.
+    // Without a response, the status stays 0.
     this.#run(body).catch(() => this.#enter(4));
   }
 
@@ -41,13 +41,13 @@ export class XmlHttpRequest {
 
   async #run(body: string | Uint8Array<ArrayBuffer>): Promise<void> {
     const { signal } = this.#abort;
-    const answer = await fetch(this.#url, { method: this.#method, headers: this.#headers, body, signal });
-    this.#answered = answer.headers;
-    this.status = answer.status;
-    this.statusText = answer.statusText;
+    const response = await fetch(this.#url, { method: this.#method, headers: this.#headers, body, signal });
+    this.#responseHeaders = response.headers;
+    this.status = response.status;
+    this.statusText = response.statusText;
     this.#enter(2);
     const text = new TextDecoder();
-    for await (const piece of answer.body!) {
+    for await (const piece of response.body!) {
       this.responseText += text.decode(piece, { stream: true });
       this.#enter(3);
     }
