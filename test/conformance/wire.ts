@@ -2,7 +2,6 @@
 // server with an empty store that requires no token.
 
 import { afterAll, beforeAll, describe } from 'vitest';
-import { responseSizesSuite } from './wire-answer-sizes.js';
 import { blobServiceSuite } from './wire-blob-service.js';
 import { useCaller } from './wire-caller.js';
 import { casSuite } from './wire-cas.js';
@@ -11,6 +10,7 @@ import { grpcProtocol, type WireProtocol } from './wire-faces.js';
 import { grpcJsSuite } from './wire-grpc-js.js';
 import { introspectionSuite } from './wire-introspection.js';
 import { limitsSuite } from './wire-limits.js';
+import { responseSizesSuite } from './wire-response-sizes.js';
 import { transportSuite } from './wire-transport.js';
 import { treeServiceSuite } from './wire-tree-service.js';
 
