@@ -24,10 +24,13 @@ export const defaultThreads = `--workers=${defaultWorkers()}` as const;
 export const byDefault: string =
   defaultWorkers() === 0 ? 'by default (one thread)' : `by default (${defaultWorkers()} workers)`;
 
-/** Single-threaded unless `flags` includes `defaultThreads`. */
+/**
+ * Single-threaded unless `flags` includes `defaultThreads`. `--no-lane` stands for `--no-fast-path`, because a
+ * released version in CAIRN_COMMAND knows only that name.
+ */
 export async function openCairn(
   directory: string,
-  ...flags: readonly ('--no-fast-path' | '--gateway=bazel' | typeof defaultThreads)[]
+  ...flags: readonly ('--no-lane' | '--gateway=bazel' | typeof defaultThreads)[]
 ): Promise<ServerProcess> {
   if (directoryOfShared === undefined) return spawnCairn(directory, flags);
   const key = flags.join();

@@ -26,7 +26,8 @@ export async function blocksAndBlobs(directory: string, count: number): Promise<
     {
       ...common,
       title: `Blocks of ${blockBytes / 1024} KiB: durable writes`,
-      about: 'A version of a numbered file is stored with all its blocks by one call; blobs are stored 8 in flight.',
+      about:
+        'A version of a numbered file is stored with all its blocks by one call; blobs are stored with 8 calls in flight.',
       subjects: [
         {
           name: 'blobs',

@@ -51,7 +51,7 @@ export async function fileDeletions(directory: string, fileCount: number): Promi
   let names: string[] = [];
   return {
     title: 'Small files by name: deleted, durably',
-    about: `The client is this process, over HTTP/1.1. The server runs as ${byDefault}, and garbage-collects the files' blobs during and after the run.`,
+    about: `The client is this process, over HTTP/1.1. The server runs as it does ${byDefault}, and garbage-collects the files' blobs during and after the run.`,
     unit: 'files',
     baselineCount: 1,
     subjects: [

@@ -53,7 +53,7 @@ export async function memoryUnderLoad(directory: string, options: MemoryOptions)
   return [
     `## Memory: ${options.clients} slow clients, blobs of ${options.blobMebibytes} MiB`,
     '',
-    `The server runs as ${byDefault}. The load runs in a separate process. The fast reader is this process, with eight sequential Downloads.`,
+    `The server runs as it does ${byDefault}. The load runs in a separate process. The fast reader is this process, with eight sequential Downloads.`,
     '',
     '| clients | MiB above idle | budget | fast reader under load, MiB per second | alone | its server CPU time, alone ÷ under load |',
     '|---|---:|---|---:|---:|---:|',

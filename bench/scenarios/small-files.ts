@@ -53,7 +53,7 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
 
   return {
     title: `Small files by name: ${fileBytes} bytes each, durable`,
-    about: `The client is this process, over HTTP/1.1; it encodes its requests in advance. The server runs as ${byDefault}. Each file has a name, a version and a chunk list by the time it is acknowledged.`,
+    about: `The client is this process, over HTTP/1.1; it encodes its requests in advance. The server runs as it does ${byDefault}. Each file has a name, a version and a chunk list by the time it is acknowledged.`,
     unit: 'files',
     baselineCount: 1,
     subjects: [
