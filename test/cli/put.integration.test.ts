@@ -110,8 +110,8 @@ describe('put', () => {
     await writeFile(join(work, 'good'), 'on one node');
     for (const { copies, code, says } of [
       { copies: '2', code: exitCodes.failed, says: /2 replicas were requested, but the replication factor is 1/ },
-      { copies: '10', code: exitCodes.usage, says: /at most 9 copies/ },
-      { copies: 'all', code: exitCodes.usage, says: /no whole number/ },
+      { copies: '10', code: exitCodes.usage, says: /at most 9 replicas/ },
+      { copies: 'all', code: exitCodes.usage, says: /not a non-negative integer/ },
     ]) {
       const refused = await run(['put', '--copies', copies, 'good']);
       expect(refused).toMatchObject({ code, stdout: '' });

@@ -122,5 +122,5 @@ it('rejects invalid repositories, and servers that have other names', async () =
   expect((await run('restore', join(work, 'nothing'))).code).toBe(exitCodes.notFound);
   expect((await run('backup', docs!)).stderr).toContain('is not a Cairn store');
   await printed('file', 'put', join(docs!, 'a.txt'));
-  expect((await run('restore', place!)).stderr).toContain('there are other names');
+  expect((await run('restore', place!)).stderr).toContain('has other names');
 });

@@ -80,7 +80,7 @@ it('lists the nodes, and puts one into maintenance', async () => {
   for (const list of ['nodes', 'members']) {
     await prints('master-2', ['cluster', list], /^(master-[12]\t.*\n){2}$/);
   }
-  expect((await cairn('master-2', ['cluster', 'accept-loss'])).stdout).toBe('nothing is lost for good\n');
+  expect((await cairn('master-2', ['cluster', 'accept-loss'])).stdout).toBe('no data is permanently lost\n');
   expect(await cairn('master-1', ['cluster', 'forget', 'master-3'])).toMatchObject({ code: 3 });
   await group.kill('master-2');
   await group.start('master-2', ['--zone', 'rack-2']);

@@ -257,7 +257,7 @@ describe('checkout', () => {
     const { hash } = await uploadNode(client, { kind: 'leaf', items: [item] });
     const { code, stderr } = await checkout(formatHash(hash));
     expect(code).toBe(exitCodes.usage);
-    expect(stderr).toContain('\\"odd\\" has a time');
+    expect(stderr).toContain('\\"odd\\" must be');
     expect(existsSync(out())).toBe(false);
   });
 
