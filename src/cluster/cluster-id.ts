@@ -1,5 +1,4 @@
-// The cluster id. The first node that needs it generates it, and stores it in the metadata together with the default
-// settings.
+// The cluster id. The first node that needs it stores a random one in the metadata, with the default settings.
 
 import { type Random, uniqueName } from '../base/random.js';
 import { absent, textKey } from '../meta/keys.js';
@@ -9,9 +8,7 @@ import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 export const clusterIdKey = 'cluster/id';
 const key = textKey(clusterIdKey);
 
-/**
- * Returns the id, creating it if necessary. It never changes, and is the same on every node that shares this metadata.
- */
+/** Returns the id, creating it if necessary. It never changes, and is the same on all nodes. */
 export async function ensureClusterId(kv: KvStore, random: Random): Promise<string> {
   const known = await kv.get(key);
   if (known !== undefined) return new TextDecoder().decode(known.value);

@@ -23,7 +23,6 @@ export interface ClusterMemberDeps extends CoordinatorElectionDeps {
 
 export type LocalNodeDescription = Omit<NodeDescription, 'nodeId' | 'capacityBytes'>;
 
-/** A node with its heartbeat data from the coordinator. */
 export interface KnownNode extends ClusterNode {
   /** The latest heartbeat. Undefined if there was none, or the coordinator is unreachable. */
   readonly heartbeat: Heartbeat | undefined;
@@ -56,7 +55,6 @@ export class ClusterMember implements CoordinatorCalls {
     return this.#election.term;
   }
 
-  /** Undefined while there is no coordinator. */
   get coordinatorId(): string | undefined {
     return this.#election.coordinator?.nodeId || undefined;
   }
@@ -75,9 +73,7 @@ export class ClusterMember implements CoordinatorCalls {
     else this.#onJoined = callback;
   }
 
-  /**
-   * Joins the cluster until `close`. Resolves after the first attempt, and retries in the background if that failed.
-   */
+  /** Joins the cluster until `close`. Resolves after the first attempt; retries run in the background. */
   start(self: LocalNodeDescription): Promise<void> {
     return new Promise((resolve) => {
       this.#running = this.#run(self, resolve);

@@ -32,7 +32,6 @@ export interface ClusterInfo {
 /** The health of the deployment. Each call runs the checks again, and takes a few seconds at most. */
 export interface ClusterHealthSource {
   report(): Promise<HealthReport>;
-  /** The conditions of this node only. */
   ownConditions(): Promise<Condition[]>;
   /** What would fail if the node were stopped now; empty if nothing would. `not_found` for an unknown node. */
   stopObstacles(nodeId: string): Promise<string[]>;
@@ -89,8 +88,6 @@ export interface Cluster {
   rebalanceInfo(): RebalanceInfo;
   /** A lower bound on the number of online replicas of any blob. */
   copyCount(): number;
-  /** The ids of the nodes that store the blob. */
   replicasOf(blob: BlobHash): readonly string[];
-  /** Stops background work. */
   close(): Promise<void>;
 }

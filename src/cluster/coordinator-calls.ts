@@ -1,5 +1,4 @@
-// The coordinator's interface to the other nodes. `server/` implements it over RPC; tests and simulations call it
-// directly.
+// The coordinator's interface to other nodes. `server/` implements it over RPC; simulations call it directly.
 
 import type { NodeReport, NodeStats } from './heartbeats.js';
 

@@ -1,10 +1,8 @@
-// The coordinator's failure detector. Its state is in memory only: a new coordinator starts as if every node had just
-// sent a heartbeat.
+// The coordinator's failure detector. It is in memory only: a new coordinator assumes that all nodes were just heard.
 
 import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 
-/** The payload of a heartbeat. */
 export interface NodeStats {
   readonly activeStreams: number;
   readonly connectedClients: number;
@@ -22,7 +20,6 @@ export interface Heartbeat {
   readonly stats: NodeStats;
 }
 
-/** What only the coordinator knows about a node. */
 export interface NodeReport {
   readonly nodeId: string;
   readonly isSuspect: boolean;

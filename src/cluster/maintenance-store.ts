@@ -31,9 +31,7 @@ export class MaintenanceStore extends ForwardingStore {
     return this.#unlessRefused(() => this.store.writeMany(blobs, options));
   }
 
-  /**
-   * Also rejects a write that was in flight when maintenance began: a migration of the node's blobs may have missed it.
-   */
+  /** Also rejects a write that was in flight when maintenance began, since a migration may have missed it. */
   async #unlessRefused<T>(write: () => Promise<T>): Promise<T> {
     this.#node.refuseWrites();
     const written = await write();

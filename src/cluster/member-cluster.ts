@@ -20,7 +20,6 @@ import type { Tasks } from './tasks.js';
 
 export interface MemberClusterDeps {
   readonly clusterId: string;
-  /** This node. */
   readonly nodeId: string;
   readonly nodes: Nodes;
   readonly member: Pick<ClusterMember, 'known' | 'close'>;
@@ -29,9 +28,7 @@ export interface MemberClusterDeps {
   readonly rebalancing: Rebalancing;
   /** Undefined if blobs are not replicated. */
   readonly keepers?: Pick<Cluster, 'copyCount' | 'replicasOf'> | undefined;
-  /** The current statistics of this node. */
   readonly stats: () => Promise<NodeStats>;
-  /** As `Cluster.refuseWrites`. */
   readonly refuseWrites: () => void;
   /** The number of chunks in all files, counting each occurrence. */
   readonly chunkCount: () => Promise<number>;

@@ -7,7 +7,6 @@ import { everyKey, keyText, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { clusterIdKey } from './cluster-id.js';
 
-/** Whether a cluster stores its keys under this prefix. */
 export async function hasClusterAt(kv: Pick<KvStore, 'get'>, prefix: string): Promise<boolean> {
   const row = await kv.get(textKey(prefix + clusterIdKey));
   // A file or a pin may have a name that ends like the key.

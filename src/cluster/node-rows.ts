@@ -6,7 +6,6 @@ import { textKey } from '../meta/keys.js';
 import type { Txn } from '../meta/kv.js';
 import { type NodeRole, type NodeState, nodeRoles } from './cluster.js';
 
-/** What a node registers about itself. */
 export interface NodeDescription {
   readonly nodeId: string;
   /** The URL at which clients and peers reach the node. */
@@ -34,7 +33,6 @@ export interface ClusterNode extends NodeDescription, Pick<NodeRow, 'isOnline' |
 export const nodesPrefix = 'cluster/nodes/';
 export const maintenancePrefix = 'cluster/maintenance/';
 
-/** Removes a node from the registry. */
 export function forgetNodeTxn(nodeId: string): Txn {
   const keys = [nodesPrefix, maintenancePrefix].map((prefix) => textKey(prefix + nodeId));
   return { success: keys.map((start) => ({ kind: 'delete', range: { start } })) };

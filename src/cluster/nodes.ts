@@ -143,9 +143,7 @@ export class Nodes {
     });
   }
 
-  /**
-   * One compare-and-swap. `next` returns the new row, the same row for no change, or undefined if the node is missing.
-   */
+  /** One compare-and-swap. `next` returns the new row, the same row for no change, or undefined for no node. */
   async #put(
     nodeId: string,
     next: (row: NodeRow | undefined) => NodeRow | undefined,
@@ -176,9 +174,7 @@ export class Nodes {
     return node;
   }
 
-  /**
-   * Waits until the mirrored rows show a committed change. A timeout is not an error, since the change is committed.
-   */
+  /** Waits until the mirrored rows show a committed change. A timeout is harmless, and is ignored. */
   async #until(isSeen: () => boolean): Promise<void> {
     const { rows, clock } = this.#deps;
     await untilTrue(isSeen, (listener) => rows.onChange(listener), clock, limits.ownChangeMillisecondsMax);

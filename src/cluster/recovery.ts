@@ -12,11 +12,8 @@ import { limits } from '../base/limits.js';
 import { type Random, uniqueName } from '../base/random.js';
 import { type RecoveryPriority, type RecoveryTask, recoveryPriorities } from './cluster.js';
 
-/** The result of verifying a chunk. */
 export interface ChunkCondition {
-  /** At least one replica is intact. */
   readonly isWhole: boolean;
-  /** The number of replicas that were repaired. */
   readonly mendedCopies: number;
 }
 
@@ -28,7 +25,6 @@ export interface RecoveryDeps {
   readonly random: Random;
   /** Awaited before a task is queued. */
   readonly onStart?: ((task: RecoveryTask) => Promise<void>) | undefined;
-  /** Called whenever a task makes progress. */
   readonly onProgress?: ((task: RecoveryTask) => void) | undefined;
 }
 

@@ -20,22 +20,18 @@ export interface ClusterTask {
   /** Milliseconds of Unix time, like `changedAt`. */
   readonly startedAt: number;
   readonly changedAt: number;
-  /** The node that runs the task. */
   readonly nodeId: string;
-  /** Set for a recovery task. */
   readonly recovery?: Pick<RecoveryTask, 'priority' | 'mendedCopies' | 'lostChunks'> | undefined;
 }
 
 export type TaskReport = Omit<ClusterTask, 'changedAt' | 'nodeId'>;
 
 export interface TasksDeps {
-  /** This node. */
   readonly nodeId: string;
   readonly kv: Pick<KvStore, 'txn'>;
   /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'under' | 'onChange'>;
   readonly clock: Clock;
-  /** Called when progress could not be written. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -77,7 +73,6 @@ export class Tasks {
     await this.#deps.kv.txn({ success: [put(this.#now(task))] });
   }
 
-  /** Queues a progress update. */
   report(task: TaskReport): void {
     this.#changed.set(task.taskId, this.#now(task));
     this.#writing ??= this.#write();

@@ -80,7 +80,6 @@ export class Collector {
     return this.#failures.persistent;
   }
 
-  /** Starts the periodic full scans. */
   start(): void {
     this.#scheduleFullScan(limits.firstCollectionMilliseconds);
   }
@@ -127,7 +126,6 @@ export class Collector {
     }
   }
 
-  /** Waits for the step in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelRun?.();
@@ -234,7 +232,6 @@ export class Collector {
     return collected;
   }
 
-  /** Deletes the unreachable candidates. */
   async #sweep(candidates: readonly Pick<Digest, 'hash' | 'size'>[], pause: Pause): Promise<Collected> {
     const hashes = candidates.map(({ hash }) => hash);
     const deleted = new Set((await this.#deps.retaining.sweep(hashes, { pause })).map(hashKey));
@@ -282,7 +279,6 @@ class CollectionFailures {
     this.#clock = clock;
   }
 
-  /** The latest persistent failure. */
   get persistent(): Error | undefined {
     return this.#persistent;
   }

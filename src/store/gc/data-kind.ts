@@ -20,16 +20,11 @@ export interface DataKind {
   readonly incidentalPrefixes?: readonly string[];
   /** Set if a running server does not import the kind's rows during a restore or a move. */
   readonly staysWithServer?: true;
-  /** The rows that reference blobs. */
   roots?(deps: RootDeps): RootKind[];
   /** The blob that a key record references, if the record is of this kind. */
   referenceIn?(keyRecord: Uint8Array): BlobHash | undefined;
-  /** The names of all items. */
   list(store: StoreView): AsyncIterable<string>;
-  /**
-   * The rows, key records and blobs of the named item; undefined if it does not exist. Absent for kinds that cannot be
-   * restored by copying these.
-   */
+  /** The named item's contents; undefined if it does not exist. Absent for kinds not restored by copying. */
   select?(store: StoreView, name: string): Promise<Selection | undefined>;
 }
 

@@ -9,7 +9,6 @@ import type { Compare, KvStore } from '../../meta/kv.js';
 
 const key = textKey('retain/epoch');
 
-/** The handle through which a root is committed. */
 export type RootWriter = Pick<KvStore, 'txn'>;
 
 /** A root was not committed, because its blobs may have been deleted since they were checked. */
@@ -29,7 +28,6 @@ export class DeletionEpoch {
     return this.#revision;
   }
 
-  /** Incremented whenever `revision` changes. */
   get changesCount(): number {
     return this.#changesCount;
   }

@@ -30,13 +30,10 @@ const [fullMark, highWatermark, lowWatermark] = [0.94, 0.85, 0.75];
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export interface EvictedStore extends Pick<BlobStore, 'list'> {
-  /** The total size of all blobs. */
   readonly liveBytes: number;
-  /** The size of dead records that await compaction. */
   deadBytes(): number;
   /** Deletes those of the blobs that are standalone and not leased. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]>;
-  /** Reclaims the space of dead records. */
   compact(): Promise<void>;
 }
 
@@ -73,7 +70,6 @@ export class Evictor implements Quota {
   #cursor: BlobHash | undefined;
   /** No round starts before this lease time, because the last round could not reach the low watermark. */
   #pausedUntil = 0;
-  /** Why the last round failed; undefined if it did not. */
   #failure: Error | undefined;
   /** The size of the last rejected blob; 0 once a blob is accepted. */
   #refusedBytes = 0;
@@ -101,7 +97,6 @@ export class Evictor implements Quota {
     });
   }
 
-  /** Waits for the round in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancel();

@@ -49,7 +49,6 @@ export class ExplicitDeletes {
     this.#deps = deps;
   }
 
-  /** Whether a delete or a job is queued. */
   get isAwaited(): boolean {
     return this.#waiting.length + this.#jobs.length > 0;
   }
@@ -224,7 +223,6 @@ export class ExplicitDeletes {
     }
   }
 
-  /** Cancels the query that `scheduleRefresh` has scheduled. */
   close(): void {
     this.#isClosed = true;
     this.#cancelRefresh();

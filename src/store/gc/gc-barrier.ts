@@ -26,13 +26,11 @@ export class GcBarrier {
     this.#onVetoEnded = onVetoEnded;
   }
 
-  /** Changes whenever a blob may have been deleted. */
   get deletedCount(): number {
     // Both counters only grow, so their sum changes whenever either does.
     return this.#deletedCount + this.#epoch.changesCount;
   }
 
-  /** See `Retention`. */
   async commitRoot<T>(check: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
     let checkedAt = this.deletedCount;
     await check();

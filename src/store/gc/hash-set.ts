@@ -9,9 +9,7 @@ const slotsCountMin = 64;
 
 /** Each slot has `slotWords` words: the hash, and then its value. */
 class HashTable {
-  /**
-   * An all-zero hash marks a free slot, since no real hash begins with 16 zero bytes. The slot count is a power of two.
-   */
+  /** An all-zero hash marks a free slot: no real hash starts with 16 zero bytes. The slot count is a power of 2. */
   words: Uint32Array;
   size = 0;
   readonly #slotWords: number;

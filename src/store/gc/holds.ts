@@ -49,10 +49,7 @@ export class Holds {
     this.#release = release;
   }
 
-  /**
-   * Opens a hold, and returns the function that closes it. `ofAll` pins every blob, as a copy of the whole store
-   * requires.
-   */
+  /** Opens a hold, and returns a function that closes it. `ofAll` pins every blob, for a copy of the whole store. */
   begin(ofAll = false): () => void {
     const number = Atomics.add(this.#shared.latest, 0, 1) + 1;
     this.#open.add(number);

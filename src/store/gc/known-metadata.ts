@@ -13,7 +13,6 @@ export interface KnownMetadata {
 
 /** Durable storage for the record. Calls must not overlap. */
 export interface KnownMetadataStorage {
-  /** Undefined before the first `write`. */
   read(): Promise<KnownMetadata | undefined>;
   /** `isUsual` marks a routine update, which a backend that pays for each write may skip for a while. */
   write(known: KnownMetadata, isUsual?: true): Promise<void>;
@@ -85,7 +84,6 @@ export class MetadataRollbackGuard {
     return { knownId: known?.id ?? this.#id, revision };
   }
 
-  /** Accepts the current metadata as authoritative. */
   async trust(): Promise<void> {
     await this.#place.write({ id: this.#id, revision: await currentRevision(this.#kv) });
     this.#refusal = undefined;

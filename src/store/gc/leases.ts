@@ -11,11 +11,9 @@ import { limits } from '../../base/limits.js';
 import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
 export interface SharedLeases {
-  /** The duration of a lease. */
   readonly seconds: number;
   /** The lease clock: seconds since an arbitrary start. It may run slow, but never fast. */
   readonly now: Int32Array<SharedArrayBuffer>;
-  /** The expiry of each cell, by the lease clock. */
   readonly cells: SharedCells;
 }
 
@@ -37,10 +35,7 @@ export class Leases {
     return Atomics.load(this.#shared.now, 0);
   }
 
-  /**
-   * Advances the lease clock. The main thread calls this at most once a second, so a stall extends all leases and none
-   * expires early.
-   */
+  /** Main thread only, at most once a second. A stall therefore extends all leases, and none expires early. */
   passSecond(): void {
     Atomics.add(this.#shared.now, 0, 1);
   }

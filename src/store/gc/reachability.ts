@@ -29,7 +29,6 @@ interface Group {
   unreadable: Root | undefined;
 }
 
-/** The mark table. */
 class MarkedGroups {
   readonly #byPrefix = new Map<string, Group>();
   readonly #byNumber = new Map<number, Group>();
@@ -64,7 +63,6 @@ class MarkedGroups {
     return this.#byPrefix.get(prefix);
   }
 
-  /** The groups that have marked the blob. */
   groupsOf(blob: BlobHash): Group[] {
     return this.#blobs.groupsOf(blob).map((number) => this.#byNumber.get(number)!);
   }
@@ -94,7 +92,6 @@ export interface ReachabilityDeps {
 /** Awaited periodically during a long scan of the roots. */
 export type Pause = () => Promise<void>;
 
-/** The state of one `find` query. */
 class Search {
   /** The reachable blobs by `hashKey`, each with a root that references it. */
   readonly reachable = new Map<string, Root>();
@@ -160,7 +157,6 @@ export class Reachability {
     this.#isForgotten = true;
   }
 
-  /** Yields all current roots. */
   async *roots(): AsyncGenerator<Root> {
     const revision = await currentRevision(this.#kv);
     for (const kind of this.#kinds)
@@ -181,10 +177,7 @@ export class Reachability {
     return reached;
   }
 
-  /**
-   * Applies the changes after `last`. Returns the revision reached, at least `revision`, or undefined if the history
-   * has been compacted.
-   */
+  /** Applies changes from `last` to at least `revision`. Returns the revision reached, or undefined if compacted. */
   async #follow(last: number, revision: number): Promise<number | undefined> {
     if (last === revision) return revision;
     try {

@@ -37,7 +37,6 @@ import type { Pause, Reachability } from './reachability.js';
 import type { Referrer } from './root.js';
 import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
 
-/** The GC interface for code that writes roots. */
 export interface Retention {
   /** Changes whenever a blob may have been deleted. */
   readonly deletedCount: number;
@@ -56,13 +55,9 @@ export interface Retention {
 export interface SweepOptions {
   /** Also deletes what only evictable data references. */
   readonly evicts?: true | undefined;
-  /**
-   * Deletes blobs from the underlying store, and returns which it deleted. The default deletes only collectable blobs.
-   */
+  /** Deletes blobs from the underlying store, and returns which. The default deletes only collectable blobs. */
   readonly remove?: ((hashes: readonly BlobHash[]) => Promise<boolean[]>) | undefined;
-  /**
-   * The cause for a two-phase delete, which is used instead of `remove` if the blobs are shared. Default: `unneeded`.
-   */
+  /** The cause of the two-phase delete that replaces `remove` for shared blobs. Default: `unneeded`. */
   readonly cause?: DeletionCause | undefined;
   /** Awaited periodically during marking. `isAwaited` is true if other deletes are waiting. */
   readonly pause?: ((isAwaited: boolean) => Promise<void>) | undefined;
@@ -80,7 +75,6 @@ export interface RetainingStoreDeps {
   /** Returns the blobs that evictable data, such as a cache key, references. */
   readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
   readonly clock: Pick<Clock, 'after'>;
-  /** The metadata, which stores the roots. */
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   /** Returns undefined while no other server shares the blobs. */
   readonly shared?: (() => SharedBlobs | undefined) | undefined;
@@ -88,7 +82,6 @@ export interface RetainingStoreDeps {
   readonly holds?: Pick<Holds, 'isHeld'> | undefined;
   /** Returns an error if the metadata may lack roots. Only forced deletes are allowed then. */
   readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
-  /** Receives the referrers that are passed to `release`. */
   readonly onReleased?: ((referrer: Referrer) => void) | undefined;
 }
 
@@ -168,9 +161,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return sweep && hashes.some((hash) => sweep.blobs.has(hashKey(hash))) ? sweep.ended : undefined;
   }
 
-  /**
-   * Deletes and returns the unreachable blobs. Fails with `failed_precondition` if reachability cannot be determined.
-   */
+  /** Deletes and returns the unreachable blobs. Fails with `failed_precondition` if reachability is unknown. */
   sweep(blobs: readonly BlobHash[], options: SweepOptions = {}): Promise<BlobHash[]> {
     const shared = this.#shared();
     if (shared !== undefined) return this.#sweepShared(shared, blobs, options);

@@ -7,10 +7,7 @@ import type { KeyValue } from '../../meta/kv.js';
 export interface RootKind {
   /** Every row with this key prefix is a root. */
   readonly prefix: string;
-  /**
-   * Returns the key prefix of the root's group. A group is read in full whenever one of its roots may reference a blob
-   * that is about to be deleted, so groups must be small.
-   */
+  /** The key prefix of the root's group. Groups must be small, because a delete may have to read a whole group. */
   groupOf(key: string): string;
   root(item: KeyValue): Root;
   /** The user-visible name that owns the root. Absent for roots that have none. */
@@ -27,14 +24,11 @@ export interface Holder {
 
 /** Anything that references blobs: a root, or a write in progress that has no root yet. */
 export interface Referrer {
-  /**
-   * Marks every referenced blob. Returns false if a tree node is unreadable, so that the blobs below it are unknown.
-   */
+  /** Marks every referenced blob. Returns false if a tree node is unreadable, so that its children are unknown. */
   mark(marks: Marks): Promise<boolean>;
 }
 
 export interface Root extends Referrer {
-  /** Describes, for display, what references this blob. */
   describe(blob: BlobHash): Promise<string>;
 }
 

@@ -23,10 +23,7 @@ export interface PreparedDelete {
   readonly blobs: readonly BlobHash[];
   /** Like `refusals`, for the obstacles that were found while preparing. */
   readonly refused?: ReadonlyMap<string, CairnError>;
-  /**
-   * Deletes these blobs and aborts the delete of all others, so `commit([])` is a full abort. A blob in neither list of
-   * the result did not exist.
-   */
+  /** Deletes these blobs and aborts the rest; `commit([])` aborts all. Absent blobs are in neither result list. */
   end(unreachable: readonly BlobHash[]): Promise<DeletedBlobs>;
 }
 
@@ -36,10 +33,7 @@ export interface DeletedBlobs {
   readonly spared: readonly BlobHash[];
 }
 
-/**
- * Runs steps 2 and 3. `findUnreachable` may miss a concurrent root, but the new epoch makes that root's writer check
- * its blobs again.
- */
+/** Steps 2 and 3. If `findUnreachable` misses a concurrent root, the new epoch makes its writer check again. */
 export async function commitUnreachable(
   epoch: DeletionEpoch,
   prepared: PreparedDelete,

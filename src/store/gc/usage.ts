@@ -82,7 +82,6 @@ class UsageTally {
     private readonly signal: AbortSignal | undefined,
   ) {}
 
-  /** Attributes the following marks to this name. */
   beginName(name: Pick<NameUsage, 'kind' | 'name'>): void {
     this.#names.push({ ...name, bytes: 0, aloneBytes: 0 });
     this.marks = new PassedMarks((blob, size) => {
@@ -93,7 +92,6 @@ class UsageTally {
     });
   }
 
-  /** Looks up and counts the blobs of unknown size. */
   async settle(): Promise<void> {
     const blobs = this.#unsized;
     this.#unsized = [];

@@ -49,7 +49,6 @@ export interface ReplicatedStoreDeps {
   readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
   readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
-  /** As `QuorumWriteDeps.freeBytes`. */
   readonly freeBytes?: () => Promise<number>;
 }
 

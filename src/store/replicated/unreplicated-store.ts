@@ -19,7 +19,6 @@ import type { ReplicatedStore } from './replicated-store.js';
 
 export interface UnreplicatedStoreDeps {
   readonly store: BlobStore;
-  /** Whether replication has begun. */
   readonly isReplicated: () => boolean;
   readonly others: Pick<ReplicatedStore, 'spread' | 'delete'>;
 }

@@ -33,14 +33,11 @@ export interface TwoPhaseDeletesDeps {
   readonly changes: Pick<InFlightChanges, 'add'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
-  /**
-   * The ids of the nodes that have clients. Fails with `failed_precondition` if a node does not support the protocol.
-   */
+  /** The nodes that have clients. Fails with `failed_precondition` if a node does not support the protocol. */
   clientNodes(): Promise<readonly string[]>;
   nodeOf(nodeId: string): DeleteParticipant;
 }
 
-/** See `PreparedDelete` in `gc/shared-blobs.ts`. */
 export interface PreparedTransaction {
   readonly blobs: readonly BlobHash[];
   readonly refused?: ReadonlyMap<string, CairnError>;
@@ -78,7 +75,6 @@ export class TwoPhaseDeletes {
     this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock });
   }
 
-  /** See `SharedBlobs` in `gc/shared-blobs.ts`. */
   refusals(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError> {
     const { map } = this.#deps;
     if (map.isCurrent) return this.#refusals(blobs, () => (nodeId) => map.isUp(nodeId));
@@ -96,10 +92,7 @@ export class TwoPhaseDeletes {
     return new Map(impossible.map((blob) => [hashKey(blob), refusalToDelete(map, blob, reaches(blob))]));
   }
 
-  /**
-   * Steps 1 and 2. Fails with `unavailable` or `timeout` if a node with clients does not respond. An explicit delete
-   * ignores holds, and so skips the vote.
-   */
+  /** Steps 1 and 2. Fails if a node with clients does not vote. An explicit delete ignores holds, and has no vote. */
   async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     if (cause !== 'ordered') return this.#prepareUnheld(blobs, cause);
     const transaction = await this.#begin(blobs, cause);
@@ -245,10 +238,7 @@ export class TwoPhaseDeletes {
     };
   }
 
-  /**
-   * Whether these nodes are a delete quorum for the blob. GC and eviction need only a majority: a blob that reappears
-   * is deleted again.
-   */
+  /** Whether these nodes are a delete quorum. GC and eviction need only a majority, since they can be repeated. */
   #isEnough(cause: DeletionCause, blob: BlobHash, takesPart: (nodeId: string) => boolean): boolean {
     const { placement, withOldBlobs } = this.#deps.map;
     return canDelete({ placement, withOldBlobs: cause === 'ordered' ? withOldBlobs : [] }, blob, takesPart);

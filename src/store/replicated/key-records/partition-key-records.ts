@@ -1,5 +1,4 @@
-// Backfill, hand-off and listing of key records, by partition. Records merge by last-writer-wins, so it is enough to
-// transfer all of them.
+// Backfill, hand-off and listing of key records. They merge by last-writer-wins, so transferring all of them is safe.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -16,7 +15,6 @@ export interface PartitionKeyRecordsDeps {
   readonly map: ClusterMap;
   readonly own: ReplicaKeyRecords;
   readonly nodes: NodeStores<NodeKeyRecords>;
-  /** The cluster-wide store. */
   readonly replicated: Pick<KeyRecordStore, 'write'>;
 }
 
@@ -36,7 +34,6 @@ export class PartitionKeyRecords {
     }
   }
 
-  /** Whether this node has any record of the partition. */
   async hasOwn(group: number, signal: AbortSignal | undefined): Promise<boolean> {
     const pages = this.#pages(group, (after) => this.#deps.own.listNotes(after), signal);
     return (await pages.next()).done !== true;

@@ -60,8 +60,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
   async listNotes(after: BlobHash | undefined): Promise<KeyRecord[]> {
     const { keyRecords, map } = this.#deps;
     if (keyRecords.count === 0) return [];
-    // Stop at the end of the partition: records may be sparse among many blobs, and the caller wants only one
-    // partition.
+    // Stop at the end of the partition, which is all that the caller wants: records may be sparse among many blobs.
     const end = partitionEndAfter(map.placement, after);
     const found = await keyRecords.list(after, limits.keyRecordsMoveBatchCountMax, end);
     if (found.length === 0 && end !== undefined) return [{ key: end, bytes: nothing }];

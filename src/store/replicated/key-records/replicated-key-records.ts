@@ -23,7 +23,6 @@ export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecor
   readonly map: ClusterMap;
   readonly nodes: NodeStores<NodeKeyRecords>;
   readonly behind: Pick<StaleMarks, 'note'>;
-  /** As `ReplicaKeyRecordsDeps.isLater`. */
   readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
   /** That of the local replica, which sees most writes. */
   readonly written: KeyRecordStore['written'];

@@ -6,7 +6,6 @@ import { limits } from '../../../base/limits.js';
 
 export class Hedges {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
-  /** One token per hedge. */
   #tokens: number = limits.hedgesCountMax;
   #usualMilliseconds: number = limits.hedgeMilliseconds.least;
 
@@ -14,9 +13,7 @@ export class Hedges {
     this.#clock = clock;
   }
 
-  /**
-   * Calls back after a multiple of the average read latency, if a token is available. Returns a function that cancels.
-   */
+  /** Calls back after a multiple of the average latency, if a token is available. Returns a cancel function. */
   after(callback: () => void): () => void {
     const { least, most, factor } = limits.hedgeMilliseconds;
     const milliseconds = Math.min(Math.max(factor * this.#usualMilliseconds, least), most);

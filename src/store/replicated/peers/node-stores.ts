@@ -39,10 +39,7 @@ export class NodeStores<Store = BlobStore> {
     return backoff !== undefined && backoff.until > this.#deps.clock.monotonic();
   }
 
-  /**
-   * If `signal` aborts with `tooSlow` and the node has completed no other call meanwhile, the node counts as
-   * unresponsive.
-   */
+  /** A node counts as unresponsive if `signal` aborts with `tooSlow` and no other call to it succeeded meanwhile. */
   async ask<T>(nodeId: string, request: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const { clock } = this.#deps;
     const sentAt = clock.monotonic();

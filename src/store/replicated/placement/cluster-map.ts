@@ -4,7 +4,6 @@ import { CairnError } from '../../../base/errors.js';
 import type { Placement } from './placement.js';
 
 export interface ClusterMap {
-  /** The id of this node. */
   readonly self: string;
   readonly placement: Placement;
   /** The map reflects all changes up to this revision of the metadata. */
@@ -13,7 +12,6 @@ export interface ClusterMap {
   readonly placementRevision: number;
   /** False while the map may be missing changes. The node then refuses writes and deletes. */
   readonly isCurrent: boolean;
-  /** Whether the node is believed to be online. */
   isUp(nodeId: string): boolean;
   /** Whether the node is online and not in maintenance. */
   takesWrites(nodeId: string): boolean;

@@ -13,9 +13,7 @@ export interface DrainProgress {
 
 export interface DrainFacts {
   readonly placement: Placement;
-  /** The result of `dataNodes`. */
   readonly nodes: readonly DataNode[];
-  /** The configured replication factor. */
   readonly replicas: number;
 }
 

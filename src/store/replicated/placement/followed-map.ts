@@ -31,7 +31,6 @@ export class FollowedMap implements ClusterMap {
   #behind: PartitionsByNode = new Map();
   #reports: readonly MoveReport[] = [];
   #reported: PartitionsByNode = new Map();
-  /** The rows have changed since `#read` decoded them. */
   #needsRead = true;
   readonly #listeners = new Listeners();
   readonly #stopFollowing: readonly (() => void)[];

@@ -26,9 +26,7 @@ export interface LostPartitionsDeps {
 /** A node that is not registered is permanently lost. */
 type IsKnown = (nodeId: string) => boolean;
 
-/**
- * The partitions with neither a majority nor a current replica left. They accept no writes and cannot be backfilled.
- */
+/** The partitions without a majority or a current replica. They accept no writes and cannot be backfilled. */
 export function lostGroups({ map }: Pick<LostPartitionsDeps, 'map'>, isKnown: IsKnown): number[] {
   return [...map.placement.groups.entries()].flatMap(([index, group]) => {
     const left = group.replicas.filter(isKnown);

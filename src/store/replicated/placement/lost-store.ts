@@ -11,20 +11,15 @@ import { behindKey, behindPrefix, unclaimedMark } from './stale-marks.js';
 
 const storesPrefix = 'cluster/stores/';
 
-/**
- * Records the id of the node's store, and returns whether it replaces another. Call this before the node reads the
- * placement or serves blobs to its peers.
- */
+/** Records the node's store id, and returns whether it changed. Call before reading the placement or serving peers. */
 export function recordStoreId(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {
   return changeStore(kv, nodeId, storeId);
 }
 
-/** Whether the nodes store blobs on their own disks. */
 export async function areBlobsOnNodes(kv: Pick<KvStore, 'range'>): Promise<boolean> {
   return (await kv.range(prefixRange(textKey(storesPrefix)), { limit: 1 })).items.length > 0;
 }
 
-/** Declares the store of an offline node lost. */
 export async function loseStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string): Promise<void> {
   await changeStore(kv, nodeId, undefined);
 }

@@ -121,7 +121,6 @@ function takePartition(draft: PlacementDraft, groups: readonly number[], taker: 
   return best !== undefined;
 }
 
-/** The partitions that are fully replicated and not moving. */
 function completePartitions(draft: PlacementDraft, copies: number): readonly number[] {
   return [...draft.groups.keys()].filter(
     (index) =>

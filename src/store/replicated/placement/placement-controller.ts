@@ -14,9 +14,7 @@ import type { PlacementTarget } from './placement-target.js';
 import { mustBeCurrent } from './settle-partition.js';
 import { behindKey, behindPrefix, type PartitionReplica, unclaimedMark } from './stale-marks.js';
 
-/** The input of one step. */
 export interface PlacementState {
-  /** Undefined before the first placement. */
   readonly row: KeyValue | undefined;
   readonly placement: Placement;
   readonly reports: readonly MoveReport[];

@@ -1,5 +1,4 @@
-// A mutable placement for one step of the algorithm. It tracks each node's load and chooses the next node for a
-// partition.
+// A mutable placement for one step of the algorithm. It tracks the nodes' load and chooses a partition's next node.
 
 import { majority, type PlacementGroup } from './placement.js';
 import type { DataNode, PlacementTarget } from './placement-target.js';
@@ -16,7 +15,6 @@ export interface DraftNode extends DataNode {
   readonly seed: number;
   /** The number of partitions that the node has or is backfilling, except those in which it is being replaced. */
   readonly groups: number;
-  /** The number of partitions that the node is backfilling. */
   readonly backfills: number;
 }
 
@@ -73,7 +71,6 @@ export class PlacementDraft {
     return replicas.includes(nodeId) || joining.includes(nodeId) || leaving.includes(nodeId);
   }
 
-  /** Whether the node can start another backfill. */
   canBackfill({ use, backfills }: DraftNode): boolean {
     return use === 'open' && backfills < this.#aims.fillsPerNodeMax;
   }
@@ -146,7 +143,6 @@ export class PlacementDraft {
   }
 }
 
-/** How many of `others` are in the node's zone. */
 export function neighboursOf({ zone }: Pick<DataNode, 'zone'>, others: readonly DataNode[]): number {
   if (zone === '') return 0;
   let count = 0;

@@ -5,9 +5,7 @@ import { PlacementDraft } from './placement-draft.js';
 import { wantedBits } from './placement-size.js';
 import type { PlacementTarget } from './placement-target.js';
 
-/**
- * Bounds the nodes that are considered for each replica of the first placement, which keeps very large clusters fast.
- */
+/** Bounds the candidates for each replica of the first placement, which keeps very large clusters fast. */
 const candidatesMax = 16;
 
 /**
@@ -54,7 +52,6 @@ export function withFilled(placement: Placement, index: number, nodeId: string):
   );
 }
 
-/** Removes a leaving node that has finished its hand-off. */
 export function withLeft(placement: Placement, index: number, nodeId: string): Placement {
   return withPartition(placement, index, (group) =>
     group.leaving.includes(nodeId)

@@ -1,5 +1,4 @@
-// Chooses the number of partitions. Too few make the balance coarse and each move slow; too many make the placement
-// large.
+// Chooses the number of partitions. Too few make the balance coarse and moves slow; too many make the placement large.
 
 import type { Placement } from './placement.js';
 import { type PlacementTarget, possibleReplicas } from './placement-target.js';
@@ -10,17 +9,13 @@ const partitionsPerNodeMin = 32;
 const bitsMin = 6;
 const bitsMax = 16;
 
-/** The `bits` that suit the number of nodes. */
 export function wantedBits(aims: Pick<PlacementTarget, 'nodes' | 'copies' | 'bits'>): number {
   if (aims.bits !== undefined) return aims.bits;
   const groups = (aims.nodes.length * partitionsPerNodeMin) / Math.max(1, possibleReplicas(aims));
   return Math.min(Math.max(Math.ceil(Math.log2(groups)), bitsMin), bitsMax);
 }
 
-/**
- * Whether more partitions are wanted, and none is moving or stale. A split renumbers the partitions, which would
- * invalidate stale marks and move reports.
- */
+/** Whether more partitions are wanted. Never while one is moving or stale, because a split renumbers them. */
 export function canSplit({ bits, groups }: Placement, aims: PlacementTarget): boolean {
   return (
     bits < wantedBits(aims) &&
@@ -31,7 +26,6 @@ export function canSplit({ bits, groups }: Placement, aims: PlacementTarget): bo
   );
 }
 
-/** Splits every partition into two halves on the same nodes. */
 export function splitPartitions({ bits, groups }: Placement): Placement {
   return { bits: bits + 1, groups: groups.flatMap((group) => [group, group]) };
 }

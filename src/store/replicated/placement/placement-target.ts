@@ -6,9 +6,7 @@ export interface DataNode {
   readonly nodeId: string;
   /** Replicas are placed in different zones where possible. A node with an empty zone counts as a zone of its own. */
   readonly zone: string;
-  /**
-   * The node's capacity in any unit; positive. It is not the free space, because every change of a weight moves blobs.
-   */
+  /** The capacity, positive and in any unit. Not the free space, because every change of a weight moves blobs. */
   readonly weight: number;
   /**
    * - `open`: receives its share.
@@ -25,7 +23,6 @@ export interface PlacementTarget {
   readonly nodes: readonly DataNode[];
   /** The effective factor is lower if there are fewer nodes. */
   readonly copies: number;
-  /** Whether the node may have missed writes in the partition. */
   isBehind(nodeId: string, group: number): boolean;
   /** Overrides the `bits` of the placement, which otherwise follow from the number of nodes. */
   readonly bits?: number | undefined;

@@ -27,7 +27,6 @@ export const placementKey = 'cluster/placement';
 /** The stored row calls the partitions by this name. */
 const partitionsField = 'groups';
 
-/** The index of the blob's partition. */
 export function partitionOf({ bits }: Pick<Placement, 'bits'>, hash: BlobHash): number {
   return ((hash[0]! << 8) | hash[1]!) >> (16 - bits);
 }

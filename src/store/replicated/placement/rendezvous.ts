@@ -2,7 +2,6 @@
 // with twice the weight wins twice as often. The draws are independent between partitions, and identical on all
 // machines.
 
-/** Hashes a node id for `draw`. */
 export function nameSeed(nodeId: string): number {
   let seed = 0x811c9dc5;
   for (let i = 0; i < nodeId.length; i++) seed = Math.imul(seed ^ nodeId.charCodeAt(i), 0x01000193);

@@ -52,10 +52,7 @@ export class StaleMarks {
     this.#clock = clock;
   }
 
-  /**
-   * Resolves when the marks are durable. `missed` lists the replicas by the current placement, and is called again if
-   * the placement changes.
-   */
+  /** Resolves when the marks are durable. `missed` lists the replicas, and runs again if the placement changes. */
   async note(missed: () => readonly PartitionReplica[]): Promise<void> {
     if (missed().length > 0) await this.#batcher.add(missed);
   }
@@ -93,9 +90,7 @@ export class StaleMarks {
     return (await this.#kv.txn({ compares: [isPlaced], success })).succeeded;
   }
 
-  /**
-   * The revision since which the replica is stale; undefined if it is current. Reads the metadata, not the local map.
-   */
+  /** The revision since which the replica is stale, or undefined. Reads the metadata, not the local map. */
   async staleSince(missed: PartitionReplica): Promise<number | undefined> {
     const range = { start: textKey(behindKey(missed)) };
     const [found] = (await this.#kv.txn({ success: [{ kind: 'range', range }] })).results;

@@ -43,9 +43,7 @@ export interface StoreGenerationDeps {
 }
 
 export interface WatchedStore {
-  /** Changes whenever the store does. */
   changesCount(): number;
-  /** As `GenerationRecord.isReplica`. */
   isReplica(): boolean;
 }
 
@@ -74,10 +72,7 @@ export class StoreGeneration {
     this.needsComparison = found !== undefined && (!found.isClean || found.generation > remembered);
   }
 
-  /**
-   * Call this after `recordStoreId`, and before the node serves blobs to its peers. Fails on metadata errors, but not
-   * on a full disk.
-   */
+  /** Call after `recordStoreId` and before serving peers. Fails on metadata errors, but not on a full disk. */
   static async open(deps: StoreGenerationDeps): Promise<StoreGeneration> {
     const [record, row] = await Promise.all([deps.file.read(), deps.kv.get(textKey(prefix + deps.nodeId))]);
     const found = record?.clusterId === deps.clusterId ? record : undefined;
@@ -87,7 +82,6 @@ export class StoreGeneration {
     return generation;
   }
 
-  /** As `GenerationRecord.isReplica`. */
   get isReplica(): boolean {
     return this.#isReplica;
   }

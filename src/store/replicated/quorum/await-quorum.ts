@@ -12,7 +12,6 @@ export interface NodeCall<T> {
   run(signal: AbortSignal): Promise<T>;
 }
 
-/** Results and errors by node id. */
 export interface Outcomes<T> {
   readonly done: ReadonlyMap<string, T>;
   readonly failed: ReadonlyMap<string, unknown>;

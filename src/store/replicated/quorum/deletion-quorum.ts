@@ -18,7 +18,6 @@ export function canDelete(
   return group.replicas.filter(takesPart).length >= majority(group) && withOldBlobs.every(takesPart);
 }
 
-/** Explains why these nodes are not a delete quorum for the blob. */
 export function refusalToDelete(
   { placement, withOldBlobs }: Quorum,
   blob: BlobHash,

@@ -16,7 +16,6 @@ export class InFlightChanges {
     }
   }
 
-  /** The blobs that are being changed now. */
   get blobs(): BlobHash[] {
     return [...this.#changes].flatMap(({ blobs }) => blobs);
   }

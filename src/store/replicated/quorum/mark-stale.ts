@@ -13,14 +13,10 @@ export interface MarkStaleDeps {
 
 export interface Written {
   readonly hash: BlobHash;
-  /** The nodes that have the blob. */
   readonly done: { has(nodeId: string): boolean };
 }
 
-/**
- * Returns for each write whether it may be acknowledged. It may not if the placement has changed so that a majority of
- * the new replicas lacks the blob.
- */
+/** Returns for each write whether a majority of the current replicas has it, so that it may be acknowledged. */
 export async function markStale({ map, behind }: MarkStaleDeps, written: readonly Written[]): Promise<boolean[]> {
   let haveQuorum: boolean[] = [];
   await behind.note(() => {

@@ -16,7 +16,6 @@ export interface QueryReplicasDeps<Store = BlobStore> {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
 }
 
-/** The responses about one blob. */
 export interface Responses<T> {
   readonly values: T[];
   /** The ids of the nodes that responded, in the order of `values`. */

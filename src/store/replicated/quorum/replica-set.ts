@@ -17,7 +17,6 @@ export interface ReplicaSetDeps extends ChooseNodesDeps {
   readonly nodes: NodeStores;
 }
 
-/** The blob's partition and its index. */
 export function partitionAt(
   { placement }: Pick<ClusterMap, 'placement'>,
   hash: BlobHash,

@@ -37,10 +37,7 @@ export class Tombstones {
     this.#deps = deps;
   }
 
-  /**
-   * Resolves when the tombstones are durable. If a node has missed the delete, call this (again) after marking that
-   * node stale: see `weighTombstone`.
-   */
+  /** Writes durable tombstones. Call it (again) after marking a node that missed the delete: see `weighTombstone`. */
   async record(blobs: readonly BlobHash[], kind: TombstoneKind): Promise<void> {
     const { kv, random } = this.#deps;
     const value = textKey(kind);
@@ -53,8 +50,7 @@ export class Tombstones {
       }),
     );
     for (const blob of distinct) {
-      // Prune at random, on average when a shard has grown by a quarter. This needs no counter that a restart would
-      // lose.
+      // Prune at random, on average when a shard has grown by a quarter. A counter would be lost in a restart.
       const countMax = this.#countMax(blob, kind);
       if (Buffer.from(random.bytes(4)).readUInt32BE() % (countMax / 4) !== 0) continue;
       await this.#prune(hashHex(blob).slice(0, 2), kind, countMax).catch((error: unknown) => {
@@ -75,10 +71,7 @@ export class Tombstones {
     return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
   }
 
-  /**
-   * How many rows of this kind the blob's shard keeps. The limit for explicit deletes is higher while a replica is
-   * stale.
-   */
+  /** How many rows of this kind the blob's shard keeps. It keeps more explicit deletes while a replica is stale. */
   #countMax(blob: BlobHash, kind: TombstoneKind): number {
     const { map } = this.#deps;
     const group = partitionOf(map.placement, blob);

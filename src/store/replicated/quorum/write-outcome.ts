@@ -48,10 +48,7 @@ export function failureOf(failed: ReadonlyMap<string, unknown>, signal: AbortSig
   return new CairnError('replication_failed', `too few replicas were written: ${names} failed`, { cause: failures[0] });
 }
 
-/**
- * The error for a partition in which only `count` replicas can take part. With `map`, it explains why the others
- * cannot.
- */
+/** The error for a partition in which only `count` replicas can take part. `map` supplies the causes. */
 export function tooFew(
   count: number,
   group: PlacementGroup,

@@ -32,9 +32,7 @@ export function isStaleCopy({ map }: Pick<HideDeletedDeps, 'map'>, { hash, nodeI
   return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
 
-/**
- * Returns the `hashKey` of each deleted blob. Returns none if the metadata is unreachable, so the copies are served.
- */
+/** Returns the `hashKey` of each deleted blob, or none if the metadata is unreachable. */
 export async function findDeleted(deps: HideDeletedDeps, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
   const { map, tombstones } = deps;
   const { placement } = map;

@@ -49,7 +49,6 @@ export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promis
   });
 }
 
-/** Searches for a readable replica, in rounds. */
 class ReplicaSearch {
   readonly #deps: OpenNearestDeps;
   readonly #hash: BlobHash;
@@ -103,9 +102,7 @@ class ReplicaSearch {
     }
   }
 
-  /**
-   * Returns the replica that was found. Otherwise throws a node's error, or `unavailable` if too many did not respond.
-   */
+  /** Returns the replica found. Otherwise throws a node's error, or `unavailable` if too many did not respond. */
   end(): ReplicatedHandleDeps['first'] | undefined {
     this.#isOver = true;
     if (this.#found !== undefined) return this.#found;

@@ -10,13 +10,11 @@ import type { Hedges } from '../peers/hedges.js';
 
 export interface ReplicatedHandleDeps {
   readonly self: string;
-  /** The node on which the blob was found, and the open handle. */
   readonly first: { readonly nodeId: string; readonly handle: BlobHandle };
   /** The other nodes that may have the blob, nearest first. */
   readonly others: readonly string[];
   openAt(nodeId: string): Promise<BlobHandle | undefined>;
   readonly hedges: Hedges;
-  /** Called when a node's replica turns out to be damaged. */
   onLost(nodeId: string): void;
 }
 

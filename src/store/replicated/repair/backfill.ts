@@ -24,7 +24,6 @@ import { classifyBlobs, type DeletedBlobs, type DeletedBlobsDeps } from './delet
 import { type SendBlobsDeps, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
-  /** The number of blobs that were compared. */
   readonly examined: number;
   /** The number and total size of the blobs that were copied. */
   readonly copied: number;
@@ -42,9 +41,7 @@ export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, DeletedBlobsDeps
   readonly keyRecords: Pick<PartitionKeyRecords, 'fill' | 'leave' | 'hasOwn'>;
   readonly clock: Clock;
   readonly random: Random;
-  /**
-   * Whether this node may have pre-existing blobs: blobs from before the placement, which no other node knows about.
-   */
+  /** Whether this node may have blobs from before the placement, which no other node knows about. */
   hasOldBlobs(): boolean;
 }
 
@@ -85,7 +82,6 @@ export async function* backfillPartition(
   return isAnyNew ? undefined : behind.endBackfill({ nodeId: self, group }, backfillId, isJoining);
 }
 
-/** The online peers that may have blobs of the partition. */
 function findSources(map: ClusterMap, group: number): readonly string[] {
   const { replicas, leaving } = map.placement.groups[group]!;
   return [...replicas, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
@@ -185,7 +181,6 @@ interface Compared extends Pick<Backfill, 'isJoining' | 'sources'> {
   readonly found: DeletedBlobs;
 }
 
-/** Restores the under-replicated blobs on the other replicas. */
 async function replicateAgain(
   deps: MoveDeps,
   group: number,

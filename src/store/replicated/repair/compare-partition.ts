@@ -7,7 +7,6 @@ import { lastBefore, type Placement } from '../placement/placement.js';
 
 export interface HeldBlob {
   readonly digest: Digest;
-  /** The ids of the nodes that have the blob. */
   readonly holders: readonly string[];
 }
 

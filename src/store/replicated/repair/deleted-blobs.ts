@@ -41,9 +41,7 @@ export interface DeletedBlobs {
   readonly gone: ReadonlySet<string>;
   /** Blobs that must be replicated again, each with the current replicas that lack it. */
   readonly underReplicated: ReadonlyMap<string, readonly string[]>;
-  /**
-   * Blobs that are neither dropped nor copied until a replica returns, each with an `unavailable` error that names it.
-   */
+  /** Blobs that are neither dropped nor copied until a replica returns, with an error that names the replica. */
   readonly undecided: ReadonlyMap<string, CairnError>;
 }
 

@@ -17,9 +17,7 @@ import { handOffPartition } from './hand-off.js';
 
 export interface RebalancerDeps extends MoveDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  /**
-   * Whether the store may lack changes although it is not marked stale. Each partition is then compared once, promptly.
-   */
+  /** Whether the store may lack changes without being marked stale. Each partition is then compared once. */
   readonly needsComparison?: boolean;
   /** Called when this node has blobs only of partitions in which it is a replica. */
   onInPlace(): Promise<void>;
@@ -40,15 +38,11 @@ export class Rebalancer {
   readonly #deps: RebalancerDeps;
   readonly #stopping = new AbortController();
   readonly #inFlight = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
-  /** The number of consecutive failures for each obstacle. */
   readonly #failures = new Map<Obstacle, number>();
-  /** The obstacles that are in backoff. */
   readonly #backedOff = new Set<Obstacle>();
   /** Partitions whose hand-off waits for an upload in flight, which may take hours. */
   readonly #written = new Set<number>();
-  /**
-   * The revision at which each partition's last move ended. Until the map reaches it, the move still appears to be due.
-   */
+  /** The revision at which each partition's last move ended. Until the map reaches it, the move seems still due. */
   readonly #done = new Map<number, number>();
   /** The partitions compared with all their replicas since startup, as `BITS/INDEX`, because a split renumbers them. */
   readonly #compared = new Set<string>();
@@ -174,9 +168,7 @@ export class Rebalancer {
     });
   }
 
-  /**
-   * Repeats the backfill until the node has missed nothing during it. Returns the revision from which it is current.
-   */
+  /** Repeats the backfill until no change was missed during it. Returns the revision at which it completed. */
   async #backfill(group: number): Promise<number> {
     const { map } = this.#deps;
     const { signal } = this.#stopping;
@@ -219,9 +211,7 @@ export class Rebalancer {
     }
   }
 
-  /**
-   * Reports data in partitions that do not name this node: at startup, and repeatedly while it has pre-existing blobs.
-   */
+  /** Reports data in partitions that do not name this node: at startup, and while it has pre-existing blobs. */
   async #reportStrays(): Promise<void> {
     const { clock, onFailed, hasOldBlobs } = this.#deps;
     const { signal } = this.#stopping;
@@ -260,7 +250,6 @@ export class Rebalancer {
   }
 }
 
-/** Runs a move to its end. */
 async function runToEnd<T>(steps: AsyncGenerator<unknown, T>): Promise<T> {
   for (;;) {
     const step = await steps.next();

@@ -15,11 +15,9 @@ export interface ReplicaRebalancingDeps {
   /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get'>;
   readonly clock: Pick<Clock, 'now'>;
-  /** The number of backfills that are still needed. */
   countMoves(): number;
   /** Whether any node has a hand-off left, including a node whose drain is blocked. */
   isHandingOff(): boolean;
-  /** The average number of blobs in a partition. */
   blobsPerGroup(): Promise<number>;
 }
 

@@ -9,9 +9,7 @@ import type { BlobHash } from '../../../base/digest.js';
 
 export interface SendBlobsDeps {
   readonly own: Pick<BlobStore, 'stat' | 'open'>;
-  /** The cluster-wide store. */
   readonly replicated: Pick<BlobStore, 'write'>;
-  /** As `CopyBlobsDeps.transfers`. */
   readonly places: Semaphore;
 }
 

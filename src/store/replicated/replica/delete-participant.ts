@@ -4,10 +4,7 @@ import type { DeletionCause } from '../../../base/deletion-cause.js';
 import type { BlobHash } from '../../../base/digest.js';
 
 export interface DeleteParticipant {
-  /**
-   * Hides the blobs from callers that would rely on them, until `commitDelete`. Returns the blobs that the node
-   * refuses.
-   */
+  /** Hides the blobs from callers that would rely on them, until the commit. Returns the blobs that it refuses. */
   condemn(transaction: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
   /** The vote: returns the blobs that this node's clients or writes in progress hold. */
   findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;

@@ -46,22 +46,18 @@ export interface LocalReplicaDeps {
   readonly store: BlobStore;
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
-  /** See `PendingDeletesOptions`. */
   readonly onDeleteLost: PendingDeletesOptions['onLost'];
   /** Undefined unless the store is a cache. */
   readonly leases?: StoredLeases | undefined;
-  /** See `PendingDeletesOptions`. */
   readonly pendingDeletesCount?: PendingDeletesOptions['count'];
 }
 
-/** The leases of a cache: see `gc/leases.ts`. */
 export interface StoredLeases {
   give(hashes: readonly BlobHash[]): void;
   /** Negative while the lease is active. */
   secondsSince(hash: BlobHash): number;
 }
 
-/** A write that a worker thread performs. */
 export interface BegunWrite {
   /** Indexes of the blobs that it may write. */
   readonly admitted: readonly number[];
@@ -119,7 +115,6 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return this.#counted(this.store.write(source, options));
   }
 
-  /** Like `writeCopy`, for a batch of small blobs. */
   writeCopies(blobs: readonly NamedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
     return this.#counted(this.store.writeMany(blobs, options));
   }

@@ -18,13 +18,9 @@ interface DeleteTransaction {
 
 export interface PendingDeletesOptions {
   readonly clock: Pick<Clock, 'after'>;
-  /**
-   * Called before a timed-out transaction is aborted, since other replicas may have committed it. Retried on failure.
-   */
+  /** Called before a timed-out transaction aborts, since other replicas may have committed it. Retried on failure. */
   readonly onLost: (blobs: readonly BlobHash[]) => Promise<void>;
-  /**
-   * The number of open transactions, in shared memory. While it is 0, workers need not consult this thread for lookups.
-   */
+  /** The number of open transactions, in shared memory. While it is 0, workers' lookups bypass this thread. */
   readonly count?: Int32Array | undefined;
 }
 
@@ -86,7 +82,6 @@ export class PendingDeletes {
     return this.#transactions.get(name)?.cause;
   }
 
-  /** Returns the blobs that are still prepared in the transaction. */
   left(name: string, blobs: readonly BlobHash[]): BlobHash[] {
     const transaction = this.#transactions.get(name);
     return transaction === undefined ? [] : blobs.filter((blob) => transaction.blobs.has(hashKey(blob)));

@@ -24,7 +24,6 @@ export class NodeWrites {
     this.#nodes = nodes;
   }
 
-  /** Like `writeMany` of the node's store. */
   async writeMany(
     nodeId: string,
     blobs: readonly NamedBlob[],

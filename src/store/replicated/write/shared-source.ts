@@ -12,7 +12,6 @@ const stallStepsCount = 4;
 interface Reader {
   /** Resolves the reader's pending `next`; undefined while the reader is processing a piece. */
   take: ((piece: Promise<IteratorResult<Uint8Array>>) => void) | undefined;
-  /** Aborted when the reader is dropped. */
   readonly leaving: AbortController;
 }
 
@@ -36,7 +35,6 @@ export class SharedSource {
     this.#clock = clock;
   }
 
-  /** The error of the source itself, if it has failed. */
   get failure(): { readonly reason: unknown } | undefined {
     return this.#failure;
   }
@@ -67,7 +65,6 @@ export class SharedSource {
     return { pieces, left: reader.leaving.signal, leave };
   }
 
-  /** Stops waiting for the source. */
   abandon(): void {
     this.#cancelStallTimer?.();
     this.#source.abandon();

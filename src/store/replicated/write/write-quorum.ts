@@ -29,7 +29,6 @@ export interface QuorumWriteDeps extends ReplicaSetDeps {
   readonly freeBytes?: () => Promise<number>;
 }
 
-/** Writes the blob to one node. */
 export type ReplicaWriter = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
 
 export interface QuorumWriteOptions extends Pick<WriteOptions, 'collectable' | 'signal' | 'copiesMin'> {
@@ -83,9 +82,7 @@ async function writeToAll(
   return resultOf(group, outcomes.done);
 }
 
-/**
- * Writes to new replicas after a placement change. Copies from a finished replica, since the source may be consumed.
- */
+/** Writes to new replicas after a placement change, from a finished replica because the source may be consumed. */
 function copyFrom(
   { nodes }: QuorumWriteDeps,
   done: ReadonlyMap<string, WriteResult>,
