@@ -249,10 +249,7 @@ export class ClusterMember implements CoordinatorCalls {
     }
   }
 
-  /**
-   * If no peer sends heartbeats, this node is probably the unreachable one, so it resigns. It declares its peers
-   * offline only if it is elected again in the very next term.
-   */
+  /** If no peer is heard, this node is probably isolated and resigns. Only if re-elected does it mark them offline. */
   async #resignIfIsolated(term: number, heartbeats: Heartbeats): Promise<void> {
     const { nodes, nodeId, clock } = this.#deps;
     const others = nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);

@@ -21,10 +21,7 @@ import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 import type { RetainingStore } from './retaining-store.js';
 
-/**
- * Watermarks, as fractions of the size limit. Above `fullMark` writes are rejected: the remainder is reserved for
- * compaction, which copies records before it frees them.
- */
+/** Fractions of the size limit. Writes stop at `fullMark`, because compaction needs the rest to copy records. */
 const [fullMark, highWatermark, lowWatermark] = [0.94, 0.85, 0.75];
 
 const nothing: Collected = { blobs: 0, bytes: 0 };

@@ -11,10 +11,7 @@ const loadMax = 0.8;
 const loadAfterGrowth = 0.6;
 
 export interface HashGroupsOptions {
-  /**
-   * How many 32-bit words of each hash are stored. With two, a false positive is very unlikely, but an attacker can
-   * construct one. With four that is infeasible.
-   */
+  /** 32-bit words stored per hash. With 2, false positives are very rare but can be forged; with 4 they cannot. */
   readonly keptWords: 2 | 4;
   /** Once false for a group, this must stay false. */
   readonly isInUse: (group: number) => boolean;

@@ -187,8 +187,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
       this.#sweep = { blobs: new Set(unreachable.map(hashKey)), ended };
       try {
         const left = await this.#findUnreachable(unreachable, evicts);
-        // Replication may have begun since the first check, and clients of other servers may rely on the blobs. A later
-        // run deletes them.
+        // Replication may have begun since the first check, and remote clients may rely on the blobs. Retry later.
         if (this.#shared() !== undefined) return;
         const existed = await remove(left);
         deleted = left.filter((_, index) => existed[index]);

@@ -5,10 +5,7 @@ import type { DataNode, PlacementTarget } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
 import { urgencyToReplace } from './settle-partition.js';
 
-/**
- * The multiple of its share that a node may be given to spread replicas over zones. Without this limit, the first node
- * of a new zone would receive a replica of everything.
- */
+/** A node gets at most this multiple of its share for zone spread, or a new zone's first node would get everything. */
 const overloadMax = 2;
 
 export interface DraftNode extends DataNode {
