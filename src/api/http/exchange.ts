@@ -150,6 +150,8 @@ export class Exchange {
     }
     this.bytesOut += body.length;
     this.response.end(body);
+    // The kernel usually accepts a small response immediately, and a timer would cost more than the write.
+    if (this.response.writableFinished) return;
     const giveUp = () => this.answerError(new CairnError('timeout', 'the download stalled'));
     this.#cancelTimeout = this.clock.after(limits.stalledBodyMillisecondsMax, giveUp);
   }

@@ -87,6 +87,7 @@ export class Router {
 
 /** Whether a header names the type itself, and does not refuse it. */
 function accepts(header: string, type: string): boolean {
+  if (header.length < type.length) return false;
   return header.split(',').some((range) => {
     const [name, ...parameters] = range.split(';').map((part) => part.trim().toLowerCase());
     return name === type && !parameters.some((parameter) => /^q=0(\.0*)?$/.test(parameter));
