@@ -1,16 +1,18 @@
-// The host that a request is sent to, in the spellings that clients have for it. Node's HTTP/2 client, and so our own, writes an
-// IPv6 address without brackets: `::1:9000`. No URL can be made of that, so it is corrected before anything else reads it. And
-// a client that takes this server for a proxy sends the whole URL.
+// Normalizes the host of a request before anything else reads it. Node's HTTP/2 client, and therefore ours, sends IPv6
+// addresses without brackets (`::1:9000`), which is not valid in a URL. A client that takes the server for a proxy
+// sends an absolute URL.
 
 import { limits } from '../../base/limits.js';
 import type { NodeRequest } from './request-listener.js';
 
 const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
 
-/** The Host of HTTP/1.0 requests without one. It passes the guard: load balancers ask for health that way, browsers never do. */
+/**
+ * The default Host for HTTP/1.0. It passes the host check: load balancers send such health checks, browsers never do.
+ */
 export const hostOfOldRequests = 'localhost';
 
-/** Adds the brackets where they are missing in `:authority` and Host, and a Host where HTTP/1.0 has none. */
+/** Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. */
 export function mendAuthority({ headers, httpVersion }: Pick<NodeRequest, 'headers'> & { httpVersion?: string }): void {
   if (httpVersion === '1.0') headers.host ??= hostOfOldRequests;
   for (const name of [':authority', 'host']) {
@@ -19,7 +21,9 @@ export function mendAuthority({ headers, httpVersion }: Pick<NodeRequest, 'heade
   }
 }
 
-/** Several Hosts make a request invalid (RFC 9112 section 3.2): a proxy in front may have relied on another one than we do. */
+/**
+ * Duplicate Host headers are invalid (RFC 9112 section 3.2): a proxy may have routed by a different one than we use.
+ */
 export function hasTwoHosts(request: NodeRequest): boolean {
   if ('http2' in request) return false;
   const { rawHeaders } = request;
@@ -32,7 +36,7 @@ export function hasTwoHosts(request: NodeRequest): boolean {
 
 const absoluteForm = /^https?:\/\/([^/?#]*)(.*)$/is;
 
-/** Replaces a whole URL (RFC 9112 section 3.2.2) by the path in it. The URL's host counts, not the Host header. */
+/** Reduces an absolute URL (RFC 9112 section 3.2.2) to its path. The URL's host overrides the Host header. */
 export function mendTarget(request: Pick<NodeRequest, 'headers' | 'url'>): void {
   if (request.url?.startsWith('/') !== false) return;
   const [, host, rest] = absoluteForm.exec(request.url) ?? [];
@@ -41,7 +45,7 @@ export function mendTarget(request: Pick<NodeRequest, 'headers' | 'url'>): void 
   request.url = rest.startsWith('/') ? rest : `/${rest}`;
 }
 
-/** Remembers for which hosts `ask`, which is slow, has answered true. The number of hosts is bounded. */
+/** Wraps a slow check in a bounded cache of the hosts that passed it. */
 export function rememberingHosts(ask: (host: string) => boolean): (host: string) => boolean {
   const known = new Set<string>();
   return (host) => {
@@ -53,5 +57,5 @@ export function rememberingHosts(ask: (host: string) => boolean): (host: string)
   };
 }
 
-/** Whether a URL can be made of a host and its port. */
+/** Whether `host[:port]` is valid in a URL. */
 export const isHost = rememberingHosts((host) => URL.canParse(`http://${host}`));

@@ -1,4 +1,4 @@
-// Finished calls of every face, in one shape, for the metrics and the log.
+// One record format for the finished calls of all protocols, and the observers that log them.
 
 import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -21,10 +21,10 @@ export interface CallRecord {
   readonly milliseconds: number;
 }
 
-/** One finished call. Over REST `method` is the HTTP method and the route, as in `PUT /blobs/{hash}`. */
+/** For HTTP, `method` is the HTTP method and the route, as in `PUT /blobs/{hash}`. */
 export type Call = CallRecord | OtherCall;
 
-/** A call over plain HTTP or LMOF. Its `code` is one of Cairn's own. */
+/** A call over plain HTTP or LMOF. */
 export interface OtherCall extends Omit<CallRecord, 'protocol' | 'code'> {
   readonly protocol: 'http' | 'lmof';
   readonly code: ErrorCode | 'ok';
@@ -32,7 +32,7 @@ export interface OtherCall extends Omit<CallRecord, 'protocol' | 'code'> {
 
 export type CallObserver = (call: Call) => void;
 
-/** The part of a logger used here; pino fits. */
+/** The subset of pino's logger that is used here. */
 export interface DebugLogger {
   debug(fields: object, message: string): void;
   isLevelEnabled(level: 'debug'): boolean;
@@ -42,18 +42,18 @@ export interface SlowCallLogger {
   info(fields: object, message: string): void;
 }
 
-/** Logs every call at debug level, and costs next to nothing at others. */
+/** Logs every call at debug level. */
 export function callLogger(logger: DebugLogger): CallObserver {
   return (call) => {
     if (logger.isLevelEnabled('debug')) logger.debug(call, 'call');
   };
 }
 
-/** Calls that last as long as somebody wants to hear or say more, or that do much in one go. */
+/** Calls that are expected to take long: open-ended streams and bulk operations. */
 const longCalls =
   /^\S+\/(Watch\w*|\w*Hold\w*|SyncEvents|MessageStream|Publish|Subscribe|NegotiateBlobs|Fill|AwaitWrites|CollectParts|CheckBlobs|ServerReflectionInfo)$| \/streams\//;
 
-/** Logs calls that take longer than this, beside what their bytes may take. */
+/** Logs calls that take longer than `milliseconds` plus an allowance for the bytes they transfer. */
 export function slowCallLogger(logger: SlowCallLogger, milliseconds: number): CallObserver {
   return (call) => {
     if (call.milliseconds <= milliseconds) return;
@@ -64,14 +64,13 @@ export function slowCallLogger(logger: SlowCallLogger, milliseconds: number): Ca
   };
 }
 
-/** One observer that tells all of these. */
 export function observeAll(observers: readonly CallObserver[]): CallObserver {
   return (call) => {
     for (const observe of observers) observe(call);
   };
 }
 
-/** Names for calls: short, unique in this process. */
+/** Returns a generator of short, sequential call ids. */
 export function callIds(): () => string {
   let last = 0;
   return () => (++last).toString(36);

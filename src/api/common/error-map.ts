@@ -1,5 +1,5 @@
-// The one table from our error codes to those of the transports. A code without a row fails to compile. An error that is not
-// meant for callers leaves as `internal` with a fixed message; its cause goes to the log.
+// Maps Cairn's error codes to those of each protocol. A code without a row fails to compile. Unexpected errors reach
+// the client as `internal` with a fixed message, and their cause is logged.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { codeToString } from '@connectrpc/connect/protocol-connect';
@@ -8,7 +8,7 @@ import { CairnError, type ErrorCode, type ErrorSubject, errorCode, errorCodeHead
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 
-/** The errors of the LumeoFS faces: their names by their numbers. */
+/** The error names of the LumeoFS protocols (REST and LMOF), by number. */
 export const lumeoNames = {
   1001: 'INVALID_PARAMETER',
   1002: 'FILE_NOT_FOUND',
@@ -61,7 +61,7 @@ const errorTable: Record<ErrorCode, Row> = {
   internal: { connect: Code.Internal, http: 500, lumeo: 4001 },
 };
 
-/** The number of a `not_found`, by the kind of thing that was not found. Kinds without a row have that of a wrong parameter. */
+/** The LumeoFS code for `not_found`, by the kind of object. Other kinds get INVALID_PARAMETER. */
 const notFoundTable: Partial<Record<ErrorSubject['kind'], LumeoCode>> = {
   file: 1002,
   upload: 1002,
@@ -69,10 +69,10 @@ const notFoundTable: Partial<Record<ErrorSubject['kind'], LumeoCode>> = {
   node: 1005,
 };
 
-/** The number for a group of nodes without a leader. */
+/** The LumeoFS code for a Raft group without a leader. */
 const leaderless: LumeoCode = 4002;
 
-/** What a caller reads in place of a message that is not meant for callers. */
+/** Replaces messages that clients must not see. */
 export const internalMessage = 'internal error';
 
 export interface ErrorContext {
@@ -88,14 +88,14 @@ export function httpStatus(code: ErrorCode): number {
   return errorTable[code].http;
 }
 
-/** Faults of this server, as against mistakes of the caller: their causes belong in the log. */
+/** Whether the server is at fault, not the client. The causes of such errors are logged. */
 export function isServerFault(code: ErrorCode): boolean {
   return httpStatus(code) === 500;
 }
 
 /**
- * Translates an error for the wire, and logs it if it is this server's fault. A ConnectError comes from the transport and
- * keeps its code. Where the status says less than our code, a header carries the code.
+ * Translates an error for the wire, and logs it if the server is at fault. A ConnectError comes from the transport and
+ * keeps its code. If the RPC status is less specific than Cairn's code, a header carries the code.
  */
 export function toConnectError(error: unknown, context: ErrorContext): ConnectError {
   if (error instanceof ConnectError) {
@@ -117,38 +117,38 @@ export function asConnectError(error: unknown, outOfRange: ErrorContext['outOfRa
   return new ConnectError(publicMessage(error), connect, isTold ? undefined : { [errorCodeHeader]: code });
 }
 
-/** What a caller reads in place of a message that names a path on the server's disk: paths are for the log alone. */
+/** Replacements for messages that may contain a file system path. Paths appear only in the log. */
 const placelessMessages: Partial<Record<ErrorCode, string>> = {
-  corrupt: 'what the server has stored is damaged',
-  storage: 'the disk of the server fails',
-  no_space: 'the disk of the server is full',
+  corrupt: 'stored data is damaged',
+  storage: 'disk I/O failed on the server',
+  no_space: "the server's disk is full",
   overloaded: 'the server has too many files open',
 };
 
-/** The message of an error, as a caller may read it. */
+/** The message of an error in a form that is safe to send to clients. */
 export function publicMessage(error: unknown): string {
   if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
   const placeless = error.message.includes('/') ? placelessMessages[error.code] : undefined;
   return error.publicMessage ?? placeless ?? shortened(error.message);
 }
 
-/** Messages quote their callers' input, which may be long. The result has no lone surrogates, which no protocol can send. */
+/** Truncates a message, which may quote long input, and replaces unpaired surrogates, which no protocol can encode. */
 export function shortened(text: string): string {
   const half = limits.errorMessageCharactersMax / 2;
   const short = text.length <= 2 * half ? text : `${text.slice(0, half - 1)}…${text.slice(-half)}`;
   return short.replace(/\p{Surrogate}/gu, '\uFFFD');
 }
 
-/** An error as both LumeoFS faces print it. */
+/** The error format of the LumeoFS protocols. */
 export interface LumeoError {
   readonly code: LumeoCode;
   readonly message: string;
   readonly error: (typeof lumeoNames)[LumeoCode];
-  /** The name of what the error is about, and when it happened. */
+  /** The id of the affected object, and a timestamp. */
   readonly details: Readonly<Record<string, string>>;
 }
 
-/** `now` in milliseconds of Unix time. The caller logs what is this server's fault. */
+/** `now` is in Unix milliseconds. Logging is left to the caller. */
 export function toLumeoError(error: unknown, now: number): LumeoError {
   const code = errorCode(error);
   const subject = error instanceof CairnError ? error.subject : undefined;

@@ -1,4 +1,5 @@
-// A stream of HTTP/2 as a request and a response like those of Node's HTTP/1.1 server, so that one handler serves both versions.
+// Adapts an HTTP/2 stream to the request and response interfaces of Node's HTTP/1.1 server, so that one handler serves
+// both.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
@@ -13,7 +14,7 @@ import { RunList } from '../flow/run-list.js';
 
 type Callback = (error?: Error | null) => void;
 
-/** To be called in the turn of the event loop in which the stream comes. */
+/** Must be called synchronously when the stream opens. */
 export function requestOf(stream: ServerStream): { request: Http2Request; response: Http2Response } {
   const request = new Http2Request(stream);
   const response = new Http2Response(stream);
@@ -35,18 +36,21 @@ export class Http2Request extends Readable {
   url: string;
   readonly headers: IncomingHttpHeaders;
   readonly socket: Socket;
-  /** The whole body has come. */
+  /** Whether the whole body has arrived. */
   complete = false;
   receivedBytes = 0;
-  /** Bytes that came while nobody asked for them. Short ones are joined here: a Readable would keep each as it came. */
+  /**
+   * Bytes that arrived before a reader wanted them. Short pieces are coalesced here; a Readable would keep each
+   * separately.
+   */
   #held = new RunList();
   #heldBytes = 0;
   #isWanted = false;
-  /** Bytes that are being read. Until the next are asked for, their sender does not get them granted again. */
+  /** Bytes handed to the reader. Their flow-control credit is returned when the reader wants more. */
   #passedBytes = 0;
 
   constructor(readonly http2: ServerStream) {
-    // One piece is asked for at a time.
+    // Read one piece at a time.
     super({ highWaterMark: 1 });
     const { headers, socket } = http2;
     this.method = headers[':method'] ?? '';
@@ -89,28 +93,28 @@ export class Http2Request extends Readable {
   #pass(runs: readonly Uint8Array[]): void {
     for (const run of runs) {
       this.#passedBytes += run.length;
-      // True when a listener has taken it already.
+      // True if a listener has consumed the piece synchronously.
       this.#isWanted = this.push(run);
     }
     if (this.#isWanted) this.#grant();
   }
 
-  /** All that was passed has been read. */
+  /** Returns the flow-control credit for everything that the reader has consumed. */
   #grant(): void {
     this.http2.taken(this.#passedBytes);
     this.#passedBytes = 0;
     this.#isWanted = true;
   }
 
-  /** As with HTTP/1.1, the error is for those who listen. */
+  /** As in HTTP/1.1, the error is emitted only if there is a listener. */
   override _destroy(error: Error | null, callback: Callback): void {
-    // Who still sends may go on, to nobody.
+    // Let the client keep sending; the bytes are discarded.
     this.http2.taken(this.#heldBytes + this.#passedBytes);
     callback(this.listenerCount('error') === 0 ? null : error);
   }
 }
 
-/** Headers that are about a connection of HTTP/1.1. */
+/** Connection-specific headers, which HTTP/2 forbids. */
 const http1Headers = new Set(['connection', 'keep-alive', 'transfer-encoding']);
 
 type Headers = Readonly<Record<string, string | number | readonly string[] | undefined>>;
@@ -120,9 +124,9 @@ export class Http2Response extends Writable {
   headersSent = false;
   readonly #headers: Record<string, HeaderFields[string]> = {};
   #trailers: HeaderBlock | undefined;
-  /** The head has left, and not only been decided. */
+  /** Whether the headers have been sent. `headersSent` only means that they are final. */
   #hasBegun = false;
-  /** A short piece of the body was accepted before it has left. */
+  /** Whether a short write was acknowledged to the writer before it was sent. */
   #isAhead = false;
 
   constructor(readonly http2: ServerStream) {
@@ -135,7 +139,7 @@ export class Http2Response extends Writable {
     return this;
   }
 
-  /** The head leaves with the first bytes of the body, with the end, or with `flushHeaders`. */
+  /** The headers are sent with the first write, with the end, or by `flushHeaders`. */
   writeHead(status: number, headers: Headers = {}): this {
     this.statusCode = status;
     this.headersSent = true;
@@ -166,7 +170,7 @@ export class Http2Response extends Writable {
   override _write(bytes: Uint8Array, _encoding: string, callback: Callback): void {
     this.flushHeaders();
     if (bytes.length <= limits.copiedPayloadBytesMax && !this.#isAhead) {
-      // The end of a small answer leaves with it.
+      // Acknowledge early, so that a small response and its end are sent together.
       this.#isAhead = true;
       this.http2.write(bytes, () => {
         this.#isAhead = false;
@@ -174,7 +178,7 @@ export class Http2Response extends Writable {
       callback();
       return;
     }
-    // Whoever waits for a response that is gone must not take this for success.
+    // A write to a destroyed response must not appear to succeed.
     this.http2.write(bytes, () => callback(this.destroyed ? cutOff() : null));
   }
 

@@ -1,6 +1,7 @@
-// For clients that are still sending when they are answered. Many look for the answer only after they have sent everything, and
-// closing the connection while their bytes arrive destroys the answer. So the rest of the request is read and thrown away as
-// long as it keeps coming, within bounds of bytes and time; then the connection (HTTP/2: the stream) is closed.
+// Lingering close, for clients that are still sending when the response is complete. Many clients read the response
+// only after sending everything, and closing the connection while their bytes arrive would destroy it. The server
+// therefore discards the rest of the request, within limits of bytes and time, and then closes the connection or the
+// HTTP/2 stream.
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -8,27 +9,30 @@ import { errorCodes } from '../../lib/http2/protocol.js';
 import type { NodeRequest } from './request-listener.js';
 
 export interface LingerBounds {
-  /** The longest time without a byte. */
+  /** The idle timeout. */
   readonly silentMilliseconds: number;
   readonly milliseconds: number;
   readonly bytes: number;
 }
 
-/** A client has no need to send the rest of a request that was refused. */
+/** The client does not need to finish a refused request. */
 const afterRefusal: LingerBounds = {
   silentMilliseconds: limits.lingerSilentMilliseconds,
   milliseconds: limits.lingerMillisecondsMax,
   bytes: limits.lingerBytesMax,
 };
 
-/** After a success, for instance because the blob exists already, the client rightly sends the rest: only silence ends it. */
+/**
+ * After a success, for example for a blob that already exists, the client may send the whole body. Only the idle
+ * timeout applies.
+ */
 const afterSuccess: LingerBounds = {
   silentMilliseconds: limits.stalledBodyMillisecondsMax,
   milliseconds: Number.POSITIVE_INFINITY,
   bytes: Number.POSITIVE_INFINITY,
 };
 
-/** Watches the bytes that are received, and calls `giveUp` when a bound is reached. The returned function ends the watch. */
+/** Polls `receivedBytes` and calls `giveUp` when a limit is reached. Returns a function that stops polling. */
 export function linger(
   clock: Pick<Clock, 'after'>,
   receivedBytes: () => number,
@@ -49,20 +53,20 @@ export function linger(
   return () => cancel();
 }
 
-/** Reads and throws away the rest of a request that was answered with this status. */
+/** Discards the rest of a request whose response had this status. */
 export function lingerOver(request: NodeRequest, status: number, clock: Pick<Clock, 'after'>): void {
   if (request.complete || ('http2' in request && request.http2.isClosed)) return;
-  // An interrupted reader may still wait for a piece. Once it has detached, this listener lets the rest flow.
+  // An interrupted reader may still be waiting for data. Once it detaches, this listener keeps the request flowing.
   request.on('data', () => {});
   request.resume();
-  // Over HTTP/1.1 Node itself throws away a body that nobody began to read, without `data` events: so count the socket's bytes.
+  // Over HTTP/1.1 Node discards an unread body without `data` events, so count the socket's bytes.
   const received = () => ('http2' in request ? request.receivedBytes : request.socket.bytesRead);
   const bounds = status < 300 ? afterSuccess : afterRefusal;
   const cancel = linger(clock, received, () => endRequest(request), bounds);
   request.once('end', cancel).once('close', cancel);
 }
 
-/** Cuts off a request whose client still sends after the answer. After a complete one the connection can take the next. */
+/** Terminates a request that is still arriving after its response. If it is complete, the connection stays usable. */
 export function endRequest(request: NodeRequest): void {
   if ('http2' in request) request.http2.reset(errorCodes.noError);
   else if (!request.complete) request.socket.destroy();

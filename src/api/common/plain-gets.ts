@@ -1,7 +1,6 @@
-// HTTP/1.1 connections whose clients ask for blobs or ranges of them one by one, as build caches and readers of large files do. Node's
-// server takes longer for such a request than all that Cairn does for it. So as long as every piece that arrives is one whole GET of a
-// blob, in its plainest spelling, that server is left out. The first piece that is anything else takes the connection to Node's server,
-// for good.
+// The HTTP/1.1 side of the fast path for `GET /blobs/{hash}`. Node's HTTP server costs more per request than reading a
+// small blob, so a connection bypasses it as long as each read from the socket is exactly one simple GET of a blob. At
+// the first read that is anything else, the connection is handed to Node's server permanently.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
@@ -11,15 +10,18 @@ import type { ByteRange } from '../../base/range.js';
 
 export interface PlainGet {
   readonly hash: BlobHash;
-  /** As the client asks for it: it may lie outside the blob. Undefined for all. */
+  /** As requested, so it may exceed the blob. Undefined for the whole blob. */
   readonly range: ByteRange | undefined;
   readonly authorization: string | undefined;
 }
 
 export interface GetListener {
-  /** Whether GETs with these headers may be answered here. A connection remembers it until its headers change. */
+  /**
+   * Whether GETs with these headers are eligible. The result is cached per connection, so it must not depend on
+   * credentials.
+   */
   admits(headers: IncomingHttpHeaders): boolean;
-  /** Whether it was answered; if not, nothing was done. Never rejects. */
+  /** Returns whether the request was served. If not, nothing was sent. Never rejects. */
   answer(get: PlainGet, socket: Socket): boolean | Promise<boolean>;
 }
 
@@ -30,13 +32,11 @@ interface AdmittedHeaders extends Pick<PlainGet, 'authorization'> {
 
 const requestLine = /^GET \/blobs\/([0-9a-f]{64}) HTTP\/1\.1\r\n/;
 const requestLineLength = `GET /blobs/${'0'.repeat(64)} HTTP/1.1\r\n`.length;
-/**
- * A whole line that is not the last: the last is the blank one. With at most 15 digits, so that a number holds each position exactly.
- */
+/** Matches a whole header line before the final blank line. 15 digits always fit a JavaScript number exactly. */
 const rangeLine = /(?<=^|\r\n)range: ?bytes=(\d{1,15})-(\d{1,15})\r\n(?!$)/i;
-/** Lines that all servers and proxies read alike, and nothing behind them. */
+/** Header lines that all servers and proxies parse alike, with no bytes after them. This prevents request smuggling. */
 const headerLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+\r\n$/;
-/** With one of them more may follow, or the answer begins otherwise. */
+/** Headers that announce a body or change how the response begins. */
 const otherFraming = ['content-length', 'transfer-encoding', 'expect', 'upgrade', 'trailer', 'te'];
 
 export class PlainGets {
@@ -44,11 +44,14 @@ export class PlainGets {
   readonly #handOver: (socket: Socket) => void;
   readonly #onException: (error: unknown) => void;
   readonly #sockets = new Set<Socket>();
-  /** Those whose client waits for an answer. */
+  /** Sockets with a request in flight. */
   readonly #busy = new Set<Socket>();
   #isDraining = false;
 
-  /** `handOver` gets sockets with all that was not answered. `onException` gets what the listener throws, which closes that connection. */
+  /**
+   * `handOver` receives sockets with their unserved bytes. An exception of the listener closes the socket and goes to
+   * `onException`.
+   */
   constructor(listener: GetListener, handOver: (socket: Socket) => void, onException: (error: unknown) => void) {
     this.#onException = onException;
     this.#listener = listener;
@@ -75,7 +78,7 @@ export class PlainGets {
       const hex = requestLine.exec(text)?.[1];
       const { range, lines } = withoutRange(text.slice(requestLineLength));
       if (hex !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
-      // A client that does not take its answers as fast as it asks for them needs more patience than there is here.
+      // Backpressure from a client that reads slowly is left to Node's server.
       if (hex === undefined || admitted === undefined || socket.writableNeedDrain) {
         giveBack(piece);
         leave();
@@ -94,7 +97,7 @@ export class PlainGets {
     };
     const answerSoon = async (piece: Buffer, answering: Promise<boolean>) => {
       this.#busy.add(socket);
-      // As long as the socket has the request, it does not end, even if the client says nothing more.
+      // The request stays in the socket's buffer meanwhile, so a half-close by the client does not end the socket.
       const isAnswered = await answering;
       if (isAnswered) socket.read(piece.length);
       this.#busy.delete(socket);
@@ -104,8 +107,8 @@ export class PlainGets {
     };
     const leave = () => {
       socket.off('data', onData);
-      // One tick later the stream has noticed that nobody listens, and keeps the piece for the next who does. Until then somebody has to
-      // hear of errors, since one that nobody hears of would end the process.
+      // The stream needs a tick to notice that the listener is gone and to keep the data for the next one. The error
+      // listener stays until then, because an unhandled error would end the process.
       process.nextTick(() => {
         if (socket.destroyed) return;
         release();
@@ -133,14 +136,16 @@ export class PlainGets {
     return { lines, authorization: headers.authorization };
   }
 
-  /** Closes the connections, once the clients have their answers. */
+  /** Closes each connection after its current response. */
   drain(): void {
     this.#isDraining = true;
     for (const socket of this.#sockets) if (!this.#busy.has(socket)) socket.destroySoon();
   }
 }
 
-/** Clients that read ranges send the same headers again, but for this one. A second one of it stays. */
+/**
+ * Splits off the Range header, the only one that varies between range requests. A second Range header stays in `lines`.
+ */
 function withoutRange(lines: string): { readonly range: ByteRange | undefined; readonly lines: string } {
   const found = rangeLine.exec(lines);
   if (found === null) return { range: undefined, lines };
@@ -148,7 +153,7 @@ function withoutRange(lines: string): { readonly range: ByteRange | undefined; r
   return { range: { start: Number(found[1]), end: Number(found[2]) + 1 }, lines: others };
 }
 
-/** Undefined for what should be left to a full parser. */
+/** Returns undefined for headers that need a full parser. */
 function parseHeaders(lines: string): IncomingHttpHeaders | undefined {
   if (!headerLines.test(lines)) return undefined;
   const headers: IncomingHttpHeaders = Object.create(null);

@@ -1,5 +1,4 @@
-// The shape of every handler here: what connections of HTTP/1.1 and of HTTP/2 both call with a request. Where the versions differ,
-// `'http2' in request` tells them apart.
+// The handler types that HTTP/1.1 and HTTP/2 share. `'http2' in request` distinguishes the two.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
@@ -10,14 +9,14 @@ export type NodeRequest = IncomingMessage | Http2Request;
 export type NodeResponse = ServerResponse | Http2Response;
 export type RequestListener = (request: NodeRequest, response: NodeResponse) => void;
 
-/** Gets a stream of HTTP/2 before it becomes a request and a response. Returns true if it takes the stream. */
+/** Is offered an HTTP/2 stream before it is wrapped in a request and a response. Returns true to take it. */
 export type StreamListener = (stream: ServerStream) => boolean;
 
-/** The handlers behind one address. */
+/** The handlers of one listening address. */
 export interface RequestListeners {
   readonly handler: RequestListener;
-  /** Asked first about every stream of HTTP/2. */
+  /** The RPC fast path for HTTP/2. */
   readonly streams: StreamListener;
-  /** Asked first about GETs of blobs over HTTP/1.1; undefined where Node's server gets them all. */
+  /** The fast path for blob GETs over HTTP/1.1, if enabled. */
   readonly gets?: GetListener | undefined;
 }

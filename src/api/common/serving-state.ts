@@ -1,5 +1,4 @@
-// The readiness of this server. It takes all calls; or only reads, while a health condition refuses writes; or no new calls, once
-// it drains. A server that drains never takes calls again.
+// The server's readiness: serving, read-only while a health condition refuses writes, or draining. Draining is final.
 
 import { setMaxListeners } from 'node:events';
 
@@ -18,7 +17,7 @@ export class ServingState {
     return this.#reasons.size === 0 ? 'serving' : 'read_only';
   }
 
-  /** Why there are only reads; of several reasons the one that has lasted longest. */
+  /** Why the server is read-only; the oldest reason if there are several. */
   get reason(): string | undefined {
     return this.#reasons.values().next().value;
   }
@@ -28,7 +27,7 @@ export class ServingState {
     return this.#changed.signal;
   }
 
-  /** A part of the server takes no writes for this reason; without one, it takes them again. */
+  /** Records that a component refuses writes for this reason. An undefined reason clears it. */
   setReadOnly(part: string, reason: string | undefined): void {
     const before = this.reason;
     if (reason === undefined) this.#reasons.delete(part);
@@ -49,7 +48,7 @@ export class ServingState {
   }
 }
 
-/** Every watcher of the server's health listens to this signal, and Node would warn of a leak beyond ten listeners. */
+/** Every health watcher listens to this signal, and Node warns of a leak above ten listeners. */
 function forMany(): AbortController {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);

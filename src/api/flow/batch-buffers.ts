@@ -1,22 +1,21 @@
-// Two alternating buffers for the bytes of one upload: one is filled while the store reads the other. They begin small and
-// double as bytes come, as long as the budget of the process grants it. When the sender stalls, the store has read all that
-// came, and both buffers are dropped, so that a stalled upload holds no memory here.
+// Double buffering for one upload: one buffer fills while the store reads the other. The buffers start small and double
+// in size while the process's memory budget allows. If the sender stalls, both are freed once the store has read them.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { giveBuffer, takeBuffer } from '../../base/node/large-buffers.js';
 
-/** Uploads of this thread whose batches have grown. */
+/** The number of uploads in this thread whose buffers have grown. */
 let grown = 0;
 
 export class BatchBuffers {
-  /** Bytes taken in, all batches together. */
+  /** Bytes added so far. */
   totalBytes = 0;
   readonly #size: number;
   readonly #budget: ByteBudget;
   readonly #clock: Clock;
-  /** The buffer being filled, allocated when its first bytes come. */
+  /** The buffer being filled; allocated on its first bytes. */
   #buffer: Buffer | undefined;
   /** Length of the buffer being filled, or of the next one. */
   #length: number;
@@ -27,7 +26,7 @@ export class BatchBuffers {
   #grantedBytes = 0;
   #cancelWatch: (() => void) | undefined;
 
-  /** For a blob of `size` bytes. */
+  /** `size` is the size of the blob. */
   constructor(size: number, { budget, clock }: { readonly budget: ByteBudget; readonly clock: Clock }) {
     this.#size = size;
     this.#budget = budget;
@@ -47,7 +46,7 @@ export class BatchBuffers {
     return this.#filled === this.#length && this.#filled > 0;
   }
 
-  /** Copies as many bytes as there is room for; returns the rest, or undefined when all fit. */
+  /** Copies as many bytes as fit. Returns the rest, or undefined if there is none. */
   add(bytes: Uint8Array): Uint8Array | undefined {
     const fit = bytes.length <= this.room ? bytes : bytes.subarray(0, this.room);
     if (fit.length > 0) {
@@ -59,7 +58,7 @@ export class BatchBuffers {
     return fit.length === bytes.length ? undefined : bytes.subarray(fit.length);
   }
 
-  /** The filled part of the buffer, lent until `release`; undefined when nothing was filled. */
+  /** Lends the filled bytes until `release`. Undefined if there are none. */
   take(): Uint8Array | undefined {
     if (this.#buffer === undefined) return undefined;
     this.#cancelWatch?.();
@@ -92,13 +91,12 @@ export class BatchBuffers {
     return spare;
   }
 
-  /** Others may use the memory that the store has read. */
   #dropSpare(): void {
     if (this.#spare !== undefined) giveBuffer(this.#spare);
     this.#spare = undefined;
   }
 
-  /** The store has read what it was lent, and waits for more. */
+  /** Called when the store has read the lent buffer and waits for more. */
   release(): void {
     if (this.#lent !== undefined) {
       this.#dropSpare();
@@ -124,7 +122,7 @@ export class BatchBuffers {
     this.#grantedBytes = 0;
   }
 
-  /** Gives back what the budget granted. What the store was lent stays with it. */
+  /** Returns the memory to the budget. A lent buffer stays with the store. */
   close(): void {
     this.#cancelWatch?.();
     this.#dropSpare();

@@ -1,20 +1,20 @@
-// A byte source for the store that is filled by events. Received bytes are copied into batches at once, without a promise,
-// since the store is faster with few large pieces than with the 16 or 64 KiB that a connection brings. When the batches are
-// full, the sender is held up until the store asks for more. Each batch is valid until the store asks for the next.
+// Turns data events into an async iterator of batches for the store, which is faster with a few large pieces than with
+// the 16 or 64 KiB of a socket read. Bytes are copied synchronously as they arrive. When the buffers are full, the
+// sender gets backpressure. A batch is valid until the store requests the next.
 
 import type { BatchBuffers } from './batch-buffers.js';
 
-/** Where the bytes come from. The feed calls `BatchedSource.advance` whenever something has changed. */
+/** The producer of the bytes. It calls `BatchedSource.advance` whenever its state changes. */
 export interface BatchFeed {
-  /** The store has taken what it was given, and asks for more. */
+  /** Called when the store requests the next batch. */
   asked(): void;
-  /** Copies received bytes into the batches, as far as there is room. Throws when they are wrong, or receiving failed. */
+  /** Copies received bytes into the buffers until they are full. Throws if the input is invalid or receiving failed. */
   fill(): void;
-  /** Nothing more will come into the batches. */
+  /** Whether all bytes have been copied. */
   readonly hasEnded: boolean;
-  /** Lets the sender go on if it was held up. */
+  /** Lifts the backpressure. */
   resume(): void;
-  /** The store has taken everything, or wants no more. May be called again. */
+  /** Called when the store has read everything or stops early. Must be idempotent. */
   leave(): void;
 }
 
@@ -32,7 +32,7 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
   readonly #feed: BatchFeed;
   readonly #batches: BatchBuffers;
   #hasLeft = false;
-  /** At the end of this turn of the event loop the store gets what has come by then. */
+  /** Whether a partial batch is scheduled for the end of this event loop iteration. */
   #answersSoon = false;
   #question: Question | undefined;
 
@@ -67,7 +67,7 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
     this.#feed.leave();
   }
 
-  /** Takes what has come, as far as there is room for it, and answers the store if it waits. */
+  /** Buffers the bytes that have arrived, and completes the store's pending read if there is one. */
   advance(): void {
     if (this.#hasLeft) return;
     try {
@@ -78,7 +78,7 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
     if (this.#question === undefined) return;
     if (this.failure !== undefined || this.#feed.hasEnded || this.#batches.isFull) this.#answer();
     else if (!this.#answersSoon && !this.#batches.isEmpty) {
-      // More may come in this turn of the event loop; what has come by its end does not wait any longer.
+      // More bytes may arrive in this event loop iteration. Deliver the batch at its end.
       this.#answersSoon = true;
       setImmediate(() => {
         this.#answersSoon = false;
@@ -97,7 +97,7 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
     this.#question = undefined;
     if (batch !== undefined) {
       question.resolve({ done: false, value: batch });
-      // The other buffer has room.
+      // The other buffer is free.
       if (!hasEnded) this.#feed.resume();
       return;
     }

@@ -1,13 +1,12 @@
-// Requests that end before they are whole.
+// Errors for requests that end prematurely.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 
-/** The error of a call whose request was cut off. */
 export function cutOff(cause?: unknown): ConnectError {
-  return new ConnectError('the request was cut off', Code.Canceled, undefined, undefined, cause);
+  return new ConnectError('the request was interrupted', Code.Canceled, undefined, undefined, cause);
 }
 
-/** The error of a call whose caller has sent or taken nothing for too long. */
+/** The client has sent or read nothing for too long. */
 export function callerStalled(): ConnectError {
-  return new ConnectError('the caller has stalled', Code.DeadlineExceeded);
+  return new ConnectError('the client has stalled', Code.DeadlineExceeded);
 }

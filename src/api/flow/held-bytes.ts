@@ -1,4 +1,4 @@
-// The bytes that one request makes the process hold, charged to the budget that all requests share.
+// The memory of one request, charged to the budget that all requests share.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { CairnError } from '../../base/errors.js';
@@ -12,21 +12,21 @@ export class HeldBytes {
     this.#budget = budget;
   }
 
-  /** Charges so many bytes, unless the request is over. `overloaded` when all requests together hold too much. */
+  /** Throws `overloaded` if the budget is exhausted. Does nothing after `release`. */
   take(bytes: number): void {
     if (this.#isReleased) return;
-    if (!this.#budget.take(bytes)) throw new CairnError('overloaded', 'too many bytes are on their way; try again');
+    if (!this.#budget.take(bytes)) throw new CairnError('overloaded', 'too many bytes in flight; try again');
     this.#bytes += bytes;
   }
 
-  /** Gives back so many bytes, at most what is charged. */
+  /** Refunds up to the amount that is charged. */
   give(bytes: number): void {
     const given = Math.min(bytes, this.#bytes);
     this.#budget.give(given);
     this.#bytes -= given;
   }
 
-  /** Ends the request: gives back everything, and charges nothing from then on. */
+  /** Refunds everything, and ends all charging. */
   release(): void {
     this.#isReleased = true;
     this.#budget.give(this.#bytes);

@@ -1,5 +1,5 @@
-// Counts the fields of a message before it is decoded. A decoder makes an object of every field, and two bytes are enough for a field, so
-// the length of a message says little about the memory and the time that decoding takes. Counting allocates nothing that lasts.
+// Counts the fields of a message before it is decoded. A decoder allocates an object per field and a field can be two
+// bytes long, so a message's length says little about the cost of decoding it. Counting retains no memory.
 
 import { type DescField, type DescMessage, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
@@ -8,7 +8,7 @@ import { limits } from '../../base/limits.js';
 /** How a field is encoded. */
 interface FieldShape {
   readonly wireType: WireType;
-  /** Its values may also come packed into one field of bytes. */
+  /** Whether the values may use packed encoding. */
   readonly isPackable?: boolean;
   readonly nested?: () => MessageShape;
 }
@@ -17,11 +17,11 @@ interface FieldShape {
 type MessageShape = ReadonlyMap<number, FieldShape>;
 
 /**
- * The fields of a message in protobuf's binary format, with nested and unknown fields, and each value of a packed list. Stops counting
- * at `countMax + 1`. Throws for a malformed message.
+ * Counts the fields of a binary protobuf message, including nested and unknown fields and each value of a packed list.
+ * Stops at `countMax + 1`. Throws if the message is malformed.
  *
- * The decoder reads a known field as its schema says, whatever its wire type, and lets a nested message run past its end. Both are
- * malformed here: otherwise the decoder could find fields where this function saw one string.
+ * The decoder ignores the wire type of a known field, and lets a nested message overrun its length. This function
+ * rejects both; otherwise the decoder could find fields where this function saw one string.
  */
 export function countBinaryFields(schema: DescMessage, bytes: Uint8Array, countMax: number): number {
   const reader = new BinaryReader(bytes);
@@ -43,9 +43,10 @@ export function countBinaryFields(schema: DescMessage, bytes: Uint8Array, countM
         while (reader.pos < listEnd && ++count <= countMax) reader.skip(field.wireType);
         refuseOverrun(listEnd);
       } else if (field !== undefined && field.wireType !== wireType) {
-        throw new Error(`field ${number} has the wire type ${wireType}, not ${field.wireType}`);
+        throw new Error(`field ${number} has wire type ${wireType}, expected ${field.wireType}`);
       } else if (field?.nested !== undefined) walk(field.nested(), endOfField(), depth + 1);
-      else if (field === undefined && shape.has(mapEntryMark)) throw new Error(`a map entry has no field ${number}`);
+      else if (field === undefined && shape.has(mapEntryMark))
+        throw new Error(`unknown field ${number} in a map entry`);
       else {
         const { length } = reader.skip(wireType, number);
         // The fields inside a group cost time as well.
@@ -60,7 +61,7 @@ export function countBinaryFields(schema: DescMessage, bytes: Uint8Array, countM
 
 const [quote, backslash, comma, openBrace, openBracket] = Array.from('"\\,{[', (text) => text.charCodeAt(0));
 
-/** About the number of values in a JSON text: its objects, arrays and commas. Stops counting at `countMax + 1`. */
+/** Estimates the number of values in JSON by counting objects, arrays and commas. Stops at `countMax + 1`. */
 export function countJsonFields(bytes: Uint8Array, countMax: number): number {
   let count = 0;
   let isInString = false;
@@ -73,7 +74,10 @@ export function countJsonFields(bytes: Uint8Array, countMax: number): number {
   return count;
 }
 
-/** No field has this number. A shape with it allows no unknown fields, since the decoder does not skip them in a map entry. */
+/**
+ * An invalid field number that marks the shape of a map entry. The decoder does not skip unknown fields there, so they
+ * are refused.
+ */
 const mapEntryMark = 0;
 const shapes = new WeakMap<DescMessage, MessageShape>();
 

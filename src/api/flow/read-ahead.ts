@@ -1,6 +1,6 @@
-// Reads an open blob piece by piece, one piece ahead: the next is read while the caller sends the one before it. When the
-// caller stalls, the piece that was read ahead is dropped, and pieces begin small again. All pieces but the last end where a
-// block of the blob ends, so that no block is read twice. No read begins after the signal aborts.
+// Read-ahead for an open blob: reads the next piece while the caller sends the current one. If the caller stalls, the
+// prefetched piece is dropped and the piece size is reset. Pieces end on block boundaries, except the last, so no block
+// is read twice. No read starts after the signal aborts.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHandle } from '../../base/blob-store.js';
@@ -10,21 +10,21 @@ import { BufferPair, blockStart } from '../../base/node/buffer-pair.js';
 import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
 
-/** Bytes to be sent as they are, or a range of the blob. */
+/** Literal bytes, or a range of the blob. */
 export type Part = Uint8Array | ByteRange;
 
 export interface ReadAheadDeps {
-  /** Grants the memory for pieces larger than the first. */
+  /** Pays for pieces larger than the first. */
   readonly budget: ByteBudget;
   readonly clock: Clock;
-  /** The caller is done with each piece when it asks for the next, so two buffers can be used in turn. */
+  /** Set if the caller has finished with a piece when it requests the next. Two buffers then alternate. */
   readonly recycles?: true;
 }
 
-/** Where in the parts the next piece begins. */
+/** The start of a piece within the list of parts. */
 interface Place {
   readonly index: number;
-  /** In a range: how many of its bytes lie before the piece. */
+  /** The offset within a range. */
   readonly offset: number;
 }
 
@@ -34,10 +34,10 @@ export class ReadAhead {
   readonly #signal: Pick<AbortSignal, 'aborted'>;
   readonly #deps: ReadAheadDeps;
   #place: Place = { index: 0, offset: 0 };
-  /** Where the piece that is read ahead begins. */
+  /** The start of the prefetched piece. */
   #aheadPlace: Place = this.#place;
   #ahead: Promise<Uint8Array> | undefined;
-  /** The piece that was read ahead was dropped, and has to be read again. */
+  /** Whether the prefetched piece was dropped and must be read again. */
   #dropped = false;
   readonly #size: PieceSize;
   readonly #buffers = new BufferPair();
@@ -53,7 +53,7 @@ export class ReadAhead {
     this.#ahead = this.#read();
   }
 
-  /** The next piece; undefined after the last, or when the signal has aborted. Starts reading the one after it. */
+  /** Returns the next piece and prefetches the one after it. Undefined at the end or after an abort. */
   async next(): Promise<Uint8Array | undefined> {
     this.#cancelWatch?.();
     if (this.#dropped) {
@@ -69,7 +69,7 @@ export class ReadAhead {
     return piece;
   }
 
-  /** Begins no further read, and resolves when none is under way. */
+  /** Stops prefetching, and resolves when no read is in flight. */
   async settle(): Promise<void> {
     this.#cancelWatch?.();
     this.#place = { index: this.#pieces.length, offset: 0 };
@@ -77,7 +77,7 @@ export class ReadAhead {
     await this.#ahead?.catch(() => {});
   }
 
-  /** To be called when the caller is done with all pieces, if those were recycled: others may use their memory. */
+  /** Returns recycled buffers to the pool. The caller must have finished with all pieces. */
   recycle(): void {
     this.#buffers.giveBack();
   }
@@ -86,13 +86,13 @@ export class ReadAhead {
     this.#cancelWatch = this.#deps.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
   }
 
-  /** Drops the piece that was read ahead, since the caller has not asked for it. The caller still holds the piece before it. */
+  /** Drops the prefetched piece after a stall. The caller still holds the previous piece. */
   #drop(): void {
     this.#dropped = true;
     this.#place = this.#aheadPlace;
     this.#buffers.forget();
     this.#size.shrink();
-    // The promise is forgotten only when the read has ended: until then the handle is in use.
+    // Keep the promise until the read ends, because the handle is in use until then.
     const reading = this.#ahead;
     const forget = () => {
       if (this.#ahead === reading) this.#ahead = undefined;
@@ -105,7 +105,7 @@ export class ReadAhead {
     const piece = this.#cut();
     if (piece === undefined) return undefined;
     const reading = piece instanceof Uint8Array ? Promise.resolve(piece) : this.#readRange(piece);
-    // Its failure is thrown where it is awaited; until then it must not count as unhandled.
+    // The error is thrown by `next`; until then it must not count as unhandled.
     reading.catch(() => {});
     return reading;
   }
@@ -115,7 +115,7 @@ export class ReadAhead {
     return this.#handle.read(range, recycles && this.#buffers.scratchFor(range, this.#handle.digest.size));
   }
 
-  /** The next piece of the parts. */
+  /** Advances the position, and returns the piece to read. */
   #cut(): Part | undefined {
     for (;;) {
       this.#aheadPlace = this.#place;
@@ -128,7 +128,7 @@ export class ReadAhead {
         return part;
       }
       const start = part.start + offset;
-      // A rest that is no longer than one piece is read at once, wherever its blocks end.
+      // A remainder that fits one piece is read whole, regardless of block boundaries.
       const isLast = part.end - start <= this.#size.bytes;
       const end = isLast ? part.end : blockStart(start + this.#size.bytes);
       this.#place = end < part.end ? { index, offset: end - part.start } : behind;

@@ -1,12 +1,14 @@
-// Keeps bytes in the runs in which they arrived until they are wanted. Each run costs some hundred bytes beside
-// its own, and the sender decides how long runs are. So all short runs but the first few are copied one behind
-// the other into blocks: the memory of the list then depends on the number of bytes, not on how they were cut.
+// A queue of byte runs as they arrived. Each run has a few hundred bytes of overhead, and the sender chooses their
+// lengths. Short runs after the first few are therefore coalesced into blocks, so that memory use depends only on the
+// number of bytes.
 
 import { limits } from '../../base/limits.js';
 
 export class RunList {
   readonly #runs: Uint8Array[] = [];
-  /** The block that short runs are copied to, the bytes of it in use, and where the last run begins in it, if it lies there. */
+  /**
+   * The block that short runs are copied into, its fill level, and the start of the last run if that is in the block.
+   */
   #block: Uint8Array | undefined;
   #filled = 0;
   #start: number | undefined;

@@ -1,4 +1,4 @@
-// A slice of an open blob as a sequence of pieces, made from what `ReadAhead` reads.
+// Streams a BLAKE3 slice (a range with its proof) of an open blob, piece by piece.
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
@@ -12,10 +12,10 @@ export interface SlicePiecesDeps extends ReadAheadDeps {
   readonly outboards: Pick<Outboards, 'open'>;
 }
 
-/** The blob's bytes, group by whole group. */
+/** The blob's bytes, in whole chunk groups. */
 type Blocks = Pick<ReadAhead, 'next' | 'settle'>;
 
-/** As much as `ReadAhead` holds from the start: a piece, and the one after it. */
+/** Equals the initial memory of `ReadAhead`: two pieces. */
 const readAtOnceBytesMax = 2 * limits.firstReadBytes;
 
 export class SlicePieces {
@@ -23,10 +23,10 @@ export class SlicePieces {
   readonly #parents: OpenParents;
   readonly #encoder: SliceEncoder;
   readonly #blocks: Blocks;
-  /** Whether the caller is done with each piece when it asks for the next. */
+  /** See `ReadAheadDeps`. */
   readonly #recycles: true | undefined;
   #memory: Uint8Array = new Uint8Array(0);
-  /** The latest piece. The file of the parents must stay open until it is made. */
+  /** The piece being encoded. The outboard must stay open until it is done. */
   #making: Promise<Uint8Array | undefined> = Promise.resolve(undefined);
 
   private constructor(
@@ -43,7 +43,7 @@ export class SlicePieces {
     this.#recycles = recycles;
   }
 
-  /** Owns the handle: closes it with `close`, or when this fails. */
+  /** Takes ownership of the handle, and closes it in `close` or on failure. */
   static async open(
     handle: BlobHandle,
     range: ByteRange,
@@ -78,8 +78,8 @@ export class SlicePieces {
   }
 
   /**
-   * Short pieces have memory of their own: whoever sends them may not wait until they are sent. For longer ones the memory is as
-   * long as they are, and so becomes short again for a caller that has stalled.
+   * Short pieces get fresh memory, because the writer may continue before they are sent. Longer ones reuse a buffer of
+   * about their length, so the buffer shrinks again after a stall.
    */
   #memoryFor(length: number): Uint8Array {
     if (!this.#recycles || length <= limits.firstReadBytes) return new Uint8Array(length);
@@ -96,7 +96,7 @@ export class SlicePieces {
   }
 }
 
-/** A few bytes in one piece; also of the empty blob, whose slice has a head. */
+/** Reads a short range as one piece. The empty blob also yields a piece, because its slice has a header. */
 function readAtOnce(handle: BlobHandle, range: ByteRange): Blocks {
   let isRead = false;
   return {
@@ -105,7 +105,7 @@ function readAtOnce(handle: BlobHandle, range: ByteRange): Blocks {
       isRead = true;
       return range.end === 0 ? new Uint8Array(0) : handle.read(range);
     },
-    // Whoever asks for a piece waits for it.
+    // Nothing is prefetched.
     settle: async () => {},
   };
 }

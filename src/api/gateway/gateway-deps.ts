@@ -1,4 +1,5 @@
-// What gateways work with. Each gateway speaks the protocol of some build tools, over blobs and references.
+// The interface and dependencies of gateways. A gateway implements a build tool's protocol on top of blobs and
+// references.
 
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
@@ -10,15 +11,15 @@ import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
 import type { LaneMethod } from '../rpc/fast-path/method.js';
 
-/** What every thread has. */
+/** The dependencies that are also available in workers. */
 export interface GatewayReading {
-  /** Under their own names. */
+  /** Blobs by BLAKE3 hash. */
   readonly blobs: NamedBlobs;
-  /** The same blobs under their SHA-256. */
+  /** The same blobs by SHA-256. */
   readonly sha256: NamedBlobs;
-  /** Has the references. */
+  /** Stores the references. */
   readonly keyRecords: KeyRecordStore;
-  /** Counts whether somebody found what was stored under a key of this namespace. */
+  /** Counts a cache hit or miss. */
   countLookup(namespace: string, isHit: boolean): void;
 }
 
@@ -26,7 +27,7 @@ export interface GatewayDeps extends GatewayReading {
   readonly references: References;
   readonly lfsObjects: LfsObjects;
   readonly random: Random;
-  /** Whether this server speaks TLS. */
+  /** Whether the server uses TLS. */
   readonly isEncrypted: boolean;
 }
 
@@ -41,6 +42,6 @@ export interface Gateway {
   fastPathMethods?(deps: GatewayReading, rpc: GatewayRpcDeps): LaneMethod[];
 }
 
-/** Every gateway there is, by the name that switches it on. */
+/** The values of `--gateway`. */
 export const gatewayNames = ['bazel', 'http', 'turbo', 'nx', 'lfs'] as const;
 export type GatewayName = (typeof gatewayNames)[number];

@@ -1,4 +1,4 @@
-// What HTTP gateways share: a value is a blob, and a reference leads to it from the key that a build tool has chosen.
+// Key-value storage for the HTTP gateways. A value is a blob, and a reference maps the build tool's cache key to it.
 
 import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -13,20 +13,20 @@ import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 
 interface ValueView {
   headersOf?(details: Reference['details']): ResponseHeaders;
-  /** Whether everything is here without which the value is of no use; otherwise it counts as gone. */
+  /** Whether the blobs that the value refers to exist. If not, the lookup is a miss. */
   isUsable?(value: Digest): Promise<boolean>;
 }
 
-/** `invalid_argument` for names that are empty or too long. */
+/** Throws `invalid_argument` for a name that is empty or too long. */
 function checkedName(name: ReferenceName): ReferenceName {
   const { length } = name.namespace + name.key;
   if (name.key === '' || length > limits.referenceNameCharactersMax) {
-    throw new CairnError('invalid_argument', `a key has 1 to ${limits.referenceNameCharactersMax} characters`);
+    throw new CairnError('invalid_argument', `the key must have 1 to ${limits.referenceNameCharactersMax} characters`);
   }
   return name;
 }
 
-/** Answers GET and HEAD. `not_found` when nobody has stored the key, or its value is gone. */
+/** Serves GET and HEAD. Throws `not_found` if the key is unknown or its value is gone. */
 export async function readValue(
   deps: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup'>,
   exchange: Exchange,
@@ -36,11 +36,11 @@ export async function readValue(
   return countedLookup(deps, exchange, name.namespace, async () => {
     const reference = await readReference(deps.keyRecords, checkedName(name));
     if (reference === undefined || !(await isUsable(reference.blob))) {
-      throw new CairnError('not_found', 'nothing is stored under this key');
+      throw new CairnError('not_found', 'key not found');
     }
     return serveBlob({ store: deps.blobs, random: deps.random }, exchange, reference.blob.hash, {
       contentType: 'application/octet-stream',
-      // The next one who asks may get another value.
+      // The key may be overwritten.
       headers: { 'cache-control': 'no-cache', ...headersOf(reference.details) },
       size: undefined,
     });
@@ -65,7 +65,7 @@ export async function countedLookup(
   }
 }
 
-/** Stores the request's body under the key, in the place of what was there. */
+/** Stores the request body under the key, replacing any previous value. */
 export async function writeValue(
   { references }: GatewayDeps,
   exchange: Exchange,
@@ -78,8 +78,8 @@ export async function writeValue(
 }
 
 /**
- * Answers a failed PUT. Gradle goes on using a cache for which a value was too large, and none that fails in another way; Turborepo
- * would wait, and send the value again.
+ * Reports a full store as 413. Gradle keeps using a cache after a 413, but disables it after any other error; Turborepo
+ * would wait and retry.
  */
 export function refuseWhenFull(exchange: Exchange, error: Error): never {
   if (errorCode(error) !== 'no_space') throw error;

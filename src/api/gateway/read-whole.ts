@@ -1,11 +1,11 @@
-// Reads small blobs as a whole.
+// Reads a small blob into memory.
 
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
-/** Undefined when there is no such blob, or it is damaged: from then on it counts as missing for everybody. */
+/** Undefined if the blob is missing or damaged. The store treats a damaged blob as missing from then on. */
 export async function readWhole(
   store: Pick<NamedBlobs, 'open' | 'readNow'>,
   { hash, size }: Digest,

@@ -1,6 +1,6 @@
-// The header that says in which forms a client takes an answer.
+// Parses the Accept-Encoding header.
 
-/** The codings that it names, each with its weight from 0 to 1. */
+/** Returns each coding with its weight, from 0 to 1. */
 export function codingWeights(header: string): ReadonlyMap<string, number> {
   return new Map(
     header.split(',').map((coding) => {

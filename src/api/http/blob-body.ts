@@ -1,4 +1,4 @@
-// The parts of an open blob as the body of an answer.
+// Builds a response body from ranges of an open blob.
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
@@ -10,7 +10,10 @@ export function partBytes(part: Part): number {
   return part instanceof Uint8Array ? part.length : part.end - part.start;
 }
 
-/** A single part of at most `firstReadBytes` is read at once. The handle is closed with the body. */
+/**
+ * Takes ownership of the handle. A single part of at most `firstReadBytes` is read immediately; anything else is
+ * streamed.
+ */
 export async function blobBody(
   exchange: Exchange,
   handle: BlobHandle,
@@ -24,7 +27,8 @@ export async function blobBody(
       await handle.close();
     }
   }
-  // The response takes short pieces, of which there are several among many parts, before it has sent them.
+  // A multipart body has short pieces, which the response acknowledges before sending them, so it cannot recycle
+  // buffers.
   const memory = parts.length === 1 ? ({ recycles: true, ...exchange.memory } as const) : exchange.memory;
   const pieces = new ReadAhead(handle, parts, exchange, memory);
   return {

@@ -1,5 +1,5 @@
-// Copies the body of a request into batches for the store as it comes, by events. When there is no room for a piece, the rest of
-// the piece waits and the request is paused. It fails like `readBody`, and the store may stop reading at any moment.
+// Copies a request body into batches for the store, driven by data events. The request is paused while a piece does not
+// fit. Fails like `readBody`. The store may stop reading at any time.
 
 import { finished, type Readable } from 'node:stream';
 import { assert, CairnError } from '../../base/errors.js';
@@ -8,12 +8,12 @@ import { BatchBuffers } from '../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../flow/batched-source.js';
 import type { Exchange } from './exchange.js';
 
-/** The body in large pieces, each valid until the next is asked for. Tells a client that waits for `100 Continue` to begin. */
+/** Each batch is valid until the next is requested. The first read sends `100 Continue` if the client expects it. */
 export function readBatches(exchange: Exchange, declared: number | undefined): BatchedSource {
   return new BodyBatches(exchange, declared).source;
 }
 
-/** How often the sender is looked at in the time after which it counts as stalled. */
+/** The number of progress checks per stall timeout. */
 const looksAtSender = 10;
 
 class BodyBatches implements BatchFeed {
@@ -21,12 +21,12 @@ class BodyBatches implements BatchFeed {
   hasEnded = false;
   readonly #exchange: Exchange;
   readonly #batches: BatchBuffers;
-  /** The rest of the last piece, for which there was no room. */
+  /** The remainder of the last piece, which did not fit. */
   #rest: Uint8Array | undefined;
   #isComplete = false;
   #failure: CairnError | undefined;
   #receivedBytes = 0;
-  /** Bytes received at the last look at the sender, and how many looks in a row have found nothing new. */
+  /** The byte count at the last progress check, and the number of consecutive checks without progress. */
   #seenBytes = 0;
   #idleLooks = 0;
   #cancelWatch: (() => void) | undefined;
@@ -58,7 +58,7 @@ class BodyBatches implements BatchFeed {
   }
 
   #take(piece: Uint8Array): void {
-    assert(this.#rest === undefined, 'a paused request brings nothing');
+    assert(this.#rest === undefined, 'a paused request emits no data');
     this.#rest = piece;
     this.#receivedBytes += piece.length;
     this.#exchange.bytesIn += piece.length;
@@ -73,7 +73,10 @@ class BodyBatches implements BatchFeed {
     this.source.advance();
   }
 
-  /** Fails when the sender is not held up, and yet sends nothing for too long. A timer for each piece would cost too much. */
+  /**
+   * Fails the upload if the client sends nothing for too long without backpressure. Polling is cheaper than a timer per
+   * piece.
+   */
   #watch(): void {
     this.#cancelWatch = this.#exchange.clock.after(limits.stalledBodyMillisecondsMax / looksAtSender, () => {
       const isIdle = this.#receivedBytes === this.#seenBytes && this.#rest === undefined;
@@ -90,7 +93,8 @@ class BodyBatches implements BatchFeed {
       if (this.#receivedBytes > limits.blobBytesMax) {
         throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
       }
-      if (this.#batches.room === 0) throw new CairnError('invalid_argument', 'the body is longer than was declared');
+      if (this.#batches.room === 0)
+        throw new CairnError('invalid_argument', 'the body is longer than its Content-Length');
       this.#rest = this.#batches.add(this.#rest);
     }
     this.hasEnded = this.#isComplete && this.#rest === undefined;
@@ -105,11 +109,11 @@ class BodyBatches implements BatchFeed {
     this.#cancelWatch?.();
     this.#batches.close();
     this.#stopListening?.();
-    // After the answer, the rest of the request is read and thrown away, so it must not be paused then.
+    // After the response the rest of the request is discarded, so it must not be paused then.
     if (!this.#isComplete && !this.#exchange.response.writableEnded) this.#exchange.request.pause();
   }
 }
 
 function brokenOff(cause: unknown): CairnError {
-  return new CairnError('canceled', 'the upload broke off', { cause });
+  return new CairnError('canceled', 'the upload was interrupted', { cause });
 }

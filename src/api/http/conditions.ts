@@ -1,9 +1,9 @@
-// Conditional requests (RFC 9110 section 13). A blob's entity tag is its digest in quotes, a strong one: the bytes
-// behind it never change, and they are never sent encoded.
+// Conditional requests (RFC 9110 section 13). A blob's entity tag is its quoted digest. The tag is strong, because the
+// bytes never change and are never sent encoded.
 //
-// Content that can change has a date as well. HTTP's dates have whole seconds, and several versions may be stored in one second.
-// So the date of a version is the end of its second, and is told only when that second is over and no version can follow in it.
-// Until then an earlier date is told, under which nothing counts as unmodified.
+// Mutable content also has a date. HTTP dates have a resolution of one second, in which several versions may be stored.
+// A version's date is therefore the end of its second, and is sent only once that second has passed. Until then the
+// server sends an earlier date, which never validates as unmodified.
 
 import isFresh from 'fresh';
 import { dateAt, parseTime } from '../../base/clock.js';
@@ -18,8 +18,8 @@ export function blobTag(hash: BlobHash): string {
 export type Condition = 'met' | 'not_modified' | 'failed';
 
 /**
- * Checks the conditions of a request against something that has this tag, or does not exist (undefined). `modifiedAt` is in
- * milliseconds of Unix time; without it, conditions with dates are ignored.
+ * Evaluates the preconditions against a resource; `tag` is undefined if it does not exist. `modifiedAt` is in Unix
+ * milliseconds. Without it, date conditions are ignored.
  */
 export function checkConditions(exchange: Exchange, tag: string | undefined, modifiedAt?: number): Condition {
   const isUnmodified = (since: string) => modifiedAt === undefined || endOf(modifiedAt) <= parseTime(since);
@@ -31,7 +31,7 @@ export function checkConditions(exchange: Exchange, tag: string | undefined, mod
   if (tag === undefined) return 'met';
   const noneMatch = exchange.header('if-none-match');
   if (noneMatch !== undefined) {
-    // `cache-control` is left out: even a reload may be answered with "not modified", since the tag stands for the very bytes.
+    // Ignore `cache-control`: even a reload may get 304, because the tag identifies the exact bytes.
     if (!isFresh({ 'if-none-match': noneMatch }, { etag: tag })) return 'met';
     return reads(exchange) ? 'not_modified' : 'failed';
   }
@@ -46,40 +46,43 @@ export function lastModified(modifiedAt: number, now: number): string {
   return dateAt(end < now ? end : end - 1000).toUTCString();
 }
 
-/** The end of the second in which a time lies. */
+/** Rounds up to a whole second. */
 function endOf(time: number): number {
   return Math.ceil(time / 1000) * 1000;
 }
 
 /**
- * `failed_precondition` unless the conditions hold for what is about to be changed. Must be called in the same step as the
- * change, or another change may come between.
+ * Throws `failed_precondition` unless the preconditions hold. Must be called atomically with the change that they
+ * guard.
  */
 export function requireConditions(exchange: Exchange, tag: string | undefined, modifiedAt?: number): void {
   if (checkConditions(exchange, tag, modifiedAt) === 'met') return;
   throw new CairnError(
     'failed_precondition',
-    tag === undefined ? 'there is nothing of that name' : `the tag is ${tag}`,
+    tag === undefined ? 'the resource does not exist' : `precondition failed: the current ETag is ${tag}`,
   );
 }
 
-/** `failed_precondition` for a change with a condition that its route cannot check. Reads may ignore conditions. */
+/**
+ * Throws `failed_precondition` for a conditional write, on routes that cannot evaluate conditions. Reads may ignore
+ * them.
+ */
 export function refuseConditions(exchange: Exchange): void {
   const name = conditionOf(exchange);
   if (name === undefined) return;
-  throw new CairnError('failed_precondition', `nothing was done: ${name} cannot be checked for this request`);
+  throw new CairnError('failed_precondition', `${name} is not supported for this request; nothing was changed`);
 }
 
 /** The headers that make a change conditional. */
 export const changeConditions = ['if-match', 'if-none-match', 'if-unmodified-since'] as const;
 
-/** The name of a header that makes a change conditional. */
+/** Returns the name of a header that makes this write conditional, if there is one. */
 export function conditionOf(exchange: Exchange): string | undefined {
   if (reads(exchange)) return undefined;
   return changeConditions.find((name) => exchange.header(name) !== undefined);
 }
 
-/** Whether a Range header counts. If-Range compares strongly, so a date, which is a weak validator, never allows a range. */
+/** Whether the Range header applies. If-Range uses strong comparison, so a date, a weak validator, never matches. */
 export function allowsRange(exchange: Exchange, tag: string): boolean {
   const condition = exchange.header('if-range');
   return condition === undefined || condition.trim() === tag;

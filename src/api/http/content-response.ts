@@ -1,5 +1,5 @@
-// An answer with content that has a size and an entity tag, whole or in the parts that a client asks for (RFC 9110 sections
-// 13 and 14). It only says which parts; the caller reads the bytes.
+// Plans a conditional or range response (RFC 9110 sections 13 and 14) for content with a size and an entity tag. The
+// caller reads the bytes.
 
 import { CairnError } from '../../base/errors.js';
 import { type Random, uniqueName } from '../../base/random.js';
@@ -15,16 +15,15 @@ export interface Content {
   readonly size: number;
   readonly tag: string;
   readonly contentType: string;
-  /** Sent with every answer about this content. */
+  /** Sent with every response for this content. */
   readonly headers: ResponseHeaders;
 }
 
-/** An answer whose body is made of parts of the content. */
 export interface ContentAnswer extends Pick<HttpResponse, 'status' | 'headers'> {
   readonly parts: readonly Part[];
 }
 
-/** "Not modified", or undefined when the content is to be sent. `failed_precondition` when the conditions of the client fail. */
+/** Returns 304, or undefined if the content must be sent. Throws `failed_precondition` if a precondition fails. */
 export function respondToCondition(
   exchange: Exchange,
   tag: string,
@@ -32,11 +31,12 @@ export function respondToCondition(
   modifiedAt?: number,
 ): HttpResponse | undefined {
   const condition = checkConditions(exchange, tag, modifiedAt);
-  if (condition === 'failed') throw new CairnError('failed_precondition', `the tag is ${tag}`);
+  if (condition === 'failed')
+    throw new CairnError('failed_precondition', `precondition failed: the current ETag is ${tag}`);
   return condition === 'not_modified' ? { status: 304, headers } : undefined;
 }
 
-/** Answers GET: whole, or 206 with what Range asks for, or 416. HEAD never looks at Range, which is defined for GET alone. */
+/** Returns 200 or 206, or throws a 416. HEAD ignores Range, which is defined only for GET. */
 export function contentResponse(exchange: Exchange, random: Random, content: Content): ContentAnswer {
   const { size, tag, contentType, headers } = content;
   const isHead = exchange.method === 'HEAD';
@@ -62,7 +62,7 @@ export function contentResponse(exchange: Exchange, random: Random, content: Con
   return { status: 206, headers: { ...headers, 'content-type': type, 'content-length': length }, parts };
 }
 
-/** Undefined when the whole content is to be sent. */
+/** Undefined for the whole content. */
 function requestedRanges(exchange: Exchange, tag: string, size: number): ByteRange[] | undefined {
   const header = exchange.header('range');
   if (header === undefined || !allowsRange(exchange, tag)) return undefined;
@@ -73,7 +73,7 @@ function requestedRanges(exchange: Exchange, tag: string, size: number): ByteRan
   }
 }
 
-/** The body of RFC 9110 section 14.6: every range behind a header of its own. */
+/** A multipart/byteranges body (RFC 9110 section 14.6). */
 function multipart(ranges: readonly ByteRange[], size: number, contentType: string, boundary: string): Part[] {
   const parts = ranges.flatMap((range, i): Part[] => {
     const lines = [

@@ -1,5 +1,5 @@
-// One request over REST and its one answer, alike on HTTP/1.1 and HTTP/2. It owns the response until that is closed,
-// counts the bytes of both bodies, and aborts its signal when the client goes away before it has the whole answer.
+// One HTTP request and its response, over HTTP/1.1 or HTTP/2. The exchange owns the response until it closes, counts
+// the bytes of both bodies, and aborts its signal if the client disconnects early.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
@@ -16,28 +16,28 @@ import { jsonResponse, Refusal, type ResponseHeaders } from './response.js';
 
 export interface ExchangeDeps {
   readonly clock: Clock;
-  /** Memory that bodies may take beyond what each has from the start. */
+  /** Memory that streamed bodies may use beyond their initial buffers. */
   readonly budget: ByteBudget;
-  /** Memory for bodies that have to be whole, shared with the messages of RPCs. */
+  /** Memory for buffered bodies, shared with RPC messages. */
   readonly messageBudget: ByteBudget;
 }
 
 export class Exchange {
   method: string;
-  /** The path as it was sent, without the query. */
+  /** The raw path, without the query. */
   path = '';
-  /** Bytes of the request's and the answer's body so far. */
+  /** Body bytes received and sent so far. */
   bytesIn = 0;
   bytesOut = 0;
-  /** Name of the account that makes the request, once it is known. */
+  /** The caller's account, once it is authenticated. */
   account = '';
-  /** How long a read of the body waits for the client. */
+  /** The idle timeout for reading the body. */
   silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
   /** The outcome, for the log: the code of the first failure. */
   code: ErrorCode | 'ok' = 'ok';
-  /** The cause, when it was this server's fault. */
+  /** The cause, if the server was at fault. */
   fault: unknown;
-  /** What an error looks like in the answer, below the file API. */
+  /** Builds the JSON body of an error, except in the file API. */
   describeError: (code: ErrorCode, message: string) => unknown = (code, message) => ({ code, message });
   #search = '';
   #query: URLSearchParams | undefined;
@@ -68,12 +68,12 @@ export class Exchange {
         resolve();
       });
     });
-    // Writing fails after the client has left, which `close` tells already.
+    // Writes fail after the client disconnects; `close` already reports that.
     response.on('error', () => {});
     response.once('finish', () => lingerOver(request, response.statusCode, memory.clock));
   }
 
-  /** Records the caller that the gate has admitted. The exchange is broken off if the caller loses the right. */
+  /** Records the admitted caller, and aborts the exchange if it loses the permission. */
   admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
     if (this.#isClosed) return;
@@ -83,7 +83,7 @@ export class Exchange {
     });
   }
 
-  /** From now on this is a GET of what its body has named. */
+  /** Turns this exchange into a GET of the URL. */
   becomeGet(url: string): void {
     this.method = 'GET';
     this.#query = undefined;
@@ -95,7 +95,7 @@ export class Exchange {
     return this.#query;
   }
 
-  /** Aborts when the client is gone before it had its whole answer. */
+  /** Aborts if the client disconnects before the response is complete. */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
@@ -109,23 +109,23 @@ export class Exchange {
     return this.#clientLeft;
   }
 
-  /** Resolves when nothing more can be sent, whether the answer is complete or not. */
+  /** Resolves when the response is closed, complete or not. */
   get whenClosed(): Promise<void> {
     return this.#whenClosed;
   }
 
-  /** A request header that may appear once; joined when it came several times. */
+  /** Repeated headers are joined with commas. */
   header(name: string): string | undefined {
     const value = this.request.headers[name];
     return Array.isArray(value) ? value.join(', ') : value;
   }
 
-  /** Whether the client knows chunked answers. HTTP/1.0 has none, also where it is spoken only with a proxy in front. */
+  /** Whether the client supports chunked responses. HTTP/1.0 does not, even if only the hop to a proxy uses it. */
   get knowsChunks(): boolean {
     return this.request.httpVersion !== '1.0' && !/(^|,)\s*1\.0\s/.test(this.header('via') ?? '');
   }
 
-  /** A `Location` for a path of ours, relative to this request's: a proxy may have put a prefix in front of both. */
+  /** Returns a `Location` relative to the request's path, because a proxy may have added a prefix. */
   locationOf(path: string): string {
     const directory = this.path.slice(0, this.path.lastIndexOf('/') + 1);
     return path.startsWith(directory) ? path.slice(directory.length) : path;
@@ -139,7 +139,7 @@ export class Exchange {
     return /\b100-continue\b/i.test(this.header('expect') ?? '');
   }
 
-  /** Sends the whole answer at once, and breaks it off when the client takes too long to receive it. */
+  /** Sends a complete response, and aborts it if the client takes too long to read it. */
   answer(status: number, headers: ResponseHeaders, body: Uint8Array): void {
     if (this.aborted) return;
     const withLength = status === 204 || status === 304 ? headers : { 'content-length': body.length, ...headers };
@@ -157,8 +157,8 @@ export class Exchange {
   }
 
   /**
-   * Answers with an error, or breaks the answer off when it has begun: a short body must not look like a whole one. The
-   * status is that of the error's code, unless a `Refusal` names another.
+   * Sends an error response, with the status of the error's code unless a `Refusal` overrides it. If the response has
+   * already begun, aborts it, so that a truncated body does not look complete.
    */
   answerError(reason: unknown): void {
     const { cause: error, headers, status } = reason instanceof Refusal ? reason : { cause: reason };
@@ -186,7 +186,7 @@ export class Exchange {
     this.answer(answer.status, answer.headers, answer.body);
   }
 
-  /** Ends the connection (HTTP/1.1) or the stream (HTTP/2) with the answer incomplete. */
+  /** Destroys the HTTP/1.1 connection or resets the HTTP/2 stream. */
   breakOff(): void {
     this.response.destroy();
   }
@@ -203,8 +203,8 @@ export class Exchange {
 }
 
 function clientLeft(): CairnError {
-  return new CairnError('canceled', 'the client went away');
+  return new CairnError('canceled', 'the client disconnected');
 }
 
-/** Below this path errors have the form of the LumeoFS API, whichever part of the server refuses. */
+/** Below this path all errors have the LumeoFS format, whichever layer produces them. */
 const numberedErrorsPath = '/api/';

@@ -1,5 +1,5 @@
-// Plain HTTP as one request listener, over the routes of blobs and trees, and others that it is given. Every call ends in
-// one record for the observer, also when the client went away or the handler failed.
+// The general HTTP handler: routes, authorizes and serves a request. Every request produces exactly one call record,
+// even if the client disconnects or the route fails.
 
 import type { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -23,12 +23,12 @@ import { saveRoute } from './save-route.js';
 import { sendAnswer } from './send-response.js';
 
 export interface HttpDeps extends ExchangeDeps, RoutesDeps {
-  /** Asked about every request before its body is read. */
+  /** Consulted before any request body is read. */
   readonly authorizer: Authorizer;
-  /** Counts the requests of callers without valid credentials. */
+  /** Limits the requests of callers without valid credentials. */
   readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
-  /** Routes of the file API and of the pages that people read, where they are served. */
+  /** Additional routes: the file API, the web UI and gateways. */
   readonly apiRoutes?: readonly Route[] | undefined;
   nextCallId(): string;
   readonly onCall: CallObserver;
@@ -36,11 +36,11 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps {
 
 export interface HttpHandler {
   readonly handler: RequestListener;
-  /** Gets a GET of a blob before it becomes a request. */
+  /** The fast path for blob GETs. */
   readonly gets: GetListener;
-  /** Answers any request with an error, in the form of this face. */
+  /** Sends an error response without routing the request. */
   refuse(request: NodeRequest, response: NodeResponse, error: CairnError): void;
-  /** Resolves when no handler is at work. */
+  /** Resolves when the requests now in flight have ended. */
   settled(): Promise<void>;
 }
 
@@ -122,7 +122,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
   };
 }
 
-/** Resolves when the call was answered, and nothing more can be sent. Never rejects. */
+/** Runs the handler, and resolves when the response is closed. Never rejects. */
 async function ended(deps: HttpDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
   const { request, response } = exchange;
   try {

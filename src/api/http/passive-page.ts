@@ -1,11 +1,12 @@
-// Headers for what somebody has stored and a browser may show, from the same origin as the API: people can look at it, and it cannot act.
+// Headers that let a browser display stored content on the API's origin, but keep that content from running scripts or
+// submitting forms.
 
 import type { ResponseHeaders } from './response.js';
 
 /**
- * The protection is `sandbox` without `allow-scripts` and `allow-forms`; the rest repeats it, and keeps pages from telling
- * other sites that they were read. `allow-same-origin` lets a page load its own images and styles from a loopback server,
- * whose guard refuses pages without an origin.
+ * The protection is `sandbox` without `allow-scripts` and `allow-forms`. The other directives are defense in depth, and
+ * block requests to other sites. `allow-same-origin` lets a page load its images and styles from a loopback server,
+ * whose origin check refuses opaque origins.
  */
 const policy = [
   'sandbox allow-same-origin allow-downloads',

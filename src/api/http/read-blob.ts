@@ -1,4 +1,4 @@
-// GET and HEAD of one blob, by its own name or another: whole, conditional, or in parts.
+// GET and HEAD of a blob in the general handler, including conditional and range requests.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -14,22 +14,22 @@ import type { HttpResponse, ResponseHeaders } from './response.js';
 
 export interface ReadBlobDeps {
   readonly store: BlobStore;
-  /** Makes the boundaries between the parts of an answer. */
+  /** For multipart boundaries. */
   readonly random: Random;
 }
 
-/** How a blob is shown. */
+/** How a route presents a blob. */
 export interface BlobView {
   readonly contentType: string;
-  /** Sent with every answer about the blob, beside the headers that all blobs have. */
+  /** Added to the headers that all blob responses have. */
   readonly headers: ResponseHeaders;
-  /** The size that the blob must have, where it is known: one of another size is `not_found`. */
+  /** The expected size, if known. A blob of another size is `not_found`. */
   readonly size: number | undefined;
 }
 
-/** For `cache-control`: content never changes under the name of its digest. */
+/** `cache-control` for content that is addressed by its digest. */
 export const everlasting = 'max-age=31536000, immutable';
-/** With another `Accept` the answer is a slice, and pages of other origins may be refused. */
+/** `Accept` can select a slice, and the origin check can refuse the request. */
 export const blobVary = 'accept, origin';
 
 const plainView: BlobView = {
@@ -58,7 +58,7 @@ export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): 
   return { status, headers, body: Buffer.from(scratch.subarray(0, size)) };
 }
 
-/** Answers GET and HEAD with a blob: whole, in parts, or "not modified". `not_found` when it is not here. */
+/** Serves GET and HEAD of a blob with 200, 206 or 304. Throws `not_found` if it is missing. */
 export async function serveBlob(
   { store, random }: { readonly store: Pick<BlobStore, 'stat' | 'open'>; readonly random: Random },
   exchange: Exchange,
@@ -101,7 +101,7 @@ export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: st
   return {
     etag: tag,
     'cache-control': immutableCaching(account),
-    // A browser must not take the bytes for a script, whatever they look like.
+    // Browsers must never sniff the bytes as a script.
     'x-content-type-options': 'nosniff',
   };
 }

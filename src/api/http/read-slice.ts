@@ -1,4 +1,4 @@
-// GET of a blob as a slice: a range of it, or all of it, with the proof that the bytes are the blob's.
+// GET of a blob as a BLAKE3 slice: a range together with the proof that it belongs to the blob.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { formatHash, parseHash } from '../../base/digest.js';
@@ -19,7 +19,7 @@ export interface ReadSliceDeps {
 
 export const sliceType = 'application/vnd.cairn.slice';
 
-/** `Range` names the bytes that the slice proves; what it says about them is in the slice, so the status is 200. */
+/** `Range` selects the bytes to prove. The status is always 200, because the body is the whole slice. */
 export async function readSlice(
   { store, outboards }: ReadSliceDeps,
   exchange: Exchange,
@@ -41,7 +41,7 @@ export async function readSlice(
   const headers = {
     'content-type': sliceType,
     'content-length': sliceBytes(size, range),
-    // Not every cache looks at `vary`, and the blob itself has the same URL.
+    // Some caches ignore `vary`, and the plain blob has the same URL.
     'cache-control': 'no-store',
     vary: blobVary,
     'x-content-type-options': 'nosniff',
@@ -49,12 +49,12 @@ export async function readSlice(
   return { status: 200, headers, body };
 }
 
-/** One range at most. If it lies behind the end, the slice proves the blob's size. */
+/** Allows one range. For a range beyond the end, the slice proves the blob's size. */
 function requestedRange(exchange: Exchange, size: number): ByteRange {
   const header = exchange.header('range');
   const whole = { start: 0, end: size };
   if (header === undefined) return whole;
-  if (header.includes(',')) throw new CairnError('out_of_range', 'a slice proves one range');
+  if (header.includes(',')) throw new CairnError('out_of_range', 'a slice request must have a single range');
   try {
     return parseByteRanges(header, size)?.[0] ?? whole;
   } catch (error) {

@@ -1,6 +1,5 @@
-// The bytes of a request's body, and the ways it may not be what it should: cut off, stalled, too long, not the blob it
-// was announced as. Reading ends with an error in each of these cases and never with a silent end, since a store takes
-// the end of its source for the end of the blob.
+// Reads request bodies. A body that is truncated, stalled, too long or has the wrong hash always ends with an error,
+// never silently, because the store takes the end of its source for the end of the blob.
 
 import type { BlobHash } from '../../base/digest.js';
 import { formatHash, hashesEqual } from '../../base/digest.js';
@@ -9,7 +8,7 @@ import { limits } from '../../base/limits.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { Exchange } from './exchange.js';
 
-/** What `content-length` says; undefined when the client does not know yet. `too_large` beyond the largest blob. */
+/** Returns `content-length`, if present. Throws `too_large` above the maximum blob size. */
 export function declaredBytes(exchange: Exchange): number | undefined {
   const text = exchange.header('content-length');
   if (text === undefined) return undefined;
@@ -20,7 +19,7 @@ export function declaredBytes(exchange: Exchange): number | undefined {
   return bytes;
 }
 
-/** The body, as it comes, with no longer silence than this. Tells a client that waits for `100 Continue` to begin. */
+/** Yields the body as it arrives, with an idle timeout. Sends `100 Continue` if the client expects it. */
 export async function* readBody(
   exchange: Exchange,
   silentMillisecondsMax: number = exchange.silentMillisecondsMax,
@@ -29,7 +28,7 @@ export async function* readBody(
   if (exchange.expectsContinue) response.writeContinue();
   let received = 0;
   for (;;) {
-    // The request's own iterator costs more than a small body does.
+    // The stream's own async iterator costs more than a small body.
     const piece: Uint8Array | null = request.destroyed ? null : request.read();
     if (piece !== null) {
       received += piece.length;
@@ -39,13 +38,13 @@ export async function* readBody(
       }
       yield piece;
     } else if (request.readableEnded) return;
-    else if (request.destroyed) throw new CairnError('canceled', 'the upload broke off');
+    else if (request.destroyed) throw new CairnError('canceled', 'the upload was interrupted');
     else if (request.complete) return;
     else await change(exchange, silentMillisecondsMax);
   }
 }
 
-/** Resolves when there is something to read, or nothing will come any more. `timeout` after too long a silence. */
+/** Resolves when the request is readable or closed. Rejects with `timeout` after the idle timeout. */
 function change({ request, clock }: Exchange, silentMillisecondsMax: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => () => {
@@ -62,7 +61,7 @@ function change({ request, clock }: Exchange, silentMillisecondsMax: number): Pr
   });
 }
 
-/** Passes through a body that must be this blob. Fails with `digest_mismatch`, and never just ends, when it is not. */
+/** Passes a body through, and throws `digest_mismatch` instead of ending if it is not this blob. */
 export async function* verifiedBody(
   body: AsyncIterable<Uint8Array>,
   hash: BlobHash,
@@ -75,7 +74,7 @@ export async function* verifiedBody(
     for await (const piece of body) {
       received += piece.length;
       if (received > size) {
-        throw new CairnError('digest_mismatch', `the blob has ${size} bytes, and more were sent`);
+        throw new CairnError('digest_mismatch', `the body is longer than the blob's ${size} bytes`);
       }
       hasher.update(piece);
       yield piece;
@@ -86,11 +85,14 @@ export async function* verifiedBody(
   }
   const actual = hasher.digest();
   if (!hashesEqual(actual.hash, hash)) {
-    throw new CairnError('digest_mismatch', `the bytes are ${formatHash(actual.hash)}, not ${formatHash(hash)}`);
+    throw new CairnError(
+      'digest_mismatch',
+      `the body hashes to ${formatHash(actual.hash)}, expected ${formatHash(hash)}`,
+    );
   }
 }
 
-/** Reads a body to its end, for the sake of the checks that reading makes. */
+/** Reads and discards a body, so that its checks run. */
 export async function consume(body: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _piece of body);
 }

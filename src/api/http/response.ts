@@ -1,20 +1,20 @@
-// What a route answers a request with. The route returns the answer, and its caller sends it.
+// The response that a route returns. The HTTP handler sends it.
 
 export type ResponseHeaders = Readonly<Record<string, string | number | string[]>>;
 
-/** A body that is read while the client takes it. */
+/** A streamed body. */
 export interface BodyPieces {
   /** Undefined after the last piece. */
   next(): Promise<Uint8Array | undefined>;
-  /** Called once, whether all pieces were read or not. */
+  /** Called exactly once, even if not all pieces were read. */
   close(): Promise<void>;
 }
 
 export interface HttpResponse {
   readonly status: number;
-  /** For a body in memory, `content-length` is added where it is missing. */
+  /** `content-length` is added for an in-memory body if it is missing. */
   readonly headers: ResponseHeaders;
-  /** Not sent in answer to HEAD. */
+  /** Not sent for HEAD. */
   readonly body?: Uint8Array | BodyPieces | undefined;
 }
 
@@ -27,7 +27,7 @@ export function jsonResponse(
   return { status, headers: { 'content-type': 'application/json', ...headers }, body };
 }
 
-/** Thrown by a route to answer an error with headers, or a status, that do not follow from the error's code. */
+/** Thrown by a route to give an error response extra headers or a different status. */
 export class Refusal extends Error {
   constructor(
     override readonly cause: Error,

@@ -1,6 +1,6 @@
-// Finds the handler that answers a request. In a route's path `{name}` matches one segment, or the part of it beside other
-// text, and `{name...}` matches all the rest; the handler gets what they have matched, as it was sent. The first route that
-// matches counts. HEAD requests go to the handler of GET, and OPTIONS is answered from the table unless it has a handler.
+// The HTTP router. In a route's path, `{name}` matches within one segment and `{name...}` matches across segments; the
+// handler receives the matches undecoded. The first matching route wins. HEAD uses the GET handler, and OPTIONS lists
+// the route's methods unless it has its own handler.
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Permission } from '../auth/principal.js';
@@ -11,7 +11,7 @@ import { type HttpResponse, Refusal } from './response.js';
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
 
 export interface RouteMethod {
-  /** What its callers must be allowed to do. */
+  /** The required permission. */
   readonly need: Permission;
   readonly handle: RouteHandler;
   /** The handler checks the conditions of a request. For all other handlers, a change with conditions is refused. */
@@ -19,19 +19,19 @@ export interface RouteMethod {
 }
 
 export interface Route {
-  /** Such as `/blobs/{hash}`. Letters, digits, slashes and dots beside the names. */
+  /** For example `/blobs/{hash}`. Besides placeholders, only letters, digits, slashes and dots are allowed. */
   readonly path: string;
-  /** Only requests that accept this type by name find the route. For all others it does not exist. */
+  /** If set, the route matches only requests whose Accept header names this type explicitly. */
   readonly accept?: string | undefined;
   readonly methods: Readonly<Record<string, RouteMethod>>;
-  /** Errors in the form that the clients of this route read. */
+  /** Formats errors for this route's clients. */
   readonly describeError?: DescribeError | undefined;
 }
 
-/** The JSON that stands for an error in an answer. */
+/** Builds the JSON body of an error response. */
 export type DescribeError = (code: ErrorCode, message: string) => unknown;
 
-/** The handler of a request. `name` is the same for all requests of a kind, for logs and metrics. */
+/** The result of routing. `name` identifies the method and route in logs and metrics. */
 export interface Found {
   readonly name: string;
   readonly need: Permission;
@@ -46,12 +46,12 @@ export class Router {
     this.#routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
   }
 
-  /** `accept` is the header of that name. */
+  /** `accept` is the Accept header. */
   find(method: string, path: string, accept = ''): Found {
     const match = this.#match(path, accept);
     if (match === undefined) {
       return other(() => {
-        throw new CairnError('not_found', 'there is nothing here');
+        throw new CairnError('not_found', 'not found');
       });
     }
     const { route, parts } = match;
@@ -71,7 +71,7 @@ export class Router {
     const allow = allowedMethods(route).join(', ');
     if (method === 'OPTIONS') return other(() => ({ status: 204, headers: { allow } }));
     return other(() => {
-      throw new Refusal(new CairnError('unimplemented', `${route.path} takes ${allow}`), { allow }, 405);
+      throw new Refusal(new CairnError('unimplemented', `${route.path} supports only ${allow}`), { allow }, 405);
     });
   }
 
@@ -85,7 +85,7 @@ export class Router {
   }
 }
 
-/** Whether a header names the type itself, and does not refuse it. */
+/** Whether the Accept header names the type explicitly, with a non-zero weight. */
 function accepts(header: string, type: string): boolean {
   if (header.length < type.length) return false;
   return header.split(',').some((range) => {
@@ -94,7 +94,7 @@ function accepts(header: string, type: string): boolean {
   });
 }
 
-/** That a path does not exist, and which methods a path takes, is public. */
+/** Responses about unknown paths and unsupported methods need no credentials. */
 function other(handle: Found['handle']): Found {
   return { name: 'other', need: 'public', handle };
 }

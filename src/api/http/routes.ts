@@ -1,4 +1,4 @@
-// The routes of blobs and trees, of health and metrics. Those of files are in `v1/api-v1.ts`.
+// The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
@@ -11,7 +11,7 @@ import { deleteBlob, postBlob, putBlob, type WriteBlobDeps } from './write-blob.
 
 export interface RoutesDeps extends ReadSliceDeps, ServeTreeDeps, WriteBlobDeps {
   readonly metrics: Metrics;
-  /** What /healthz says. */
+  /** Reported by /healthz. */
   readonly serving: {
     readonly status: ServingStatus;
     readonly reason?: string | undefined;
@@ -58,7 +58,7 @@ export function routes(deps: RoutesDeps): Route[] {
           need: 'public',
           handle() {
             const { status, reason, awaited = [] } = serving;
-            // Without a quorum no account can be checked, so this is all that an operator can learn.
+            // Without a quorum no account can be verified, so this is an operator's only source of information.
             const waiting = awaited.length > 0 && { waiting_for: awaited };
             const body = status === 'read_only' ? { status, reason, ...waiting } : { status };
             return jsonResponse(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
@@ -76,7 +76,7 @@ export function routes(deps: RoutesDeps): Route[] {
     {
       path: '/metrics',
       methods: {
-        // The metrics tell how much is stored, and how often each method is called, so they are not public.
+        // Metrics reveal storage use and call rates, so they are not public.
         GET: {
           need: 'read',
           async handle() {

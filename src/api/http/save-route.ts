@@ -1,5 +1,5 @@
-// Lets the page have the browser save something with a login, as it comes: by a form whose answer is the content. What a browser
-// fetches by itself has no credentials of the page. In an address a token would stand in logs and histories; in a form it does not.
+// Lets the web UI stream an authenticated download to disk, by submitting a form whose response is the content. A
+// browser's own downloads carry no Authorization header, and a token in the URL would end up in logs and histories.
 
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -13,7 +13,7 @@ import { dispositionOf } from './v1/download-file.js';
 
 export interface SaveRouteDeps {
   readonly authorizer: Authorizer;
-  /** What answers a GET of this path. */
+  /** Routes a GET of this path. */
   find(path: string): Found;
 }
 
@@ -22,7 +22,7 @@ export function saveRoute({ authorizer, find }: SaveRouteDeps): Route {
     path: '/save',
     methods: {
       POST: {
-        // The gate is asked when the token is known.
+        // The handler calls the authorizer once it has read the token.
         need: 'public',
         async handle(exchange) {
           const form = await readForm(exchange);
@@ -45,7 +45,7 @@ async function readForm(exchange: Exchange): Promise<URLSearchParams> {
   for await (const piece of readBody(exchange)) {
     pieces.push(new Uint8Array(piece));
     if (exchange.bytesIn <= limits.saveFormBytesMax) continue;
-    throw new CairnError('too_large', `this form has at most ${limits.saveFormBytesMax} bytes`);
+    throw new CairnError('too_large', `the form must not exceed ${limits.saveFormBytesMax} bytes`);
   }
   return new URLSearchParams(new TextDecoder().decode(concatBytes(pieces)));
 }

@@ -1,5 +1,5 @@
-// Sends an answer as fast as the client takes it. The head leaves only when the first piece of the body has been read and
-// verified, so that damage found there is still a proper error.
+// Sends a response with backpressure. The headers are sent only after the first piece of the body has been read and
+// verified, so that damage there still produces a proper error response.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -8,7 +8,7 @@ import type { BodyPieces, HttpResponse, ResponseHeaders } from './response.js';
 
 const noBytes = new Uint8Array(0);
 
-/** Returns early when the client goes away. */
+/** Returns early if the client disconnects. */
 export async function sendAnswer(exchange: Exchange, { status, headers, body = noBytes }: HttpResponse): Promise<void> {
   if (body instanceof Uint8Array) {
     exchange.answer(status, headers, body);
@@ -41,7 +41,9 @@ async function sendPieces(
   response.end();
 }
 
-/** Resolves when the client has taken what was written, or is gone. `timeout` when it takes nothing for too long. */
+/**
+ * Resolves when the response has drained or the client has disconnected. Rejects with `timeout` if the client stalls.
+ */
 function drained(exchange: Exchange): Promise<void> {
   const { response, signal, clock } = exchange;
   return new Promise((resolve, reject) => {

@@ -1,5 +1,5 @@
-// The page that people see when they open the server's address: what this is, and where to go on. It is public, so nothing on it
-// depends on who asks, or on what is stored. Paths are relative, since a proxy may put a prefix in front of them.
+// The start page of a server without the web UI. It is public, so it shows nothing that depends on the caller or on
+// stored data. Links are relative, because a proxy may add a path prefix.
 
 import { createHash } from 'node:crypto';
 import { documentRoutes, type ReadDocument } from './document-routes.js';
@@ -35,8 +35,8 @@ const policy = [
 ].join('; ');
 
 const links = [
-  { path: 'healthz', name: 'Health', says: 'whether the server takes all work' },
-  { path: 'api/v1/openapi.json', name: 'API description', says: 'files over HTTP, for programs (OpenAPI)' },
+  { path: 'healthz', name: 'Health', says: 'whether the server accepts reads and writes' },
+  { path: 'api/v1/openapi.json', name: 'API description', says: 'the file API in OpenAPI format' },
   { path: 'docs/README.md', name: 'Manual', says: 'the index of all pages' },
   { path: 'docs/start.md', name: 'Getting started', says: 'store a first blob, directory and file' },
   { path: 'docs/guides/http.md', name: 'HTTP', says: 'for curl and programs' },
@@ -53,7 +53,7 @@ function pageOf(version: string): string {
 <style>${style}</style>
 <main>
 <h1>Cairn <small>${version}</small></h1>
-<p>This server stores blobs under the hashes of their bytes, and over them directory trees, and files with names and versions.</p>
+<p>This is a content-addressable blob store. It also stores directory trees and named, versioned files.</p>
 <dl>
 ${items.join('\n')}
 </dl>

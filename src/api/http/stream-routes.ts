@@ -1,5 +1,6 @@
-// Live streams over plain HTTP. A GET follows a stream until it is over. Ranges of a live one are as RFC 8673 has them: an end beyond all
-// that a stream can have means "and what comes", any other range is of what is there. A stream that is over is a blob like any other.
+// Live streams over HTTP. A GET follows a stream until it ends. Ranges follow RFC 8673: an end of at least the maximum
+// blob size includes future bytes, and any other range covers only existing bytes. An ended stream is served as an
+// ordinary blob.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
@@ -20,7 +21,7 @@ import { decodePart } from './v1/api-route.js';
 export interface StreamRoutesDeps {
   readonly streams: LiveStreams;
   readonly store: BlobStore;
-  /** Makes the boundaries between the parts of an answer. */
+  /** For multipart boundaries. */
   readonly random: Random;
 }
 
@@ -52,7 +53,7 @@ async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: strin
   const stream = await streams.find(key);
   const contentType = stream.contentType || 'application/octet-stream';
   if (stream.blob !== undefined) {
-    // The key may belong to another stream soon.
+    // The key may soon be reused for another stream.
     const headers = { ...passivePage, 'cache-control': exchange.account === '' ? 'no-cache' : 'private, no-cache' };
     return serveBlob({ store, random }, exchange, stream.blob, { contentType, headers, size: stream.over?.size });
   }
@@ -63,7 +64,7 @@ async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: strin
   return { status, headers: { ...common, 'accept-ranges': 'bytes', ...passivePage, ...headers }, body };
 }
 
-/** Offsets in what comes from now on mean nothing to the next reader. */
+/** A response that starts at the live position has no stable offsets. */
 const fromNow = { start: 0, status: 200, headers: { 'accept-ranges': 'none' } };
 
 async function* bytesOf(
@@ -72,12 +73,12 @@ async function* bytesOf(
   stream: StreamRow,
   wanted: readonly StreamPart[],
 ): AsyncGenerator<Uint8Array> {
-  // Has the head sent at once, also when the first byte is still to come.
+  // Flushes the headers, even if the first byte has not been published yet.
   yield new Uint8Array(0);
   for (const part of wanted) yield* streams.bytes(stream, part, signal);
 }
 
-/** What a request wants of a live stream that has so many bytes. */
+/** Resolves the request's range against a live stream of the given current size. */
 function partOf(
   exchange: Exchange,
   size: number,
@@ -86,7 +87,7 @@ function partOf(
   const [, first, last] = /^bytes=(\d{0,15})-(\d{0,19})$/i.exec(header ?? '') ?? ['', '0', ''];
   const isWhole = last === '' && (first === '0' || first === '');
   if (isWhole || exchange.method === 'HEAD') {
-    // Who does not know chunks would take a part for all of it: it gets what is there.
+    // Without chunked encoding a client cannot detect truncation, so it gets only the existing bytes, with a length.
     return exchange.knowsChunks
       ? { start: 0, status: 200, headers: {} }
       : { start: 0, end: size, status: 200, headers: { 'content-length': size } };
@@ -97,14 +98,17 @@ function partOf(
   }
   const end = first === '' || last === '' ? size : Math.min(size, Number(last) + 1);
   if (start >= end) {
-    const error = new CairnError('out_of_range', `the stream has ${size} bytes so far, and none in ${header}`);
+    const error = new CairnError(
+      'out_of_range',
+      `range ${header} is outside the stream, which has ${size} bytes so far`,
+    );
     throw new Refusal(error, { 'content-range': unsatisfiedRange(size), 'accept-ranges': 'bytes' });
   }
   const headers = { 'content-range': `bytes ${start}-${end - 1}/*`, 'content-length': end - start };
   return { start, end, status: 206, headers };
 }
 
-/** Appends the body as it comes, each piece a record. */
+/** Appends each piece of the body as a record when it arrives. */
 async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamWriter> {
   const contentType = exchange.header('content-type');
   const writer = await streams.publish(key, { contentType });

@@ -1,5 +1,5 @@
-// The page that people use a server with, as `npm run build` has made it: one document, and beside it files whose names change with
-// their content. It comes without credentials and asks for them itself. Its policy lets in scripts of this server alone.
+// Serves the built web UI: one HTML document and assets with content-hashed names. They need no credentials; the UI
+// prompts for a login. The content security policy allows only this server's scripts.
 
 import { contentType } from 'mime-types';
 import { CairnError } from '../../base/errors.js';
@@ -7,9 +7,9 @@ import { codingWeights } from './accept-encoding.js';
 import type { Route } from './router.js';
 
 export interface BrowserPageDeps {
-  /** The page itself. */
+  /** The HTML document. */
   readonly document: Uint8Array;
-  /** A file that belongs to it, by its name; undefined if there is none. With `.gz` behind the name, the same file compressed. */
+  /** Reads an asset, or returns undefined. The name with `.gz` appended is its compressed form. */
   readFile(name: string): Promise<Uint8Array | undefined>;
 }
 
@@ -22,21 +22,21 @@ const policy = [
   "media-src 'self' blob:",
   "connect-src 'self'",
   "worker-src 'self'",
-  // Into a frame that nobody sees goes what is saved.
+  // Downloads target a hidden frame.
   "frame-src 'self'",
   "form-action 'self'",
   "base-uri 'none'",
   "frame-ancestors 'none'",
 ].join('; ');
 
-// Without any referrer, forms of the page would not say where they come from, and be refused.
+// With `no-referrer` the UI's forms would send a null Origin, which the origin check refuses.
 const always = { 'x-content-type-options': 'nosniff', 'referrer-policy': 'same-origin' };
 
 export function browserPageRoutes({ document, readFile }: BrowserPageDeps): Route[] {
   return [
     {
       path: '/',
-      // Programs do not ask for HTML, and find nothing here.
+      // Programs do not request HTML, and get `not_found`.
       accept: 'text/html',
       methods: {
         GET: {
@@ -47,7 +47,7 @@ export function browserPageRoutes({ document, readFile }: BrowserPageDeps): Rout
               ...always,
               'content-type': 'text/html; charset=utf-8',
               'content-security-policy': policy,
-              // Another version has other files.
+              // Asset names change with each version.
               'cache-control': 'no-store',
             },
             body: document,
@@ -64,14 +64,14 @@ export function browserPageRoutes({ document, readFile }: BrowserPageDeps): Rout
             const takesGzip = (codingWeights(exchange.header('accept-encoding') ?? '').get('gzip') ?? 0) > 0;
             const compressed = takesGzip ? await readFile(`${name}.gz`) : undefined;
             const body = compressed ?? (await readFile(name!));
-            if (body === undefined) throw new CairnError('not_found', 'there is nothing here');
+            if (body === undefined) throw new CairnError('not_found', 'not found');
             const headers = {
               ...always,
               'content-type': contentType(name!) || 'application/octet-stream',
               'content-security-policy': policy,
               'cache-control': 'public, max-age=31536000, immutable',
               vary: 'accept-encoding',
-              // The worker that adds credentials to requests for media serves the page above these files.
+              // The service worker that adds credentials to media requests controls the document, one level up.
               'service-worker-allowed': '../',
               ...(compressed && { 'content-encoding': 'gzip' }),
             };

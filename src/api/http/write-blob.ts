@@ -1,5 +1,5 @@
-// PUT, POST and DELETE of blobs. PUT names the blob that it sends, and may be repeated; POST learns the name from the answer. A
-// body that is not what it should be stores nothing.
+// PUT, POST and DELETE of blobs. PUT names the digest and is idempotent; POST returns the digest. An invalid body
+// stores nothing.
 
 import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
@@ -13,14 +13,14 @@ import { type HttpResponse, jsonResponse, Refusal } from './response.js';
 
 export interface WriteBlobDeps {
   readonly store: BlobStore;
-  /** Until when blobs stay that are found from now on, in milliseconds of Unix time. Undefined: until they are deleted. */
+  /** When a lease that begins now ends, in Unix milliseconds. Undefined if blobs stay until they are deleted. */
   readonly keptUntil?: (() => number) | undefined;
 }
 
-/** In requests: on how many nodes of a cluster the blob must be durable at least; in answers: on how many it is. */
+/** In a request, the minimum number of durable replicas; in a response, the actual number. */
 const copiesHeader = 'cairn-copies';
 
-/** 201 when the blob is new, 200 when it was there. `digest_mismatch` when the bytes are not those that the name stands for. */
+/** Returns 201 for a new blob and 200 for an existing one. Throws `digest_mismatch` if the body has another hash. */
 export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: string): Promise<HttpResponse> {
   const { store, keptUntil } = deps;
   const hash = parseHash(name);
@@ -32,9 +32,10 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
   requireConditions(exchange, stat && blobTag(hash));
   if (stat !== undefined) {
     if (declared !== undefined && declared !== stat.size) {
-      throw new CairnError('digest_mismatch', `the blob has ${stat.size} bytes, and ${declared} were announced`);
+      throw new CairnError('digest_mismatch', `the blob has ${stat.size} bytes, but Content-Length is ${declared}`);
     }
-    // A client that waits for `100 Continue` need not send the blob. Others send already: their bytes are checked, not stored.
+    // A client that waits for `100 Continue` can skip the upload. Others are already sending; their bytes are only
+    // verified.
     if (!exchange.expectsContinue) await consume(verifiedBody(readBatches(exchange, declared), hash, stat.size));
     return answerWritten(exchange, { digest: toDigest(hash, stat.size), existed: true }, until);
   }
@@ -46,7 +47,7 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
   return answerWritten(exchange, written, until);
 }
 
-/** 201 when the blob is new, 200 when it was there; either way with its location and digest. */
+/** Returns 201 for a new blob and 200 for an existing one, both with its location and digest. */
 export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Exchange): Promise<HttpResponse> {
   const declared = declaredBytes(exchange);
   refuseOtherThanWholeBlobs(exchange);
@@ -55,7 +56,7 @@ export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Ex
   return answerWritten(exchange, await store.write(readBatches(exchange, declared), options), until);
 }
 
-/** 204, 404, or 409 for a blob that something needs, unless `force=true` is asked for. */
+/** Returns 204 or 404, or 409 for a referenced blob unless `force=true`. */
 export async function deleteBlob(store: BlobStore, exchange: Exchange, name: string): Promise<HttpResponse> {
   const hash = parseHash(name);
   const force = isForced(exchange);
@@ -63,11 +64,11 @@ export async function deleteBlob(store: BlobStore, exchange: Exchange, name: str
   requireConditions(exchange, stat && blobTag(hash));
   let existed: boolean | undefined;
   try {
-    // Also when `stat` has found nothing: a damaged blob counts as missing, but can be deleted.
+    // Delete even if `stat` found nothing: a damaged blob counts as missing, but can be deleted.
     [existed] = await store.delete([hash], { force });
   } catch (error) {
     if (!(error instanceof CairnError) || error.code !== 'failed_precondition') throw error;
-    // This error's own status, 412, is for conditions of the request.
+    // The default status, 412, is reserved for the request's preconditions.
     throw new Refusal(error, {}, 409);
   }
   if (!existed) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
@@ -77,15 +78,15 @@ export async function deleteBlob(store: BlobStore, exchange: Exchange, name: str
 function isForced({ query }: Exchange): boolean {
   const force = query.get('force') ?? 'false';
   if (force === 'true' || force === 'false') return force === 'true';
-  throw new CairnError('invalid_argument', `force is true or false, not ${JSON.stringify(force)}`);
+  throw new CairnError('invalid_argument', `force must be true or false, not ${JSON.stringify(force)}`);
 }
 
-/** On how many nodes the client wants the blob before it is answered; undefined if it does not say. */
+/** The number of replicas that the client wants before the write is acknowledged, if it specifies one. */
 export function wantedReplicas(exchange: Pick<Exchange, 'header'>): number | undefined {
   const text = exchange.header(copiesHeader);
   if (text === undefined) return undefined;
   if (/^\d{1,9}$/.test(text)) return Number(text);
-  throw new CairnError('invalid_argument', `${copiesHeader} is a number, not ${JSON.stringify(text)}`);
+  throw new CairnError('invalid_argument', `${copiesHeader} must be a number, not ${JSON.stringify(text)}`);
 }
 
 function answerWritten(
@@ -102,12 +103,12 @@ function answerWritten(
   return jsonResponse(existed ? 200 : 201, { digest: formatHash(hash), size }, headers);
 }
 
-/** A part of a blob, or its compressed form, has another digest than the blob. */
+/** A partial or compressed body would not have the blob's digest. */
 function refuseOtherThanWholeBlobs(exchange: Exchange): void {
   for (const name of ['content-range', 'content-encoding']) {
     const value = exchange.header(name);
     if (value !== undefined && value !== 'identity') {
-      throw new CairnError('invalid_argument', `${name} is not supported: send the whole blob as it is`);
+      throw new CairnError('invalid_argument', `${name} is not supported: send the whole blob, unencoded`);
     }
   }
 }

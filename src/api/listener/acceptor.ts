@@ -1,17 +1,17 @@
-// Accepts connections at an address, for the port of this thread or of others.
+// Accepts TCP connections, for this thread or for workers.
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { limits } from '../../base/limits.js';
 
 export interface Listener {
-  /** Rejects with the system's error when it cannot listen at the address. */
+  /** Rejects with the system error if the address cannot be bound. */
   listen(at: { readonly host: string; readonly port: number }): Promise<{ readonly port: number }>;
   readonly isListening: boolean;
-  /** Accepts nothing more. Resolves when every connection that it has accepted is closed here. */
+  /** Stops accepting. Resolves when all accepted sockets are closed in this thread. */
   close(): Promise<void>;
 }
 
-/** With `isForOthers`, accepted sockets are paused, and nothing is read from them here. */
+/** With `isForOthers`, sockets start paused, so that a worker receives them unread. */
 export function createListener(accept: (socket: Socket) => void, isForOthers = false): Listener {
   const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, pauseOnConnect: isForOthers };
   const server = createServer(options, accept);

@@ -1,14 +1,14 @@
-// Cross-origin sharing for every face: which pages of other sites may call this server from a browser, and which
-// answer headers they may read. No page may, unless configured.
+// CORS for all HTTP protocols: which origins may call the server from a browser, and which response headers they may
+// read. By default none may.
 
 import { cors as connectCors } from '@connectrpc/connect';
 import { errorCodeHeader } from '../../base/errors.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
-/** Adds the headers that a browser needs. True when the request was a pre-flight, which has then been answered. */
+/** Adds the CORS headers. Returns true if the request was a preflight, to which it has then responded. */
 export type Cors = (request: Pick<NodeRequest, 'headers' | 'method'>, response: CorsAnswer) => boolean;
 
-/** The part of a response that is used here. */
+/** The subset of a response that is used here. */
 export interface CorsAnswer {
   setHeader(name: string, value: string): unknown;
   writeHead(status: number): unknown;
@@ -62,17 +62,17 @@ const exposedHeaders = [
   'X-File-Id',
 ].join(', ');
 
-/** How long a browser may remember a pre-flight. Some browsers accept no more than this. */
+/** How long a browser may cache a preflight. Some browsers allow no more than this. */
 const preflightSeconds = 7200;
 
-/** Allows these origins, as browsers write them (`https://example.com`), or all with `*`. */
+/** Allows these origins (`https://example.com`), or all with `*`. */
 export function createCors(origins: readonly string[]): Cors {
   if (origins.length === 0) return () => false;
   const everyone = origins.includes('*');
 
   return (request, response) => {
     const { origin } = request.headers;
-    // Answers are cached: one for a request without an origin must not be given to a page, nor the other way round.
+    // Caches must keep responses for different origins, or for none, apart.
     if (!everyone) response.setHeader('vary', 'Origin');
     if (!everyone && (origin === undefined || !origins.includes(origin))) return false;
     response.setHeader('access-control-allow-origin', everyone ? '*' : (origin as string));

@@ -1,5 +1,5 @@
-// The way that every request takes: guard, cross-origin headers, then RPC, then REST. RPC and REST ask the gate as soon as they
-// know what is wanted, and read a body only after that. Calls of the cluster's other nodes are answered apart from all others.
+// Dispatches each request: host and origin check, CORS, then RPC or HTTP. The RPC and HTTP handlers call the authorizer
+// before they read a body. Calls from other nodes go to separate handlers.
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
@@ -17,35 +17,35 @@ import type { OriginCheck } from './origin-check.js';
 export interface FrontDeps {
   readonly originCheck: OriginCheck;
   readonly cors: Cors;
-  /** Undefined on a port without RPC, where the paths of RPCs are unknown. */
+  /** Undefined on a listener without RPC. */
   readonly rpc: ((fallback: RequestListener) => RequestListener) | undefined;
-  /** Undefined where the general handler serves every call. */
+  /** Undefined if the fast path is disabled. */
   readonly lane: FastPath | undefined;
-  /** Undefined on a port without RPC. */
+  /** Undefined on a listener without RPC. */
   readonly nodeCalls: NodeCalls | undefined;
   readonly http: HttpHandler;
-  /** On a port for RPC alone everything else is `not_found`. */
+  /** If false, everything but RPC is `not_found`. */
   readonly servesHttp: boolean;
   readonly serving: { readonly status: ServingStatus };
 }
 
-/** What answers the other nodes of the cluster: from this node's own store, and with what nodes alone may do. */
+/** The handlers for calls from other nodes, which use only the local replica. */
 export interface NodeCalls {
   readonly handler: RequestListener;
   readonly lane: FastPath | undefined;
 }
 
-/** The lane that a call may take; undefined for calls of the general handler. */
+/** Selects the fast path for a call; undefined selects the general handler. */
 export type FastPathChoice = (headers: IncomingHttpHeaders, path: string | undefined) => FastPath | undefined;
 
 const agentPath = `/${AgentService.typeName}/`;
 
-/** Whether the caller says that it is a node, or asks for what only a node may. */
+/** Whether the call carries a node token or addresses AgentService. */
 export function isForNodes(headers: IncomingHttpHeaders, path: string | undefined): boolean {
   return headers[nodeTokenHeader] !== undefined || path?.startsWith(agentPath) === true;
 }
 
-/** What every request passes first. False when the request has been answered: refused, or as a pre-flight. */
+/** The checks that precede routing. Returns false if it has responded, with a refusal or to a preflight. */
 export type Entrance = (...[request, response]: Parameters<RequestListener>) => boolean;
 
 export function createEntrance({
@@ -55,12 +55,12 @@ export function createEntrance({
   serving,
 }: Pick<FrontDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Entrance {
   return (request, response) => {
-    // The client should take its next request to a server that stays.
+    // Close the connection, so that the client sends its next request to another server.
     if (serving.status === 'draining' && 'shouldKeepAlive' in response) response.shouldKeepAlive = false;
     mendTarget(request);
     mendAuthority(request);
     const refusal = hasTwoHosts(request)
-      ? new CairnError('invalid_argument', 'a request has one Host')
+      ? new CairnError('invalid_argument', 'the request has more than one Host header')
       : originCheck(request);
     if (refusal === undefined) return !cors(request, response);
     http.refuse(request, response, refusal);
@@ -68,7 +68,9 @@ export function createEntrance({
   };
 }
 
-/** The same for calls that a lane takes before they become requests. A refused call becomes one, and is answered as such. */
+/**
+ * Applies the same checks to HTTP/2 streams on the RPC fast path. A stream that fails them goes to the general handler.
+ */
 export function fastPathStreams({
   originCheck,
   cors,
@@ -85,7 +87,10 @@ export function fastPathStreams({
   };
 }
 
-/** The same for GETs of blobs that were not parsed as a whole. Those that are refused become requests, too. */
+/**
+ * Applies the same checks to the fast path for blob GETs. A request that fails them, or needs CORS headers, goes to the
+ * general handler.
+ */
 export function plainGets({
   originCheck,
   cors,
@@ -100,7 +105,7 @@ export function plainGets({
       if (isForNodes(headers, undefined) || originCheck({ headers }) !== undefined) return false;
       return Object.keys(corsHeaders(cors, headers)).length === 0 && httpNow()?.gets.admits(headers) === true;
     },
-    // A server that drains ends the connection with its next answer.
+    // While draining, the general handler responds and closes the connection.
     answer: (get, socket) => serving.status !== 'draining' && (httpNow()?.gets.answer(get, socket) ?? false),
   };
 }
@@ -109,7 +114,7 @@ export function createDispatcher(deps: FrontDeps): RequestListeners {
   const { rpc, nodeCalls, http, servesHttp } = deps;
   const fallback: RequestListener = servesHttp
     ? http.handler
-    : (request, response) => http.refuse(request, response, new CairnError('not_found', 'this port serves RPC alone'));
+    : (request, response) => http.refuse(request, response, new CairnError('not_found', 'this port serves only RPC'));
   const handler = rpc?.(fallback) ?? fallback;
   const enters = createEntrance(deps);
   return {
@@ -134,7 +139,7 @@ function corsHeaders(cors: Cors, headers: IncomingHttpHeaders): Record<string, s
       setHeader: (name, value) => {
         extra[name] = value;
       },
-      // Only a pre-flight, which is no POST, would be answered here.
+      // Only a preflight would call these, and a POST is never one.
       writeHead: () => {},
       end: () => {},
     },

@@ -1,4 +1,4 @@
-// What serves the connections of HTTP/2 that a port has recognized.
+// The interface between the listener and an HTTP/2 implementation, and its adapter for Cairn's own.
 
 import type { Socket } from 'node:net';
 import { Session, type SessionDeps } from '../../lib/http2/session.js';
@@ -7,7 +7,7 @@ export type Http2EndDeps = SessionDeps;
 
 export interface Http2End {
   serve(socket: Socket): void;
-  /** Has peers open no more streams, and ends each connection after its last one. */
+  /** Sends GOAWAY, and closes each connection after its last stream. */
   drain(): void;
 }
 

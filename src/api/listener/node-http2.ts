@@ -1,6 +1,6 @@
-// Node's HTTP/2 in the place of ours: a way out if ours fails somewhere, and what tests hold it against. Windows stay as wide as
-// they begin, since Node cannot set those of single streams. And since it ends a session on which a thousand streams were reset,
-// with all other calls there, a client is asked to open another one before that.
+// Adapter for Node's HTTP/2 (`--http2 node`): a fallback for our own implementation, and its test oracle. Flow-control
+// windows keep their initial size, because Node cannot set them per stream. Node destroys a session with all its calls
+// after a thousand stream resets, so this adapter sends GOAWAY before that.
 
 import { constants, createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -11,7 +11,7 @@ import type { RequestHeaders } from '../../lib/http2/request-headers.js';
 import type { ServerStream, StreamListener } from '../../lib/http2/server-stream.js';
 import type { Http2End, Http2EndDeps } from './http2-server.js';
 
-/** Options that Node 20 ignores. High, since Node also counts resets that come too late for an event. */
+/** Ignored by Node 20. The values are high, because Node also counts resets that arrive too late to emit an event. */
 const resetsAllowed = {
   streamResetBurst: limits.streamResetsUntoldCountMax,
   streamResetRate: limits.streamResetsUntoldCountMax,
@@ -37,7 +37,7 @@ export function nodeHttp2(deps: Http2EndDeps): Http2End {
     sockets.set(session, connecting!);
     sessions.add(session);
     session.setLocalWindowSize(limits.sessionWindowBytes);
-    // Its settings are all that a peer must send (RFC 9113 section 3.4), so the time limit ends with them.
+    // A peer must send only its SETTINGS (RFC 9113 section 3.4), so they end the timeout.
     const cancelTimeout = clock.after(settingsMilliseconds, () => session.destroy());
     session.once('remoteSettings', cancelTimeout);
     session.on('close', () => {
@@ -88,7 +88,7 @@ class NodeStream implements ServerStream {
   isAnswered = false;
   readonly #stream: ServerHttp2Stream;
   readonly #onException: (error: unknown) => void;
-  /** Bytes that were handed out and not taken. */
+  /** Bytes delivered but not yet consumed. */
   #heldBytes = 0;
 
   constructor(
@@ -119,7 +119,7 @@ class NodeStream implements ServerStream {
     this.#stream.on('end', () => {
       if (!wasCutOff(this.#stream)) this.#contained(end);
     });
-    // `aborted` tells at once that the caller has gone; `close` comes in any case.
+    // `aborted` reports a disconnect immediately; `close` always follows.
     this.#stream.on('aborted', close).on('close', close);
   }
 
@@ -152,7 +152,7 @@ class NodeStream implements ServerStream {
   }
 
   end(trailers: HeaderBlock | undefined, sent?: () => void): void {
-    // Both come, in either order.
+    // Wait for both events, in either order.
     let left = 2;
     const step = () => {
       if (--left === 0) sent?.();
@@ -171,7 +171,7 @@ class NodeStream implements ServerStream {
   }
 }
 
-/** Node's types want arrays that it may change. */
+/** Node's types require mutable arrays. */
 function mutable(fields: HeaderBlock['fields']): Record<string, string | number | string[]> {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => [name, typeof value === 'object' ? [...value] : value]),

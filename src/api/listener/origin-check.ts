@@ -1,8 +1,7 @@
-// Refuses calls that a browser makes for pages of other sites. A server that listens on loopback only may ask for no credentials,
-// and a browser on the same machine can reach it for any page. A server on any address may get credentials that the browser adds
-// by itself: certificates, and passwords that it remembers. A page of another site is recognized by its Origin, or by
-// Sec-Fetch-Site where it sends no Origin (an embedded image), and a page whose name was re-pointed at 127.0.0.1 (DNS rebinding)
-// by its Host. Programs that are not browsers pass.
+// Host and origin checks against cross-site request forgery. A loopback server may require no credentials, and any page
+// in a local browser can reach it. On other addresses, browsers add ambient credentials: client certificates and saved
+// passwords. A cross-site request is recognized by Origin, or by Sec-Fetch-Site if it has none (an embedded image); DNS
+// rebinding is recognized by Host. Clients other than browsers pass.
 
 import ipaddr from 'ipaddr.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,13 +9,13 @@ import { rememberingHosts } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
 export interface GuardDeps {
-  /** Host names of this server beside the loopback ones, without port. */
+  /** Additional host names of this server, without port. */
   readonly allowedHosts: readonly string[];
-  /** Origins whose pages may call, as configured; `*` for all. */
+  /** The configured CORS origins; `*` for all. */
   readonly corsOrigins: readonly string[];
 }
 
-/** Says why a request is refused (`permission_denied`), or undefined for a good one. */
+/** Returns a `permission_denied` error, or undefined if the request passes. */
 export type OriginCheck = (request: Pick<NodeRequest, 'headers'>) => CairnError | undefined;
 
 export function loopbackOriginCheck({ allowedHosts, corsOrigins }: GuardDeps): OriginCheck {
@@ -29,18 +28,21 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins }: GuardDeps): O
     const hosts = [headers[':authority'], headers.host].filter((host) => host !== undefined) as string[];
     const [first] = hosts;
     if (first === undefined || !hosts.every(isGood)) {
-      return new CairnError('permission_denied', `${JSON.stringify(first ?? '')} is no name of this loopback server`);
+      return new CairnError(
+        'permission_denied',
+        `host ${JSON.stringify(first ?? '')} is not allowed on this loopback server`,
+      );
     }
     return refuseForeign(headers, first);
   };
 }
 
 export interface ExposedGuardDeps extends Pick<GuardDeps, 'corsOrigins'> {
-  /** Whether clients are asked for certificates, which browsers present for every page. */
+  /** Whether the server requests client certificates, which a browser presents on behalf of any page. */
   readonly asksForCertificates: boolean;
 }
 
-/** The guard of a server that other machines can reach. */
+/** The check for a server that other machines can reach. It applies only to requests with ambient credentials. */
 export function exposedOriginCheck({ corsOrigins, asksForCertificates }: ExposedGuardDeps): OriginCheck {
   const refuseForeign = originCheck(corsOrigins);
   return ({ headers }) => {
@@ -50,7 +52,7 @@ export function exposedOriginCheck({ corsOrigins, asksForCertificates }: Exposed
   };
 }
 
-/** Refuses pages of other origins than those configured and the server's own, as `host` names it. */
+/** Refuses origins other than the configured ones and the server's own, which `host` names. */
 function originCheck(corsOrigins: readonly string[]) {
   const allowsEveryOrigin = corsOrigins.includes('*');
   return (headers: Parameters<OriginCheck>[0]['headers'], host: string): CairnError | undefined => {
@@ -59,16 +61,14 @@ function originCheck(corsOrigins: readonly string[]) {
     if (origin === undefined) {
       const site = headers['sec-fetch-site'];
       const embedded = (site === 'cross-site' || site === 'same-site') && headers['sec-fetch-mode'] !== 'navigate';
-      return embedded
-        ? new CairnError('permission_denied', 'pages of other sites may not call this server')
-        : undefined;
+      return embedded ? new CairnError('permission_denied', 'cross-site requests are not allowed') : undefined;
     }
     if (corsOrigins.includes(origin) || isSameOrigin(origin, host)) return undefined;
-    return new CairnError('permission_denied', `pages of ${origin} may not call this server`);
+    return new CairnError('permission_denied', `requests from origin ${origin} are not allowed`);
   };
 }
 
-/** Whether an address to listen on is reachable from this machine alone. */
+/** Whether a listening address is reachable only from this machine. */
 export function isLoopback(host: string): boolean {
   if (/^(.*\.)?localhost\.?$/i.test(host)) return true;
   return ipaddr.isValid(host) && ipaddr.process(host).range() === 'loopback';
@@ -78,14 +78,14 @@ function isOurs(name: string | undefined, ours: ReadonlySet<string>): boolean {
   return name !== undefined && (isLoopback(name) || ours.has(name));
 }
 
-/** The name in `name:port`, `[v6]:port` or either without port; undefined when it is malformed. */
+/** Extracts the name from `name[:port]` or `[v6][:port]`. Undefined if it is malformed. */
 function hostName(host: string): string | undefined {
   const url = parseUrl(`http://${host}`);
   if (url === undefined || url.username !== '' || url.pathname !== '/') return undefined;
   return url.hostname.replace(/^\[|\]$/g, '');
 }
 
-/** Ignores the scheme, since a proxy in front may have ended TLS. */
+/** Ignores the scheme, because a proxy may have terminated TLS. */
 function isSameOrigin(origin: string, host: string): boolean {
   const page = parseUrl(origin);
   return page !== undefined && page.host === parseUrl(`${page.protocol}//${host}`)?.host;

@@ -1,9 +1,9 @@
-// One port for every face, plain or behind TLS. Unless TLS has agreed on a protocol, a connection's first bytes are collected
-// until they tell the protocol, and put back. Then the socket is handed to an inner server that never listens itself:
+// Serves all protocols on one port, with or without TLS. Unless ALPN has chosen the protocol, the listener sniffs the
+// first bytes of a connection, puts them back, and hands the socket to an inner server:
 //   `PRI ` (the client preface, RFC 9113 section 3.4)  → HTTP/2
-//   `LMOF` (the magic of docs/LMOF.md)                 → LMOF, where it is spoken
+//   `LMOF` (see docs/reference/lmof.md)                → LMOF, if enabled
 //   anything else                                      → HTTP/1.1
-// This file owns a socket until it hands it over, and keeps track of all sockets until they close.
+// The listener owns a socket until the handover, and tracks all sockets until they close.
 
 import { createServer as createHttp1Server, type Server as Http1Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -25,48 +25,46 @@ import type { TlsEnd } from './tls-server.js';
 
 /** A connection that is not HTTP. */
 interface OtherConnection {
-  /** Resolves when it is over. */
+  /** Resolves when the connection has ended. */
   run(): Promise<void>;
-  /** Answers the requests that were read, and ends the connection. */
+  /** Responds to the requests already read, then closes the connection. */
   drain(): void;
 }
 
 export type Http2Kind = 'own' | 'node';
 
 export interface ProtocolListenerDeps {
-  /** Answers every request of both HTTP versions, also those that wait for `100 Continue` before they send a body. */
+  /** Handles requests of both HTTP versions, including those that expect `100 Continue`. */
   readonly handler: RequestListeners['handler'];
-  /** Asked first about every stream of HTTP/2. */
   readonly streams?: RequestListeners['streams'] | undefined;
   readonly gets?: RequestListeners['gets'];
-  /** Takes connections that begin like LMOF; undefined where it is not spoken. */
+  /** Takes LMOF connections, if LMOF is enabled. */
   readonly lmof?: ((socket: Socket) => OtherConnection) | undefined;
-  /** Undefined on a port without TLS. */
   readonly tls?: TlsEnd | undefined;
   readonly clock: Clock;
-  /** Gets the exceptions that escape the handlers. */
+  /** Logs exceptions that escape the handlers. */
   readonly logger: Logger;
-  /** Grants the memory for wide windows of HTTP/2. */
+  /** Pays for enlarged HTTP/2 flow-control windows. */
   readonly budget: ByteBudget;
-  /** Who speaks HTTP/2: `own` (the default), or Node. */
+  /** The HTTP/2 implementation; `own` by default. */
   readonly http2?: Http2Kind | undefined;
-  /** Time for the first bytes; by default the limit. */
+  /** The timeout for the first bytes; defaults to the limit. */
   readonly firstBytesMilliseconds?: number | undefined;
-  /** Time for a request's headers; by default the limit. */
+  /** The timeout for a request's headers; defaults to the limit. */
   readonly headersMilliseconds?: number | undefined;
 }
 
 export interface ProtocolListener extends Pick<Listener, 'listen'> {
   /** Takes a connection that another listener has accepted. */
   accept(socket: Socket): void;
-  /** Takes a connection that came in elsewhere, and was decrypted there. */
+  /** Takes a forwarded connection, which is already decrypted. */
   adopt(socket: Socket): void;
   connections(): number;
-  /** Accepts nothing more, tells HTTP/2 peers to go away, and closes what is idle. Calls in flight go on. */
+  /** Stops accepting, sends GOAWAY to HTTP/2 peers, and closes idle connections. Calls in flight continue. */
   drain(): void;
-  /** Resolves when the last connection is gone, and no work is left for any; call `drain` first. */
+  /** Resolves when all connections and their work have ended. Call `drain` first. */
   closed(): Promise<void>;
-  /** Destroys all connections that are left, also in the middle of an answer. */
+  /** Destroys all remaining connections, even in the middle of a response. */
   destroy(): void;
 }
 
@@ -78,14 +76,14 @@ const prefaces = [
   { bytes: lmofMagic, protocol: 'lmof' },
 ] as const;
 
-/** The protocol that the first bytes belong to; undefined when they are too few to tell. */
+/** Undefined if there are too few bytes to decide. */
 function protocolOf(first: Buffer): Protocol | undefined {
   const preface = prefaces.find(({ bytes }) => first.subarray(0, bytes.length).equals(bytes.subarray(0, first.length)));
   if (preface === undefined) return 'http1';
   return first.length >= preface.bytes.length ? preface.protocol : undefined;
 }
 
-/** Collects first bytes, however they are cut, until the protocol is known. Destroys a socket that does not tell in time. */
+/** Reads until the protocol is known, however the bytes are split. Destroys the socket on timeout. */
 function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (protocol: Protocol) => void): void {
   let first = Buffer.alloc(0);
   const cancelTimeout = clock.after(milliseconds, () => socket.destroy());
@@ -96,8 +94,8 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
     if (protocol !== undefined) {
       socket.off('readable', onReadable);
       socket.unshift(first);
-      // One tick later the stream has noticed that its `readable` listener is gone. Until then it would not pause when it is
-      // told to, and a body that nobody reads would come in all the same.
+      // The stream needs a tick to notice that its `readable` listener is gone. Until then it ignores `pause`, and an
+      // unread body would keep flowing in.
       process.nextTick(() => {
         release();
         if (!socket.destroyed) found(protocol);
@@ -107,7 +105,7 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
     }
   };
   const onEnd = () => socket.destroy();
-  // The connection broke before it said anything: there is nobody to tell.
+  // There is no request yet to report an error for.
   const onError = () => {};
   const release = () => {
     cancelTimeout();
@@ -146,7 +144,7 @@ function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener):
   const server = createHttp1Server(
     {
       ServerResponse: LingeringResponse,
-      // An upload takes as long as it takes; a stalled one is ended where its body is read.
+      // Uploads may take any time. Stalls are detected where the body is read.
       requestTimeout: 0,
       headersTimeout: deps.headersMilliseconds ?? limits.headersMillisecondsMax,
       connectionsCheckingInterval: Math.min(deps.headersMilliseconds ?? limits.headersMillisecondsMax, 10_000),
@@ -155,7 +153,7 @@ function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener):
     handler,
   );
   server.on('checkContinue', handler);
-  // A server that never listens enforces no timeouts and closes no idle connections, unless this event says that it listens.
+  // Without this event, a server that never listens enforces no timeouts and closes no idle connections.
   server.emit('listening');
   return server;
 }
@@ -192,7 +190,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
   const sockets = new Set<Socket>();
   /** Sockets whose protocol is not known yet. */
   const strangers = new Set<Socket>();
-  /** Each with a promise that resolves when it is over. */
+  /** Each with a promise that resolves when it has ended. */
   const lmofConnections = new Map<OtherConnection, Promise<void>>();
   let draining = false;
   const { promise: whenClosed, resolve: onClosed } = deferred();
@@ -213,7 +211,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       serveLmof(deps.lmof(socket));
       return;
     }
-    // Node's HTTP/1.1 server handles half-open connections by itself; an HTTP/2 session would not notice that its peer has ended.
+    // Node's HTTP/1.1 server handles half-open connections itself; an HTTP/2 session would not notice the peer's FIN.
     if (protocol === 'http2') {
       socket.allowHalfOpen = false;
       http2.serve(socket);
@@ -237,7 +235,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
     });
   };
   const accept = (socket: Socket) => {
-    // A listener that does not belong to this port may still hand over connections.
+    // Another acceptor may still hand over connections during the drain.
     if (draining) {
       socket.destroy();
       return;
@@ -247,7 +245,6 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       serveRecognized(socket);
       return;
     }
-    /** `spoken` is the decrypted end of the accepted socket. */
     const found = (spoken: Socket, protocol: Protocol) => {
       strangers.delete(socket);
       serve(spoken, protocol);
@@ -259,7 +256,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
         return;
       }
       recognize(decrypted, deps.clock, milliseconds, (protocol) => {
-        // Node's HTTP/2 server recognizes HTTP/2 by this property alone.
+        // Node's HTTP/2 server relies on this property.
         if (protocol === 'http2') decrypted.alpnProtocol = 'h2';
         found(decrypted, protocol);
       });
@@ -284,7 +281,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       draining = true;
       if (listener.isListening) void listener.close().then(checkClosed);
       checkClosed();
-      // The callback takes the error that this server never listened.
+      // The callback swallows the error that the server is not listening.
       http1.close(() => {});
       gets?.drain();
       http2.drain();

@@ -1,27 +1,26 @@
-// The server's end of TLS on connections that a listener has accepted. The decrypted bytes come out of another socket. It knows
-// the protocol that both sides agreed on (ALPN, RFC 7301), if they did; otherwise its first bytes tell, as on a plain port.
-// Certificates may be changed at any time; open connections keep theirs.
+// Terminates TLS on accepted sockets, and negotiates the protocol with ALPN (RFC 7301). Certificates can be replaced at
+// any time; open connections keep theirs.
 
 import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
 import { limits } from '../../base/limits.js';
 
-/** In PEM. */
+/** PEM-encoded. */
 export interface Certificates {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Clients need a certificate from one of these authorities, and are refused otherwise. Undefined: they need none. */
+  /** If set, clients must present a certificate from one of these CAs. */
   readonly clientCa: Buffer | undefined;
 }
 
 export interface TlsEnd {
-  /** Takes over an accepted socket; calls back once the handshake is done. One that fails ends the socket. */
+  /** Takes ownership of a socket, and calls `done` after the handshake. A failed handshake closes the socket. */
   decrypt(socket: Socket, done: (decrypted: TLSSocket) => void): void;
   setCertificates(certificates: Certificates): void;
 }
 
 export function createTlsEnd(certificates: Certificates): TlsEnd {
-  /** By the addresses of both ends: Node does not tell which socket a decrypted one came from. */
+  /** Keyed by both endpoints, because Node does not expose the raw socket of a TLS socket. */
   const waiting = new Map<string, (decrypted: TLSSocket) => void>();
   const asksForCertificates = certificates.clientCa !== undefined;
   const server = createServer({
@@ -36,7 +35,7 @@ export function createTlsEnd(certificates: Certificates): TlsEnd {
     if (done === undefined) decrypted.destroy();
     else done(decrypted);
   });
-  // A client that fails the handshake, or has no good certificate, is told so by TLS itself.
+  // TLS itself reports a failed handshake or a bad certificate to the client.
   server.on('tlsClientError', (_, socket) => socket.destroy());
   return {
     decrypt(socket, done) {

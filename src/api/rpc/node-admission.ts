@@ -1,11 +1,11 @@
-// Admits calls of the cluster's other nodes, by their tokens alone. What nodes may do is what the role `node` may.
+// Admits calls from other nodes by their node token. They have the permissions of the `node` role.
 
 import { permissionOfMethod } from '../auth/method-permissions.js';
 import { type NodeAuthorizer, nodeTokenHeader } from '../auth/node-tokens.js';
 import { authorize, type Principal } from '../auth/principal.js';
 import type { Admission } from './call/rpc-deps.js';
 
-/** `unauthenticated` for every caller that is no node. */
+/** Throws `unauthenticated` for any other caller. */
 export function nodeAdmission(authorizer: Pick<NodeAuthorizer, 'admit'>): Admission {
   return (method, header) => {
     const admitted = (principal: Principal) => {

@@ -1,5 +1,5 @@
-// All RPCs as one request listener, for HTTP/1.1 and HTTP/2. Connect's own adapter is not used: it lets an invalid Host
-// header end the process, destroys requests that are answered early, and writes to the console.
+// The general RPC handler, for HTTP/1.1 and HTTP/2. Connect's own Node adapter is not used: it crashes the process on
+// an invalid Host header, destroys requests that get an early response, and writes to the console.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Interceptor } from '@connectrpc/connect';
@@ -36,12 +36,14 @@ import { decodeText, encodeText, textAnswerType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { FastPath } from './fast-path/fast-path.js';
 
-/** Larger than any answer, so that none is compressed. Routes whose answers shrink well set a lower bound. */
+/**
+ * Larger than any response, which disables compression. Services whose responses compress well set a lower threshold.
+ */
 const compressNothing = 0xffff_ffff;
 
 /**
- * Answers the RPCs of these routes in Connect, gRPC and gRPC-Web, on the lane where it takes them. Hands every other request
- * to `fallback`.
+ * Serves these services over Connect, gRPC and gRPC-Web, on the fast path where possible. Other requests go to
+ * `fallback`.
  */
 export function rpcHandler(
   deps: RpcDeps,
@@ -96,7 +98,7 @@ async function answer(
   try {
     received = universalRequestFromNodeRequest(asHttp1(request), asHttp1(response), undefined, values);
   } catch {
-    // The request has no Host, or one that no URL can have.
+    // The Host header is missing or invalid.
     response.writeHead(400, { connection: 'close' });
     response.end();
     record(true, 0, 0);
@@ -112,7 +114,7 @@ async function answer(
   };
   let bytesOut = 0;
   let cancelWatch = () => {};
-  /** Breaks the answer off if its caller does not take what it was sent in time. */
+  /** Aborts the response if the client stops reading. */
   const watchCaller = () => {
     cancelWatch = deps.clock.after(limits.stalledBodyMillisecondsMax, () => response.destroy());
   };
@@ -170,12 +172,12 @@ async function answer(
     await universalResponseToNodeResponse({ ...answered, ...(counted && { body: counted }) }, asHttp1(response));
   } catch (error) {
     if (received.signal.aborted || response.headersSent) {
-      // The caller is gone, or sees a response that ends in its middle.
+      // The client has disconnected, or will see a truncated response.
       response.destroy();
       return;
     }
-    // Connect cannot encode its own error about a JSON message if that quotes half of a surrogate pair.
-    const invalid = new CairnError('invalid_argument', 'the message is no valid JSON for this method');
+    // Connect cannot encode its own error about a JSON message if that error quotes an unpaired surrogate.
+    const invalid = new CairnError('invalid_argument', 'the message is not valid JSON for this method');
     const refusal =
       error instanceof URIError && callRefusal(handler.requestPath, request.headers['content-type'], invalid);
     if (refusal) {
@@ -216,7 +218,7 @@ function callInterceptor(deps: RpcDeps): Interceptor {
   };
 }
 
-/** Breaks a streaming call off when its caller loses the right to it. */
+/** Aborts a streaming call when its caller loses the permission. */
 function endWhenRevoked(
   { watchRevocation }: RpcDeps,
   call: CallState,
@@ -227,7 +229,7 @@ function endWhenRevoked(
   if (stop !== undefined) response.once('close', stop);
 }
 
-/** A request that is refused before its method runs does not pass the interceptor, which notes the code of all others. */
+/** Records the code of errors that occur before the method runs, which the interceptor does not see. */
 async function* noteFailure(call: CallState, messages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* messages;
@@ -237,7 +239,7 @@ async function* noteFailure(call: CallState, messages: AsyncIterable<Uint8Array>
   }
 }
 
-/** Connect takes ours for requests and responses of HTTP/1.1, of which they have all that it uses. */
+/** Our HTTP/2 adapters implement all that Connect uses of Node's HTTP/1.1 types. */
 function asHttp1(request: NodeRequest): IncomingMessage;
 function asHttp1(response: NodeResponse): ServerResponse;
 function asHttp1(either: NodeRequest | NodeResponse): unknown {
@@ -251,7 +253,7 @@ function protocolOf({ headers }: NodeRequest): CallRecord['protocol'] {
 }
 
 interface BodyObserver {
-  /** The next piece is wanted: those before it have been taken. */
+  /** Called when the previous pieces have been consumed. */
   asked(): void;
   given(bytes: number): void;
   ended(): void;

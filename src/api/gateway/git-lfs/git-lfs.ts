@@ -1,12 +1,12 @@
-// The gateway `lfs`: a server of git-lfs, whose objects are blobs named by their SHA-256. What was pushed has no other copy, so
-// each object is recorded as a root before the push is acknowledged.
+// The `lfs` gateway: a Git LFS server whose objects are blobs addressed by SHA-256. A pushed object may exist nowhere
+// else, so it is recorded as a GC root before the push is acknowledged.
 //
-// | request | does |
+// | request | effect |
 // |---|---|
-// | POST `/lfs/REPOSITORY/objects/batch` | says where to send or fetch objects; those that are here already need not be sent |
-// | GET, HEAD, PUT `/lfs/REPOSITORY/objects/SHA256` | moves one; a download that broke off goes on by `Range` |
+// | POST `/lfs/REPOSITORY/objects/batch` | returns transfer URLs; objects that already exist need no upload |
+// | GET, HEAD, PUT `/lfs/REPOSITORY/objects/SHA256` | transfers one object; downloads resume with `Range` |
 // | DELETE `/lfs/REPOSITORY/objects/SHA256` | removes the root, so that the blob can be deleted or evicted |
-// | POST `/lfs/REPOSITORY/locks/verify` | says that nobody has locked a file |
+// | POST `/lfs/REPOSITORY/locks/verify` | reports that no file is locked |
 
 import { Type } from '@sinclair/typebox';
 import { allDone } from '../../../base/async/all-done.js';
@@ -83,18 +83,18 @@ async function readObject(
   }
 }
 
-/** The size of each object that can be downloaded, or that need not be uploaded; undefined for the others. */
+/** Returns the size of each object that can be downloaded or needs no upload, and undefined for the others. */
 async function sizesOf(
   { sha256, lfsObjects }: GatewayDeps,
   repository: string,
   operation: 'upload' | 'download',
   oids: readonly BlobHash[],
 ): Promise<(number | undefined)[]> {
-  // The row of an object also keeps a blob that was stored again as a part.
+  // An object's row also retains a blob that was stored again as collectable.
   const stats = await sha256.stat(oids, operation === 'upload' ? { intent: 'keep' } : { intent: 'hold' });
   const lookups = new Semaphore(limits.lfsLookupsCountMax);
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
-    // Bytes that another client has stored may be evicted. Only an upload, which needs the right to write, records the object.
+    // A blob that another client stored may be evicted. Only an upload, which needs write permission, records the root.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
     if (size !== undefined || !(await lfsObjects.repairAlias(repository, oid))) return size;
     return (await sha256.stat([oid], { intent: 'hold' }))[0]?.size;
@@ -104,7 +104,7 @@ async function sizesOf(
 
 async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<HttpResponse> {
   const { operation, objects, hash_algo: algorithm = 'sha256' } = await readJson(exchange, Batch, jsonType);
-  if (algorithm !== 'sha256') throw new CairnError('invalid_argument', 'objects are named by their SHA-256 here');
+  if (algorithm !== 'sha256') throw new CairnError('invalid_argument', 'hash_algo must be sha256');
   const oids = objects.map(({ oid, size }) => toDigest(parseHash(oid), size).hash);
   const sizes = await sizesOf(deps, repository, operation, oids);
   const objectsUrl = `${baseUrl(exchange, deps.isEncrypted)}${exchange.path.slice(0, -'batch'.length)}`;
@@ -113,7 +113,7 @@ async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: st
   const described = objects.map((object, index) => {
     const isHere = sizes[index] === object.size;
     if (isHere && operation === 'upload') return object;
-    if (!isHere && operation === 'download') return { ...object, error: { code: 404, message: 'it is not here' } };
+    if (!isHere && operation === 'download') return { ...object, error: { code: 404, message: 'object not found' } };
     return { ...object, authenticated: true, actions: { [operation]: { href: objectsUrl + object.oid, ...header } } };
   });
   return lfsAnswer({ transfer: 'basic', objects: described, hash_algo: 'sha256' });
@@ -124,7 +124,7 @@ function lfsAnswer(value: unknown): HttpResponse {
   return { ...answer, headers: { ...answer.headers, 'content-type': jsonType } };
 }
 
-/** As the client has written it, also where a proxy ends TLS and says so. */
+/** The URL that the client used, also behind a proxy that terminates TLS and sets `x-forwarded-proto`. */
 function baseUrl(exchange: Exchange, isEncrypted: boolean): string {
   const isSecure = isEncrypted || exchange.header('x-forwarded-proto') === 'https';
   return `${isSecure ? 'https' : 'http'}://${exchange.header('host')}`;

@@ -1,9 +1,9 @@
-// The gateway `http`: values under keys, as ccache, Gradle, Nix, and Bazel and moon over HTTP store them.
+// The `http` gateway: a key-value cache for ccache, Gradle, Nix, moon and Bazel's HTTP protocol.
 //
-// | request | does |
+// | request | effect |
 // |---|---|
-// | GET, HEAD, PUT, DELETE `/cache/NAMESPACE/KEY` | reads, stores or forgets a value. KEY may have slashes; the last value counts |
-// | GET, HEAD, PUT `/cache/NAMESPACE/cas/SHA256` | the same for a blob, whose bytes must have that hash |
+// | GET, HEAD, PUT, DELETE `/cache/NAMESPACE/KEY` | reads, stores or deletes a value. KEY may contain slashes |
+// | GET, HEAD, PUT `/cache/NAMESPACE/cas/SHA256` | reads or stores a blob, whose hash is verified |
 
 import type { BlobHash } from '../../../base/digest.js';
 import { parseHash } from '../../../base/digest.js';
@@ -57,7 +57,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           need: 'delete',
           async handle(_exchange, namespace, key) {
             const existed = hashIn(key) === undefined && (await deps.references.delete(nameOf(namespace, key)));
-            if (!existed) throw new CairnError('not_found', 'nothing is stored under this key');
+            if (!existed) throw new CairnError('not_found', 'key not found');
             return { status: 204, headers: {} };
           },
         },
@@ -66,7 +66,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
   ];
 }
 
-/** Answers GET and HEAD with a blob by its SHA-256. */
+/** Serves GET and HEAD of a blob by its SHA-256. */
 export function readSha256(
   { sha256, random }: Pick<GatewayDeps, 'sha256' | 'random'>,
   exchange: Exchange,
@@ -76,7 +76,7 @@ export function readSha256(
   return serveBlob({ store: sha256, random }, exchange, hash, view);
 }
 
-/** `digest_mismatch` when the body has another SHA-256. */
+/** Throws `digest_mismatch` if the body has a different SHA-256. */
 export async function writeSha256(
   { sha256 }: Pick<GatewayDeps, 'sha256'>,
   exchange: Exchange,

@@ -1,6 +1,6 @@
-// Some values are of no use without blobs that they name: the result of an action by Bazel, and what Nix says of an archive. A build
-// ends that was told of such a value, and then asks in vain for the rest. So they are told only while all of it is here, and it is
-// promised from then on.
+// Completeness checks for values that refer to other blobs: Bazel's action results and Nix's narinfo files. A build
+// fails if it gets such a value and then cannot fetch those blobs. The value is therefore a hit only if they all exist,
+// and the check leases them.
 
 import type { Digest } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
@@ -30,7 +30,7 @@ export async function hasNamedBlobs(
   return info === null || hasArchive(deps, { namespace: name.namespace, key: info[1] ?? '' }, value);
 }
 
-/** Others than Bazel store what they like under such a key. */
+/** Tools other than Bazel store arbitrary values under such keys. A value that does not parse counts as complete. */
 async function hasOutputsOfValue(deps: GatewayReading, value: Digest, call: Cancelable): Promise<boolean> {
   try {
     const result = await readMessage(deps.blobs, ActionResultSchema, value);
@@ -41,7 +41,7 @@ async function hasOutputsOfValue(deps: GatewayReading, value: Digest, call: Canc
   }
 }
 
-/** `folder` is that of the cache, whose archives lie below it. */
+/** `folder` is the root of the Nix cache; archive paths are relative to it. */
 async function hasArchive(
   { blobs, keyRecords }: GatewayReading,
   folder: ReferenceName,

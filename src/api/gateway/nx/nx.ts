@@ -1,11 +1,11 @@
-// The gateway `nx`: the self-hosted cache of Nx. Nx ends a build for any answer that it does not expect, so whatever goes wrong
-// here is told as what it ignores: a miss, or a result that need not be stored.
+// The `nx` gateway: Nx's self-hosted cache. Nx fails the build on any unexpected status, so server failures are
+// reported as statuses that it ignores: a miss, or a refusal to store.
 //
-// | request | does |
+// | request | effect |
 // |---|---|
-// | GET `/v1/cache/HASH` | 200 with what a task has made, or 404 |
-// | PUT `/v1/cache/HASH` | 200 when it is stored, 409 when it was there, 403 when it cannot be stored |
-// | the same below `/nx/NAMESPACE` | keeps what several workspaces store apart |
+// | GET `/v1/cache/HASH` | 200 with the task's output, or 404 |
+// | PUT `/v1/cache/HASH` | 200 if stored, 409 if it already exists, 403 if it cannot be stored |
+// | the same below `/nx/NAMESPACE` | separates the caches of several workspaces |
 
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
 import { readReference } from '../../../names/reference/reference.js';
@@ -15,7 +15,7 @@ import type { Route, RouteMethod } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, writeValue } from '../keyed-values.js';
 
-/** Mistakes of whoever has set up the client: these may end a build. */
+/** Configuration errors of the client. These are reported unchanged, and may fail the build. */
 const toldAsTheyAre: readonly ErrorCode[] = ['unauthenticated', 'permission_denied', 'invalid_argument'];
 
 export function nxRoutes(deps: GatewayDeps): Route[] {
@@ -36,7 +36,7 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
           toldAs(exchange, 'permission_denied', 403, async () => {
             const reference = await readReference(deps.keyRecords, nameOf(path));
             const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { intent: 'hold' }) : [];
-            if (stat !== undefined) throw new CairnError('already_exists', 'this result is stored already');
+            if (stat !== undefined) throw new CairnError('already_exists', 'this result is already stored');
             await writeValue(deps, exchange, nameOf(path));
             return { status: 200, headers: {} };
           }),
@@ -49,7 +49,7 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
   ];
 }
 
-/** Answers failures of this server with a status that Nx ignores; the log has them as they are. */
+/** Reports server failures with a status that Nx ignores, and logs the original error. */
 async function toldAs(
   exchange: Exchange,
   code: ErrorCode,
@@ -59,11 +59,11 @@ async function toldAs(
   try {
     return await answer();
   } catch (error) {
-    // Nx sends neither ranges nor conditions, and the server is not at fault when one fails.
+    // A failed range or condition is not the server's fault, and Nx sends neither.
     if (error instanceof Refusal) throw error;
     const actual = errorCode(error);
     if ([code, 'already_exists', 'canceled', ...toldAsTheyAre].includes(actual)) throw error;
     if (actual !== 'failed_precondition') exchange.fault = error;
-    throw new Refusal(new CairnError(code, `the cache cannot serve this now: ${actual}`), {}, status);
+    throw new Refusal(new CairnError(code, `the cache is temporarily unavailable: ${actual}`), {}, status);
   }
 }

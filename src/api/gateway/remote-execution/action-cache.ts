@@ -1,5 +1,5 @@
-// The results of actions. A result is told only if everything it names is here, and promised from then on: whoever builds without
-// downloading may ask for it hours later.
+// The action cache. A result is a hit only if all its outputs exist. The check leases them, because a client that
+// builds without downloading may fetch them hours later.
 
 import { toBinary } from '@bufbuild/protobuf';
 import { yieldTurn } from '../../../base/async/interruptible.js';
@@ -34,7 +34,7 @@ function nameOf({ instanceName, actionDigest, digestFunction }: Asked): Referenc
   return { namespace: `bazel/${instanceName}`, key: `${digestFunction || 1}/${hashHex(hash)}/${size}` };
 }
 
-/** `not_found` also for a result of which something is missing. */
+/** Throws `not_found` also if an output is missing. */
 export async function getActionResult(
   deps: GatewayReading,
   request: GetActionResultRequest,
@@ -46,10 +46,10 @@ export async function getActionResult(
   const isComplete = result !== undefined && (await hasOutputs(deps, result.message, request.digestFunction, call));
   deps.countLookup(name.namespace, isComplete);
   if (isComplete) return result;
-  throw new CairnError('not_found', 'there is no result of this action');
+  throw new CairnError('not_found', 'action result not found');
 }
 
-/** Results may be large, and have fields that this program does not know: they are kept as they come. */
+/** Stores the result as a blob, including any unknown fields. */
 export async function updateActionResult(
   deps: GatewayReading & Pick<GatewayDeps, 'references'>,
   request: UpdateActionResultRequest,
@@ -57,12 +57,12 @@ export async function updateActionResult(
   const name = nameOf(request);
   storeFor(deps, request.digestFunction);
   const { actionResult } = request;
-  if (actionResult === undefined) throw new CairnError('invalid_argument', 'the result is missing');
+  if (actionResult === undefined) throw new CairnError('invalid_argument', 'action_result is required');
   await orFinalRefusal(deps.references.put(name, toBinary(ActionResultSchema, actionResult)));
   return actionResult;
 }
 
-/** Whether everything is here that a result names. It is promised from then on. A tree that it names many times is read once. */
+/** Checks that all outputs of a result exist, and leases them. A tree that appears several times is read once. */
 export async function hasOutputs(
   deps: Pick<GatewayReading, 'blobs' | 'sha256'>,
   { outputFiles, outputDirectories, stdoutDigest, stderrDigest }: ActionResult,

@@ -1,4 +1,5 @@
-// Blobs in chunks: a client that has most chunks of a blob fetches or sends only the others. Chunks are blobs like any others.
+// SplitBlob and SpliceBlob: content-defined chunking, so that a client transfers only the chunks it lacks. Chunks are
+// ordinary blobs.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
@@ -20,7 +21,7 @@ import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
-/** Stores the chunks of a blob, and says which they are. */
+/** Stores the chunks of a blob, and returns their digests. */
 export async function splitBlob(
   deps: GatewayReading,
   { blobDigest, digestFunction }: SplitBlobRequest,
@@ -50,7 +51,7 @@ export async function splitBlob(
   return { chunkDigests, chunkingFunction: ChunkingFunction_Value.FAST_CDC_2020 };
 }
 
-/** Stores a blob that is made of chunks which are here. */
+/** Stores the concatenation of existing chunks as a blob. */
 export async function spliceBlob(
   deps: GatewayReading,
   { blobDigest, chunkDigests, digestFunction }: SpliceBlobRequest,
@@ -61,9 +62,9 @@ export async function spliceBlob(
   const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { intent: 'keep' });
   if (present?.size !== digest.size) {
-    // One chunk may be named many times, so a small request can stand for any size.
+    // A chunk may be repeated, so a small request can describe a blob of any size.
     if (digest.size > limits.remoteSplicedBytesMax) {
-      throw new CairnError('invalid_argument', `a spliced blob has at most ${limits.remoteSplicedBytesMax} bytes`);
+      throw new CairnError('invalid_argument', `a spliced blob must not exceed ${limits.remoteSplicedBytesMax} bytes`);
     }
     const chunks = async function* () {
       for (const chunk of chunkDigests) yield* blocksOf(deps, chunk, digestFunction, signal);
@@ -73,7 +74,7 @@ export async function spliceBlob(
   return { blobDigest: blobDigest! };
 }
 
-/** All bytes of a blob. `not_found` when it is not here. */
+/** Yields the bytes of a blob. Throws `not_found` if it is missing. */
 async function* blocksOf(
   deps: GatewayReading,
   message: DigestMessage | undefined,

@@ -1,4 +1,4 @@
-// ContentAddressableStorage of the Remote Execution API: blobs many at a time, trees of directories, and blobs in chunks.
+// The ContentAddressableStorage service of the Remote Execution API.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { NamedBlob } from '../../../base/blob-store.js';
@@ -56,7 +56,7 @@ export async function findMissingBlobs(
   return { missingBlobDigests: missing.map((index) => blobDigests[index]!) };
 }
 
-/** Every blob has an outcome of its own. */
+/** Each blob has its own status. */
 export async function batchUpdateBlobs(
   deps: GatewayReading,
   { requests, digestFunction }: BatchUpdateBlobsRequest,
@@ -83,8 +83,8 @@ export async function batchUpdateBlobs(
 }
 
 /**
- * `invalid_argument`, as the API specifies. Clients know only the advertised size of a batch and no limit on its count, so that limit is
- * higher than what batches of that size reach.
+ * Throws `invalid_argument`, as the API specifies. Clients know the advertised batch size but no count limit, so the
+ * count limit is higher than a batch of that size can reach.
  */
 function refuseLargeBatch(sizes: readonly number[], bytesMax: number): void {
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
@@ -104,11 +104,11 @@ async function sentBlob({
   const named = fromRemoteDigest(digest);
   if (compressor === Compressor_Value.IDENTITY) return checkedBlob({ digest: named, bytes: data });
   if (compressor !== Compressor_Value.ZSTD)
-    throw new CairnError('invalid_argument', 'blobs are compressed by Zstandard');
+    throw new CairnError('invalid_argument', 'unsupported compressor; use ZSTD or IDENTITY');
   return checkedBlob({ digest: named, bytes: await decompressedWhole(data, named) });
 }
 
-/** Everything but a mistake of this program. */
+/** Returns an operating error, and rethrows a programming error. */
 function refusal(error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   throw error;
@@ -149,7 +149,7 @@ function statusOf(outcome: boolean | CairnError, errors: BatchCall['errors']) {
   return plainStatus(outcome instanceof CairnError ? itemFailure(outcome, errors) : itemSuccess);
 }
 
-/** The codes of both APIs are those of gRPC. */
+/** Both APIs use gRPC's status codes. */
 function plainStatus({ code, message }: { readonly code: number; readonly message: string }) {
   return { code, message };
 }

@@ -1,5 +1,5 @@
-// google.bytestream.ByteStream: moves single blobs. An upload that broke off begins anew, and a blob that is there already is
-// answered before its bytes have come.
+// google.bytestream.ByteStream: transfers single blobs. Interrupted uploads restart from the beginning. An upload of an
+// existing blob is acknowledged before its bytes arrive.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { BlobHandle, BlobSource } from '../../../base/blob-store.js';
@@ -42,7 +42,7 @@ export function byteStreamService(
       return writeResource(deps, resource, new WrittenData(first!, messages, resource), signal);
     },
 
-    /** A client that is told of a part would have to be able to go on from there: some that exist fail at that. */
+    /** Always reports no progress. Partial progress would oblige the client to resume, which some clients get wrong. */
     queryWriteStatus({ resourceName }) {
       parseResourceName(resourceName, 'write');
       return { committedSize: 0n, complete: false };
@@ -83,12 +83,12 @@ function parseResourceName(name: string, use: keyof typeof patterns): BlobResour
 
 interface OpenedResource {
   readonly handle: BlobHandle;
-  /** Of the uncompressed bytes. */
+  /** In uncompressed bytes. */
   readonly range: ByteRange;
   readonly isCompressed: boolean;
 }
 
-/** Opens what is to be read; the caller has to close it. `not_found`, `out_of_range`. */
+/** The caller must close the handle. Throws `not_found` or `out_of_range`. */
 export async function openResource(
   deps: GatewayReading,
   { resourceName, readOffset, readLimit }: ReadRequest,
@@ -96,24 +96,26 @@ export async function openResource(
   const { digestFunction, digest, isCompressed } = parseResourceName(resourceName, 'read');
   if (isCompressed) refuseWithoutZstd();
   if (isCompressed && readLimit !== 0n)
-    throw new CairnError('invalid_argument', 'compressed bytes are read to their end');
-  if (readOffset < 0n || readLimit < 0n) throw new CairnError('out_of_range', 'a range does not begin before its blob');
+    throw new CairnError('invalid_argument', 'read_limit must be 0 for a compressed blob');
+  if (readOffset < 0n || readLimit < 0n)
+    throw new CairnError('out_of_range', 'read_offset and read_limit must not be negative');
   const rest = BigInt(digest.size) - readOffset;
   const length = readLimit === 0n || readLimit > rest ? undefined : readLimit;
   const part = await openPart(storeFor(deps, digestFunction), { digest, range: { start: readOffset, length } });
   return { isCompressed, ...part };
 }
 
-/** What the first message of an upload announces. `first` is undefined when there was none. */
+/** Parses the first message of an upload. `first` is undefined if the stream was empty. */
 export function uploadedResource(first: WriteRequest | undefined): BlobResource {
-  if (first === undefined) throw new CairnError('invalid_argument', 'an upload begins with the name of its blob');
-  if (first.writeOffset !== 0n) throw new CairnError('out_of_range', 'an upload that broke off begins anew');
+  if (first === undefined) throw new CairnError('invalid_argument', 'an upload must begin with a resource name');
+  if (first.writeOffset !== 0n)
+    throw new CairnError('out_of_range', 'write_offset must be 0: uploads cannot be resumed');
   const resource = parseResourceName(first.resourceName, 'write');
   if (resource.isCompressed) refuseWithoutZstd();
   return resource;
 }
 
-/** A digest with the most bytes that may come. */
+/** The digest, with its size replaced by the most bytes that the client may send. */
 export function sentDigest({ digest, isCompressed }: BlobResource): Digest {
   return isCompressed ? compressedBound(digest) : digest;
 }
@@ -133,7 +135,7 @@ export async function writeResource(
   try {
     return await storeUnlessPresent(deps, resource, blob, signal);
   } catch (error) {
-    // An error in the caller's messages tells more than the error that the store makes of it.
+    // The error in the client's messages is more specific than the store's resulting error.
     throw data.failure ?? error;
   }
 }
@@ -148,11 +150,11 @@ export async function storeUnlessPresent(
   const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { intent: 'keep' });
   if (present?.size !== digest.size) await orFinalRefusal(store.write(bytes, { expect: digest, signal }));
-  // Clients expect different numbers for compressed bytes, but all know this one, which says that the blob is here.
+  // Clients expect different sizes for compressed uploads, but all accept -1, which means that the blob exists.
   return { committedSize: isCompressed ? -1n : BigInt(digest.size) };
 }
 
-/** The bytes of all messages, the first one included. */
+/** The data of all messages, including the first. */
 class WrittenData implements ChunkSource {
   failure: unknown;
 

@@ -1,4 +1,4 @@
-// GetTree: all directories below one, each once. What is missing is left out, as the API asks for.
+// GetTree: streams each directory below a root once. Missing directories are skipped, as the API specifies.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import type { NamedBlobs } from '../../../base/blob-store.js';
@@ -20,7 +20,7 @@ export async function* walkTree(
   signal: AbortSignal,
 ): AsyncGenerator<{ directories: Directory[] }> {
   if (pageToken !== '')
-    throw new CairnError('invalid_argument', 'a tree is told in one call, which has no later pages');
+    throw new CairnError('invalid_argument', 'page_token must be empty: the whole tree is returned in one call');
   const root = fromRemoteDigest(rootDigest);
   const seen = new Set([hashKey(root.hash)]);
   const pending = [root];
@@ -30,7 +30,7 @@ export async function* walkTree(
     await yieldTurn(signal);
     const stored = await readMessage(store, DirectorySchema, digest);
     if (stored === undefined) {
-      if (digest === root) throw new CairnError('not_found', 'the root directory is not here');
+      if (digest === root) throw new CairnError('not_found', 'root directory not found');
       continue;
     }
     const directory = stored.message;

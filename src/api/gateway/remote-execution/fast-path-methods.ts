@@ -1,5 +1,5 @@
-// The calls of build tools that come most often, on the lane. The functions that answer are those of the general handler, but for
-// the bytes of single blobs, which go the way of Transport's.
+// The most frequent Remote Execution calls on the RPC fast path. They share their logic with the general handler,
+// except that ByteStream uses the fast path's own upload and download code.
 
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
@@ -54,7 +54,7 @@ const writeRequests: ChunkMessageForm = {
   readChunk: (message, cost) => readWriteRequest(message, cost).data,
 };
 
-/** Whether an upload is all in its first message, as those of small blobs are. */
+/** Whether the first message contains the whole upload, as it does for small blobs. */
 function isWhole({ finishWrite, data }: WriteRequest, { isCompressed, digest }: BlobResource): boolean {
   return finishWrite && !isCompressed && data.length === digest.size;
 }
@@ -77,7 +77,7 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMetho
     const first = await messages.next(readWriteRequest);
     const resource = uploadedResource(first);
     if (isWhole(first!, resource)) {
-      // Copied, since the memory of the message is used again.
+      // Copy the data, because the message's memory is reused.
       return answerToWrite(await storeUnlessPresent(deps, resource, first!.data.slice(), call.signal));
     }
     const sent = sentDigest(resource);

@@ -1,5 +1,5 @@
-// What a client hears when there is no room for what it stores. The API has RESOURCE_EXHAUSTED for that, after which Bazel tries five
-// times more, for three seconds in all, while its action waits. So it hears of an error that it takes as final: it warns, and goes on.
+// Reports a full store as FAILED_PRECONDITION. The API prescribes RESOURCE_EXHAUSTED, but Bazel retries that five times
+// over three seconds while the action waits. After a permanent error it warns and continues.
 
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { publicMessage } from '../../common/error-map.js';

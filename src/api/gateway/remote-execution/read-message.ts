@@ -1,4 +1,4 @@
-// Reads a whole blob that holds a message.
+// Reads a blob and decodes it as a protobuf message.
 
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import type { NamedBlobs } from '../../../base/blob-store.js';
@@ -10,18 +10,18 @@ import { readWhole } from '../read-whole.js';
 
 export interface StoredMessage<Schema extends DescMessage> {
   readonly message: MessageShape<Schema>;
-  /** As it is stored. */
+  /** The stored encoding. */
   readonly bytes: Uint8Array;
 }
 
-/** Undefined when there is no such blob. `invalid_argument` for one that is no message of this kind, or too long for one. */
+/** Undefined if the blob is missing. Throws `invalid_argument` if it is too large or not a valid message. */
 export async function readMessage<Schema extends DescMessage>(
   store: Pick<NamedBlobs, 'open' | 'readNow'>,
   schema: Schema,
   digest: Digest,
 ): Promise<StoredMessage<Schema> | undefined> {
   if (digest.size > limits.storedMessageBytesMax) {
-    throw new CairnError('invalid_argument', `a ${schema.name} has at most ${limits.storedMessageBytesMax} bytes`);
+    throw new CairnError('invalid_argument', `a ${schema.name} must not exceed ${limits.storedMessageBytesMax} bytes`);
   }
   const bytes = await readWhole(store, digest);
   if (bytes === undefined) return undefined;
@@ -29,7 +29,7 @@ export async function readMessage<Schema extends DescMessage>(
   try {
     if (countBinaryFields(schema, bytes, countMax) <= countMax) return { bytes, message: fromBinary(schema, bytes) };
   } catch (error) {
-    throw new CairnError('invalid_argument', `the blob is no ${schema.name}`, { cause: error });
+    throw new CairnError('invalid_argument', `the blob is not a valid ${schema.name}`, { cause: error });
   }
-  throw new CairnError('invalid_argument', `a ${schema.name} has at most ${countMax} fields`);
+  throw new CairnError('invalid_argument', `a ${schema.name} must not exceed ${countMax} fields`);
 }

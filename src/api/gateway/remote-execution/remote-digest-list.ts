@@ -1,5 +1,5 @@
-// The digests in a FindMissingBlobsRequest, read from its bytes as `DigestList` reads those of other questions. The name of an
-// instance may stand before them, and the number of a hash function behind.
+// Reads the digests of a FindMissingBlobsRequest in place, like `DigestList`. An instance name may precede them, and a
+// digest function may follow.
 
 import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
@@ -11,11 +11,11 @@ import { fromRemoteDigest } from './remote-digest.js';
 const [instanceTag, digestTag, functionTag] = [0x0a, 0x12, 0x18];
 const [hashTag, sizeTag] = [0x0a, 0x10];
 const hexBytes = 2 * hashLength;
-/** Where the hexadecimal digits begin in a field, and where they end. */
+/** The position of the hex digits within a field. */
 const hexStart = 4;
 const hexEnd = hexStart + hexBytes;
 
-/** By the code of a lower-case hexadecimal digit; 255 for all else. */
+/** Maps the character code of a lower-case hex digit to its value, and all others to 255. */
 const valueOfDigit = new Uint8Array(256).fill(255);
 for (const [value, digit] of [...'0123456789abcdef'].entries()) valueOfDigit[digit.charCodeAt(0)] = value;
 
@@ -23,7 +23,7 @@ export class RemoteDigestList extends FieldList implements AskedDigests {
   digestFunction: DigestFunction_Value = 0;
   readonly #sizes: number[] = [];
 
-  /** Undefined for a message in another encoding than the usual one. The bytes must not change. */
+  /** Undefined unless the message has the canonical encoding. The bytes must not change afterwards. */
   static parse(bytes: Uint8Array): RemoteDigestList | undefined {
     const hasInstance = bytes[0] === instanceTag;
     if (hasInstance && bytes[1]! >= continues) return undefined;
@@ -63,7 +63,7 @@ export class RemoteDigestList extends FieldList implements AskedDigests {
       hash[i] = (high << 4) | low;
     }
     if (digits < 16 && size <= limits.blobBytesMax) return toDigest(toHash(hash), size);
-    // Says what is wrong.
+    // Let the general decoder produce the error.
     const text = new TextDecoder().decode(bytes.subarray(start, start + hexBytes));
     return fromRemoteDigest({ hash: text, sizeBytes: BigInt(size) });
   }

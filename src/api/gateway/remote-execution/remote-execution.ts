@@ -1,4 +1,4 @@
-// The services of the gateway `bazel`: the cache of the Remote Execution API, version 2, over gRPC.
+// The `bazel` gateway: the cache services of the Remote Execution API, version 2.
 
 import { Code } from '@connectrpc/connect';
 import { limits } from '../../../base/limits.js';
@@ -22,7 +22,7 @@ import { hasZstd } from './zstd.js';
 
 const compressors = hasZstd ? [Compressor_Value.ZSTD] : [];
 
-/** Some clients take a server without SHA-256, or one that names another function first, for none. */
+/** SHA-256 must come first: some clients reject the server otherwise. */
 const capabilities = {
   cacheCapabilities: {
     digestFunctions: [DigestFunction_Value.SHA256, DigestFunction_Value.BLAKE3],

@@ -1,16 +1,16 @@
-// The first bytes of a WriteRequest, until they tell whether only the bytes of its data follow. Its other fields come before the
-// data: the offset and whether it is the last. A message with a name, or in another order, is decoded as a whole.
+// Parses the start of a WriteRequest to find out whether the rest is only data. The offset and the finish flag may
+// precede the data. A message with a resource name or another field order is decoded whole.
 
 import type { MessagePrefix } from '../../rpc/fast-path/chunk-prefix.js';
 
 const [offsetTag, finishTag, dataTag] = [0x10, 0x18, 0x52];
-/** Three tags, a number of ten bytes, one of one byte, and the length of the longest message that is taken. */
+/** Three tags, a ten-byte offset, a one-byte flag, and a four-byte length. */
 const prefixBytesMax = 3 + 10 + 1 + 4;
 
 export class WritePrefix implements MessagePrefix {
   readonly #bytes = new Uint8Array(prefixBytesMax);
   #count = 0;
-  /** The tag whose number is being read; undefined in front of a tag. */
+  /** The tag whose varint is being read; undefined if a tag comes next. */
   #field: number | undefined;
   #length = 0;
   #shift = 0;
@@ -36,7 +36,7 @@ export class WritePrefix implements MessagePrefix {
     }
     const shift = this.#shift;
     this.#shift += 7;
-    // The generated code reads a number with more bytes than encoders write, or refuses it.
+    // Leave overlong varints to the generated decoder.
     if (shift > (this.#field === dataTag ? 21 : 63)) return false;
     if (this.#field === dataTag) {
       this.#length |= (byte & 0x7f) << shift;

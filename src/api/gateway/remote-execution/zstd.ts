@@ -1,5 +1,5 @@
-// Blobs compressed by Zstandard, which Node has from 22.15 on. Clients are told whether this server can read and write them. What they
-// send may be any number of frames, one after the other: Bazel makes one of each piece.
+// Zstandard compression of blobs. Node has it from 22.15, and the capabilities report whether it is available. An
+// upload may consist of several frames: Bazel sends one per piece.
 
 import type { Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
@@ -9,7 +9,7 @@ import { limits } from '../../../base/limits.js';
 import { refuseExcess } from '../../rpc/blobs/upload.js';
 
 interface Decompressor extends Transform {
-  /** Of the bytes that were given to it: those that it has used. */
+  /** The number of input bytes consumed. */
   readonly bytesWritten: number;
 }
 
@@ -18,7 +18,7 @@ interface Options {
   readonly maxOutputLength?: number;
 }
 
-/** The types of Node 20 do not know it. */
+/** Missing from the types of Node 20. */
 interface Zstd {
   createZstdCompress(options: Options): Transform;
   createZstdDecompress(options: Options): Decompressor;
@@ -27,16 +27,16 @@ interface Zstd {
 
 const runtime: Partial<Zstd> = zlib as object;
 
-/** `ZSTD_c_compressionLevel`, and the fastest one: blobs are compressed anew for each reader. */
+/** `ZSTD_c_compressionLevel` 1, the fastest, because blobs are compressed on every read. */
 const compression = { params: { 100: 1 } };
-/** `ZSTD_d_windowLogMax`: how much memory the sender may make a decompressor take. */
+/** `ZSTD_d_windowLogMax`: limits the memory that a sender can make the decompressor allocate. */
 const decompression = { params: { 100: limits.zstdWindowLogMax } };
 
 export const hasZstd = runtime.createZstdCompress !== undefined;
 
-/** `unimplemented` where the runtime has none. */
 export function refuseWithoutZstd(): void {
-  if (!hasZstd) throw new CairnError('unimplemented', 'blobs are moved uncompressed here: Zstandard needs Node 22.15');
+  if (!hasZstd)
+    throw new CairnError('unimplemented', 'Zstandard compression requires Node 22.15 or later on the server');
 }
 
 function zstd(): Zstd {
@@ -44,7 +44,7 @@ function zstd(): Zstd {
   return runtime as Zstd;
 }
 
-/** A digest with the most bytes that a client may send for this blob: what is compressed may be longer than before. */
+/** The digest with an upper bound on the compressed size, which can exceed the original size. */
 export function compressedBound({ hash, size }: Digest): Digest {
   return toDigest(hash, Math.min(limits.blobBytesMax, 2 * size + limits.compressedOverheadBytesMax));
 }
@@ -58,7 +58,7 @@ export async function* compressed(blocks: AsyncIterable<Uint8Array>): AsyncGener
   });
 }
 
-/** `digest_mismatch` when these are not the compressed bytes of a blob of this size. */
+/** Throws `digest_mismatch` if the input is not valid Zstandard or expands beyond the blob's size. */
 export async function* decompressed(pieces: AsyncIterable<Uint8Array>, blob: Digest): AsyncGenerator<Uint8Array> {
   const source = pieces[Symbol.asyncIterator]();
   const nextPiece = async (): Promise<Uint8Array | undefined> => (await source.next()).value;
@@ -72,7 +72,7 @@ export async function* decompressed(pieces: AsyncIterable<Uint8Array>, blob: Dig
         await give(stream, piece);
         const used = stream.bytesWritten - usedBefore;
         if (used < piece.length) {
-          // The stream has ended with a frame, and another one follows.
+          // The frame has ended, and another one follows.
           piece = piece.subarray(used);
           return;
         }
@@ -88,7 +88,7 @@ export async function* decompressed(pieces: AsyncIterable<Uint8Array>, blob: Dig
   }
 }
 
-/** The same for a small blob, in one frame. */
+/** Decompresses a small blob that consists of one frame. */
 export function decompressedWhole(bytes: Uint8Array, { size }: Digest): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     zstd().zstdDecompress(bytes, { ...decompression, maxOutputLength: Math.max(1, size) }, (error, whole) => {
@@ -98,14 +98,14 @@ export function decompressedWhole(bytes: Uint8Array, { size }: Digest): Promise<
   });
 }
 
-/** Resolves when the stream is done with the piece, whose memory may be used again. */
+/** Resolves when the stream has consumed the piece, so that its memory can be reused. */
 function give(stream: Transform, piece: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.write(piece, (error) => (error ? reject(error) : resolve()));
   });
 }
 
-/** What comes out of the stream while `feed` gives it what the source has. Who ends this early does not wait for the next piece. */
+/** Yields the stream's output while `feed` writes the source to it. Ending early does not wait for the next input. */
 async function* outputOf(
   stream: Transform,
   source: AsyncIterator<Uint8Array>,
@@ -126,5 +126,5 @@ async function* outputOf(
 }
 
 function notCompressed(cause: unknown): CairnError {
-  return new CairnError('digest_mismatch', 'the bytes are not this blob, compressed by Zstandard', { cause });
+  return new CairnError('digest_mismatch', 'the data is not a valid Zstandard encoding of this blob', { cause });
 }

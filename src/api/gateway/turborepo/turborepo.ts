@@ -1,11 +1,11 @@
-// The gateway `turbo`: the remote cache of Turborepo. A team is a namespace of its own.
+// The `turbo` gateway: Turborepo's remote cache. Each team has its own namespace.
 //
-// | request | does |
+// | request | effect |
 // |---|---|
-// | GET `/v8/artifacts/status` | says that there is a cache |
-// | GET, HEAD, PUT `/v8/artifacts/HASH` | reads or stores what a task has made, with its headers `x-artifact-…` |
-// | POST `/v8/artifacts` | tells the sizes of many |
-// | POST `/v8/artifacts/events` | takes what the client says of hits and misses, and forgets it |
+// | GET `/v8/artifacts/status` | reports that caching is enabled |
+// | GET, HEAD, PUT `/v8/artifacts/HASH` | reads or stores a task's output with its `x-artifact-…` headers |
+// | POST `/v8/artifacts` | returns the sizes of several artifacts |
+// | POST `/v8/artifacts/events` | accepts and discards the client's hit and miss statistics |
 
 import { Type } from '@sinclair/typebox';
 import { hashKey } from '../../../base/digest.js';
@@ -20,7 +20,7 @@ import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 
-/** What a task's headers say, by the names under which it is kept. */
+/** The artifact headers, by the names under which they are stored. */
 const keptHeaders = {
   duration: 'x-artifact-duration',
   tag: 'x-artifact-tag',
@@ -84,7 +84,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
   return routes.map((route) => ({ ...route, describeError }));
 }
 
-/** The client prints a warning for an answer that it cannot read, and switches the cache off for this code. */
+/** Turborepo warns about error bodies in any other format, and disables the cache for `remote_caching_disabled`. */
 function describeError(code: ErrorCode, message: string): unknown {
   return { error: { code: code === 'permission_denied' ? 'remote_caching_disabled' : code, message } };
 }

@@ -1,4 +1,4 @@
-// What a batch needs to know of the call it answers.
+// The call context that batch methods need, from the general handler or the fast path.
 
 import { Code, type HandlerContext } from '@connectrpc/connect';
 import type { ErrorContext } from '../../common/error-map.js';
@@ -8,11 +8,11 @@ import type { RpcDeps } from '../call/rpc-deps.js';
 
 export interface BatchCall {
   readonly signal: AbortSignal;
-  /** For translating the errors of single items. */
+  /** For translating the errors of individual items. */
   readonly errors: ErrorContext;
-  /** The answer is sent as JSON, where bytes are base64. */
+  /** Whether the response is JSON, which encodes bytes as base64. */
   readonly json: boolean;
-  /** What the memory of the answer is charged to; undefined where it is not counted. */
+  /** Charged with the response's memory, if set. */
   readonly held: Pick<HeldBytes, 'take'> | undefined;
 }
 

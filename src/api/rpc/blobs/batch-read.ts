@@ -1,5 +1,5 @@
-// BlobService.BatchRead: many small blobs in one answer of bounded size. First the sizes are looked up, and it is decided in the
-// order of the request which blobs fit. Then these are read, a few at a time.
+// BlobService.BatchRead: returns many small blobs in one response of bounded size. It first looks up the sizes and
+// selects the blobs that fit, in request order, and then reads them with bounded concurrency.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
@@ -17,7 +17,7 @@ import { refuseTooMany } from './missing-digests.js';
 
 export interface BatchReadDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
-  /** The look-ups that all calls together make in one turn of the event loop. */
+  /** Limits the lookups of all calls in one event loop iteration. */
   readonly lookups: TurnBudget;
 }
 
@@ -27,20 +27,20 @@ export interface ReadItem {
   readonly status: ItemStatus;
 }
 
-/** A digest, or why it cannot be read. */
+/** A digest, or the reason why it cannot be read. */
 export type Planned = Digest | CairnError;
 
 const noBytes = new Uint8Array(0);
 
-/** Most bytes of an item besides its data and its status message: tags, lengths, digest, code. */
+/** The maximum overhead of an item besides its data and status message: tags, lengths, digest, code. */
 const binaryItemBytes = 64;
 const jsonItemBytes = 192;
 
-/** What reading a small blob costs, in look-ups, and the bytes that cost one more. */
+/** The cost of a read in lookups: a base cost, plus one per `bytesPerLookup`. */
 const lookupsPerRead = 16;
 const bytesPerLookup = 2048;
 
-/** `too_large` for more than `batchItemsCountMax` digests; everything else is the status of an item. */
+/** Throws `too_large` above `batchItemsCountMax` digests. All other errors are reported per item. */
 export async function batchRead(
   deps: BatchReadDeps,
   { digests }: BatchReadRequest,
@@ -51,7 +51,7 @@ export async function batchRead(
   return batchReadAnswer(digests, await readPlanned(deps, plan, call));
 }
 
-/** The answer, in which every digest is repeated. */
+/** Builds the response, which repeats every digest. */
 export function batchReadAnswer(
   digests: readonly DigestMessage[],
   outcomes: readonly (Uint8Array | ItemStatus)[],
@@ -65,7 +65,10 @@ export function batchReadAnswer(
   };
 }
 
-/** Replaces digests whose blobs are missing, or do not fit, by errors. `overloaded` when all calls together hold too much. */
+/**
+ * Replaces the digests of blobs that are missing or do not fit with errors. Throws `overloaded` if the budget is
+ * exhausted.
+ */
 export async function planBatch(
   { store }: Pick<BatchReadDeps, 'store'>,
   asked: readonly Planned[],
@@ -76,7 +79,7 @@ export async function planBatch(
   return plan;
 }
 
-/** For each item its bytes, or what went wrong. Where an item has a room, its bytes are read into that. */
+/** Returns each item's bytes or error status. An item with a target buffer is read into it. */
 export function readPlanned(
   { store, lookups }: BatchReadDeps,
   plan: readonly Planned[],
@@ -86,7 +89,7 @@ export function readPlanned(
   return concurrently(plan, limits.batchConcurrencyMax, call.signal, async (item, index) => {
     try {
       if (item instanceof CairnError) throw item;
-      // Reading what the system has in memory takes no turn of the event loop, so other calls are given their turns here.
+      // Reads from the page cache are synchronous, so yield to other calls here.
       const turn = lookups.take(lookupsPerRead + Math.ceil(item.size / bytesPerLookup));
       if (turn !== undefined) await turn;
       return await readWhole(store, item, rooms[index]);
@@ -96,7 +99,7 @@ export function readPlanned(
   });
 }
 
-/** Replaces digests whose blobs are missing by errors. */
+/** Replaces the digests of missing blobs with errors. */
 export async function findBlobs(store: BatchReadDeps['store'], asked: readonly Planned[]): Promise<Planned[]> {
   const wellFormed = asked.filter((item): item is Digest => !(item instanceof CairnError));
   const stats = await store.stat(wellFormed.map(({ hash }) => hash));
@@ -113,7 +116,7 @@ function parse(message: DigestMessage): Planned {
   }
 }
 
-/** Takes items in order, as long as every later one still has room to fail with the longest message there is. */
+/** Selects items in order, and reserves space for every other item to carry the longest error message. */
 function fitIntoAnswer(items: readonly Planned[], json: boolean): Planned[] {
   const itemBytes = json ? jsonItemBytes : binaryItemBytes;
   const encodedBytes = (length: number) => (json ? 4 * Math.ceil(length / 3) : length);
@@ -121,7 +124,7 @@ function fitIntoAnswer(items: readonly Planned[], json: boolean): Planned[] {
   return items.map((item) => {
     if (item instanceof CairnError) return item;
     const dataBytes = encodedBytes(item.size) - limits.itemMessageCharactersMax;
-    if (dataBytes > freeBytes) return new CairnError('too_large', 'did not fit into this answer');
+    if (dataBytes > freeBytes) return new CairnError('too_large', 'did not fit into this response');
     freeBytes -= dataBytes;
     return item;
   });

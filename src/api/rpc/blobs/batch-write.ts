@@ -1,5 +1,5 @@
-// BlobService.BatchWrite: many small blobs in one message, each with an outcome of its own. The store takes all at once, so that
-// they share group commits; the message bounds their bytes.
+// BlobService.BatchWrite: stores many small blobs from one message, each with its own status. They go to the store in
+// one call, so that they share group commits.
 
 import type { BlobStore, NamedBlob, WriteManyOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey } from '../../../base/digest.js';
@@ -18,8 +18,8 @@ import { itemFailure, itemSuccess } from './item-status.js';
 import { refuseTooMany } from './missing-digests.js';
 
 /**
- * `too_large` for more than `batchItemsCountMax` items or `batchWriteAcceptedBytesMax` bytes, `unavailable` when the store
- * is closed; everything else is the status of an item. A blob that is there already is a success.
+ * Throws `too_large` above `batchItemsCountMax` items or `batchWriteAcceptedBytesMax` bytes, and `unavailable` if the
+ * store is closed. All other errors are reported per item. An existing blob counts as a success.
  */
 export async function batchWrite(
   { store, keptUntil }: Pick<BlobDeps, 'store' | 'keptUntil'>,
@@ -43,7 +43,7 @@ export interface BatchWritten {
   readonly copies: number;
 }
 
-/** The items of the answer, in which every digest is repeated. */
+/** Builds the response items, which repeat every digest. */
 export function batchWritten(
   digests: readonly BatchWriteResponse_Item['digest'][],
   outcomes: readonly (boolean | CairnError)[],
@@ -55,7 +55,6 @@ export function batchWritten(
   });
 }
 
-/** `too_large` for more items, or more bytes, than one batch may have. */
 export function refuseLargeBatch(count: number, bytes: number): void {
   refuseTooMany(count, limits.batchItemsCountMax, 'items');
   if (bytes > limits.batchWriteAcceptedBytesMax) {
@@ -64,13 +63,13 @@ export function refuseLargeBatch(count: number, bytes: number): void {
 }
 
 export interface BatchOutcome {
-  /** For each blob, in order: whether it was there before, or why it is not stored. */
+  /** For each blob, in order: whether it already existed, or why it was not stored. */
   readonly outcomes: (boolean | CairnError)[];
-  /** On how many nodes at least each stored blob is durable; 0 where each keeps its own. */
+  /** The lowest number of durable replicas among the stored blobs; 0 without replication. */
   readonly copies: number;
 }
 
-/** An error in `blobs` is its own outcome. */
+/** Errors in `blobs` are passed through as outcomes. */
 export async function writeBatch(
   store: Pick<BlobStore, 'writeMany'>,
   blobs: readonly (NamedBlob | CairnError)[],
@@ -98,7 +97,7 @@ function fewestCopies(answers: Awaited<ReturnType<BlobStore['writeMany']>>): num
   return fewest ?? 0;
 }
 
-/** A message as `create` would make it, at a fraction of the time. */
+/** Equivalent to `create`, but much faster. */
 function writtenItem(
   digest: BatchWriteResponse_Item['digest'],
   status: ItemStatus,
@@ -117,13 +116,13 @@ function toNamedBlob({ digest, data }: BatchWriteRequest_Item): NamedBlob | Cair
   }
 }
 
-/** `digest_mismatch` when the bytes are more or fewer than declared. */
+/** Returns a `digest_mismatch` error if the length differs from the declared size. */
 export function checkedBlob(blob: NamedBlob): NamedBlob | CairnError {
   if (blob.digest.size === blob.bytes.length) return blob;
   return new CairnError('digest_mismatch', `expected ${blob.digest.size} bytes, got ${blob.bytes.length}`);
 }
 
-/** Whether a blob that existed was there before the call, and not only since the call has stored an equal one. */
+/** Distinguishes blobs that existed before the call from duplicates within the batch. */
 function presenceBefore(answers: Awaited<ReturnType<BlobStore['writeMany']>>): (digest: Digest) => boolean {
   const existed = (answer: (typeof answers)[number]) => !(answer instanceof CairnError) && answer.existed;
   if (!answers.some(existed) || answers.every(existed)) return () => true;

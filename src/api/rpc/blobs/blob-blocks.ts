@@ -1,11 +1,11 @@
-// The bytes of an open blob as blocks, for a call that may be canceled at any time.
+// Streams an open blob in blocks, for a call that may be canceled at any time.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
 import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
 
-/** Owns the handle, as `untilCanceled` does. */
+/** Takes ownership of the handle; see `untilCanceled`. */
 export async function* blobBlocks(
   handle: BlobHandle,
   range: ByteRange,
@@ -18,8 +18,8 @@ export async function* blobBlocks(
 }
 
 /**
- * Owns what the blocks come from: it is closed when the blocks end, fail or are abandoned, and at once when the signal aborts,
- * also while the caller does not ask for the next block.
+ * Closes `blocks` when they end, fail or are abandoned. An abort closes them immediately, even if the consumer is not
+ * reading.
  */
 export async function* untilCanceled(
   blocks: { next(): Promise<Uint8Array | undefined>; close(): Promise<void> },

@@ -1,4 +1,4 @@
-// cairn.v1.BlobService: everything about blobs in calls whose requests are one message.
+// cairn.v1.BlobService: blob operations with a single request message.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
@@ -95,7 +95,7 @@ async function listBlobs({ store }: BlobServiceDeps, { pageSize, pageToken, afte
   const count = pageCount(pageSize);
   const first = start.length === 0 ? undefined : toHash(start);
   const after = pageToken === '' ? first : toHash(decodePageToken(BlobService.typeName, pageToken));
-  // One blob more than the page has room for shows whether there is another page.
+  // Fetch one extra entry to detect whether another page follows.
   const [listed, usage] = await Promise.all([
     store.list({ after, limit: count + 1, collectableOnly: partsOnly || undefined }),
     store.usage(),

@@ -1,4 +1,5 @@
-// zako.v1.cas.ContentAddressableStorage: what is missing, and where to move it.
+// zako's blob services. ContentAddressableStorage finds missing blobs and issues transport tokens; Transport transfers
+// blobs.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
@@ -25,7 +26,7 @@ export interface CasServiceDeps extends BlobDeps {
 
 export function casService(deps: CasServiceDeps): ServiceImpl<typeof ContentAddressableStorage> {
   return {
-    /** One answer for each question, in order, also when nothing is missing: clients cannot tell silence from a slow server. */
+    /** Sends one response per request, in order, even if nothing is missing: silence would look like a slow server. */
     async *negotiateBlobs(requests, { signal }) {
       for await (const { blobDigests } of untilAborted(requests, signal)) {
         const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
@@ -35,7 +36,7 @@ export function casService(deps: CasServiceDeps): ServiceImpl<typeof ContentAddr
 
     getTransportDetails({ supportedProtocols }, context) {
       if (!supportedProtocols.includes(Protocol.grpc)) {
-        throw new CairnError('failed_precondition', 'none of the supported protocols is spoken here: grpc is');
+        throw new CairnError('failed_precondition', 'supported_protocols must include grpc');
       }
       const endpoint = deps.advertise ?? localEndpoint(context);
       const authToken = deps.tokens.issue();

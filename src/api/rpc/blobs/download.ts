@@ -1,4 +1,4 @@
-// Transport.Download: a blob, or a range of it, as messages of bounded size. Every byte was verified before it leaves.
+// Transport.Download: streams a blob or a range in messages of bounded size. Every byte is verified before it is sent.
 
 import type { HandlerContext } from '@connectrpc/connect';
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
@@ -25,10 +25,9 @@ export async function* download(
   }
 }
 
-/** A blob, and the range of it that is wanted. */
 export interface BlobPart {
   readonly digest: Digest;
-  /** Absent for all of it. */
+  /** Absent for the whole blob. */
   readonly range?: Pick<BlobRange, 'start'> & { readonly length?: bigint | undefined };
 }
 
@@ -37,14 +36,14 @@ export interface OpenedPart {
   readonly range: ByteRange;
 }
 
-/** `invalid_argument` for a malformed digest, or none. */
+/** Throws `invalid_argument` for a missing or malformed digest. */
 export function partOf({ metadata }: DownloadRequest): BlobPart {
   return { digest: fromDigestMessage(metadata?.digest), ...(metadata?.range && { range: metadata.range }) };
 }
 
 /**
- * Opens the blob, which the caller has to close, and resolves the range. `not_found` when there is no blob of that hash and
- * size; `out_of_range` when the range is not inside it.
+ * Opens the blob and resolves the range. The caller must close the handle. Throws `not_found` if no blob has that hash
+ * and size, and `out_of_range` if the range exceeds it.
  */
 export async function openPart(store: Pick<BlobStore, 'open'>, { digest, range }: BlobPart): Promise<OpenedPart> {
   const handle = await store.open(digest.hash);

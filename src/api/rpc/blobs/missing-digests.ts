@@ -1,5 +1,5 @@
-// Finds out which blobs of a list are missing, the question that starts every sync. The list is looked up in slices, so that a
-// long one never holds up the event loop: between two slices other calls have a turn.
+// Finds the missing blobs in a list, which is the first step of every sync. The list is looked up in slices and other
+// calls run in between, so a long list never blocks the event loop.
 
 import type { BlobStore, StatOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey, hashesEqual } from '../../../base/digest.js';
@@ -16,23 +16,23 @@ export interface MissingDigestsDeps extends LookupDeps {
 
 export interface LookupDeps {
   readonly store: Pick<BlobStore, 'stat'>;
-  /** Slices looked up at once. */
+  /** How many slices are looked up concurrently. */
   readonly negotiateConcurrency: number;
-  /** Digests that all calls together look up in one turn of the event loop. */
+  /** Limits the lookups of all calls in one event loop iteration. */
   readonly lookups: TurnBudget;
 }
 
-/** The digests of a question, in the form in which they came. Each is decoded when it is needed. */
+/** The digests of a request, decoded lazily. */
 export interface AskedDigests {
   readonly count: number;
-  /** `invalid_argument` for a malformed one. */
+  /** Throws `invalid_argument` for a malformed digest. */
   at(index: number): Digest;
 }
 
 export interface MissingOptions {
-  /** Parts count as present, and are held for the caller. */
+  /** Count collectable blobs as present, and hold them for the caller. */
   readonly asParts?: boolean | undefined;
-  /** Blobs that fewer nodes have are missing, too. */
+  /** Count blobs with fewer replicas as missing. */
   readonly copiesMin?: number | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface FoundMissing {
   readonly keptUntilMs: bigint;
 }
 
-/** What is missing, as `missingDigests` says it, and until when the other blobs stay. */
+/** Returns the missing digests, and the end of the lease on the other blobs. */
 export async function findMissing(
   deps: MissingDigestsDeps & { readonly keptUntil?: (() => number) | undefined },
   { digests, ...options }: MissingOptions & { readonly digests: readonly DigestMessage[] },
@@ -51,7 +51,7 @@ export async function findMissing(
   return { missing: await missingDigests(deps, digests, signal, options), keptUntilMs };
 }
 
-/** The digests whose blobs are missing, in the order asked, each once. Fails as `missingIndexes` does. */
+/** Like `missingIndexes`, but returns the digests. */
 export async function missingDigests(
   deps: MissingDigestsDeps,
   asked: readonly DigestMessage[],
@@ -64,8 +64,9 @@ export async function missingDigests(
 }
 
 /**
- * The indexes of the digests whose blobs are missing, ascending, each digest once. A blob of that hash with another size is no
- * match. `invalid_argument` for a malformed digest, `too_large` for more than `digestsPerRequestCountMax`.
+ * Returns the ascending indexes of the missing digests, without duplicates. A blob with the right hash and another size
+ * counts as missing. Throws `invalid_argument` for a malformed digest, and `too_large` above
+ * `digestsPerRequestCountMax`.
  */
 export async function missingIndexes(
   { store, negotiateConcurrency, lookups }: LookupDeps,
@@ -75,7 +76,7 @@ export async function missingIndexes(
 ): Promise<number[]> {
   const reliance: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep' };
   refuseTooMany(asked.count, limits.digestsPerRequestCountMax, 'digests');
-  // Slices that are looked up at once share one turn of the event loop.
+  // Concurrent slices share the budget of one event loop iteration.
   const sliceCount = Math.ceil(limits.lookupSliceCountMax / negotiateConcurrency);
   const starts: number[] = [];
   for (let start = 0; start < asked.count; start += sliceCount) starts.push(start);
@@ -93,7 +94,7 @@ export async function missingIndexes(
   return missing;
 }
 
-/** Answers only indexes: the garbage collector would copy all missing digests while other slices are looked up. */
+/** Returns indexes, not digests, which V8's garbage collector would keep copying while other slices are looked up. */
 async function missingInSlice(
   store: LookupDeps['store'],
   asked: AskedDigests,
@@ -111,8 +112,8 @@ async function missingInSlice(
 }
 
 /**
- * Digests met before. A part of the hash is the key, since numbers cost much less than texts. The rare digests that share it with
- * another one are kept apart.
+ * A set of digests, keyed by a numeric hash prefix, which is much cheaper than a string. The rare collisions go into a
+ * set of strings.
  */
 class SeenDigests {
   readonly #first = new Map<number, number>();
@@ -120,11 +121,11 @@ class SeenDigests {
 
   constructor(private readonly asked: AskedDigests) {}
 
-  /** False when the digest with this index was met before, under another. */
+  /** Returns false if an equal digest was added before. */
   add(index: number): boolean {
     const digest = this.asked.at(index);
     const { hash } = digest;
-    // As many bits as a number holds.
+    // 52 bits, which fit a number exactly.
     const key =
       (hash[0]! | (hash[1]! << 8) | (hash[2]! << 16)) * 2 ** 28 +
       (hash[3]! | (hash[4]! << 8) | (hash[5]! << 16) | ((hash[6]! & 15) << 24));
@@ -140,7 +141,6 @@ class SeenDigests {
   }
 }
 
-/** `too_large` when a request lists more than it may. */
 export function refuseTooMany(count: number, countMax: number, things: string): void {
   if (count > countMax) throw new CairnError('too_large', `${count} ${things} in one request, at most ${countMax}`);
 }

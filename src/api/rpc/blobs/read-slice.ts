@@ -1,4 +1,4 @@
-// BlobService.ReadSlice: a range of a blob with its proof, as messages of bounded size.
+// BlobService.ReadSlice: streams a range of a blob with its proof, in messages of bounded size.
 
 import type { HandlerContext } from '@connectrpc/connect';
 import { formatHash, toHash } from '../../../base/digest.js';
@@ -24,12 +24,12 @@ export async function* readSlice(
   }
 }
 
-/** The caller closes the pieces. */
+/** The caller must close the result. */
 export async function openSlice(deps: Deps, request: ReadSliceRequest, signal: AbortSignal): Promise<SlicePieces> {
   const hash = toHash(request.hash);
   const handle = await deps.store.open(hash);
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
-  // Behind the end of the blob it does not matter where a range begins or ends, so these may be rounded.
+  // Rounding affects only positions beyond the end of the blob, where it does not matter.
   const start = Number(request.start);
   const end = request.length === undefined ? handle.digest.size : start + Number(request.length);
   return SlicePieces.open(handle, { start, end }, signal, deps);

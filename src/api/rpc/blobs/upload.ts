@@ -1,5 +1,5 @@
-// Transport.Upload: first the blob's metadata, then its bytes. The blob becomes visible only when all of it has arrived and is
-// what the metadata said.
+// Transport.Upload: a metadata message, then the blob's bytes. The blob becomes visible only when it is complete and
+// matches its digest.
 
 import type { HandlerContext } from '@connectrpc/connect';
 import type { BlobStore, StatOptions, WriteOptions } from '../../../base/blob-store.js';
@@ -20,8 +20,8 @@ interface Uploaded {
 }
 
 /**
- * `already_exists` before any chunk is read when the blob is there already, the empty one excepted; an upload that loses a race
- * to another succeeds. The signal ends the write.
+ * Throws `already_exists` before reading any chunk if the blob exists and is not empty. An upload that loses a race
+ * against another succeeds.
  */
 export async function upload(
   deps: UploadDeps,
@@ -35,12 +35,12 @@ export async function upload(
   return writeUpload(deps, digest, chunks, { signal, ...wishesOf(first) });
 }
 
-/** What the first message says of how the blob is to be kept. */
+/** Extracts the write options from the first message. */
 export function wishesOf(first: UploadRequest | undefined): Pick<WriteOptions, 'collectable' | 'copiesMin'> {
   return { collectable: first?.asPart || undefined, copiesMin: first?.copiesMin || undefined };
 }
 
-/** The chunks of an upload, and what was wrong with the messages, or with the connection they came on. */
+/** The chunks of an upload. `failure` is the error in its messages or its connection, if any. */
 export interface ChunkSource extends AsyncIterable<Uint8Array> {
   readonly failure: unknown;
 }
@@ -52,18 +52,18 @@ export async function writeUpload(
   { signal, collectable, copiesMin }: Pick<WriteOptions, 'signal' | 'collectable' | 'copiesMin'>,
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
-  // From here on a part is held, and so is the one that will be written.
+  // From here on a collectable blob is held, whether it exists or is about to be written.
   await refuseWhenPresent(store, digest, { copiesMin, intent: collectable ? 'hold' : 'keep' });
   try {
     const { copies = 0 } = await store.write(chunks, { expect: digest, signal, collectable, copiesMin });
     return { committedSize: BigInt(digest.size), keptUntilMs: BigInt(until), copies };
   } catch (error) {
-    // An error in the caller's messages tells more than the error that the store makes of it.
+    // The error in the client's messages is more specific than the store's resulting error.
     throw chunks.failure ?? error;
   }
 }
 
-/** The digest that the first message announces. `first` is undefined when there was no message. */
+/** Returns the digest in the first message. `first` is undefined if the stream was empty. */
 export function declaredDigest(first: UploadRequest | undefined): Digest {
   if (first?.payload.case !== 'metadata') {
     throw new CairnError('failed_precondition', 'the first message of an upload must be its metadata');
@@ -75,7 +75,7 @@ export function declaredDigest(first: UploadRequest | undefined): Digest {
   }
   const whole =
     range === undefined || (range.start === 0n && (range.length ?? message?.sizeBytes) === message?.sizeBytes);
-  if (!whole) throw new CairnError('invalid_argument', 'blobs are uploaded whole, not by ranges');
+  if (!whole) throw new CairnError('invalid_argument', 'partial uploads are not supported: send the whole blob');
   return digest;
 }
 
@@ -85,10 +85,10 @@ async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, relia
   if (present.size !== size) {
     throw new CairnError('digest_mismatch', `${formatHash(hash)} has ${present.size} bytes, not ${size}`);
   }
-  if (size > 0) throw new CairnError('already_exists', `${formatHash(hash)} is stored already`);
+  if (size > 0) throw new CairnError('already_exists', `${formatHash(hash)} is already stored`);
 }
 
-/** The bytes of the chunks, no more than were declared. Ending it early does not wait for the caller's next message. */
+/** Yields the chunks, up to the declared size. Ending early does not wait for the client's next message. */
 class ChunkMessages implements AsyncIterableIterator<Uint8Array, undefined>, ChunkSource {
   failure: unknown;
   readonly #messages: AsyncIterableIterator<UploadRequest, undefined>;
@@ -129,11 +129,10 @@ class ChunkMessages implements AsyncIterableIterator<Uint8Array, undefined>, Chu
 
 export function chunkOf({ payload }: UploadRequest): Uint8Array {
   if (payload.case === 'chunk') return payload.value;
-  const what = payload.case === 'metadata' ? 'a second metadata' : 'a message without payload';
-  throw new CairnError('invalid_argument', `${what} in an upload, where only chunks may follow`);
+  const what = payload.case === 'metadata' ? 'a second metadata message' : 'a message without payload';
+  throw new CairnError('invalid_argument', `expected a chunk, got ${what}`);
 }
 
-/** `digest_mismatch` when more bytes have come than were declared. */
 export function refuseExcess({ size }: Digest, receivedBytes: number): void {
   if (receivedBytes > size) throw new CairnError('digest_mismatch', `more bytes than the ${size} declared`);
 }

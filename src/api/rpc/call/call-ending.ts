@@ -1,4 +1,4 @@
-// The error that a failed call is answered with, whether the general handler or the lane served the call.
+// Determines the error of a failed call, for both the general handler and the fast path.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
@@ -7,10 +7,9 @@ import { toConnectError } from '../../common/error-map.js';
 import { type CallState, codeName } from './call-state.js';
 import type { RpcDeps } from './rpc-deps.js';
 
-/** The part of an AbortSignal that tells whether and why a call has to end. */
 export type CallSignal = Pick<AbortSignal, 'aborted' | 'reason'>;
 
-/** The error to answer with. Notes its code in the call's state, and logs what is this server's fault. */
+/** Returns the error to send. Records its code in the call's state, and logs server faults. */
 export function refusalOf(
   deps: Pick<RpcDeps, 'logger' | 'shutdown'>,
   call: CallState,
@@ -27,7 +26,7 @@ export function refusalOf(
   return translated;
 }
 
-/** What ended a call whose signal aborted: the server's shutdown, its deadline, or the caller's going away. */
+/** Replaces an error that an abort caused with the abort's reason: shutdown, deadline or disconnect. */
 function endOfCall(error: unknown, signal: CallSignal, shutdown: AbortSignal): unknown {
   const isAftermath = error instanceof CairnError ? error.code === 'canceled' : true;
   if (!signal.aborted || !isAftermath) return error;

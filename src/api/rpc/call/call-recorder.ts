@@ -1,13 +1,13 @@
-// Reports a finished call to the log and the metrics, with the same record whether the general handler or the lane served it.
+// Reports a finished call to the log and the metrics, for both the general handler and the fast path.
 
 import type { CallRecord } from '../../common/call-log.js';
 import type { CallState } from './call-state.js';
 import type { RpcDeps } from './rpc-deps.js';
 
-/** Call it when the answer is closed; `answered` tells whether it had been given in full. */
+/** Call it when the response is closed. `isComplete` is whether the response was ended normally. */
 export type RecordCall = (answered: boolean, bytesIn: number, bytesOut: number) => void;
 
-/** The call's time begins now. */
+/** Starts timing the call. */
 export function callRecorder(
   deps: Pick<RpcDeps, 'clock' | 'onCall'>,
   call: CallState,

@@ -1,5 +1,6 @@
-// The answer to a call that is refused before any method sees it: there is no such method, a page of another site asks, the
-// port serves no RPC. It has the form of the protocol of the call, since a gRPC client does not understand an error of HTTP.
+// Builds the error response for a call that is refused before it reaches a method: the method is unknown, the origin
+// check fails, or the listener serves no RPC. It uses the call's protocol, because gRPC clients do not understand HTTP
+// errors.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { errorToJsonBytes } from '@connectrpc/connect/protocol-connect';
@@ -18,12 +19,12 @@ export interface CallRefusal {
 const methodPath = /^\/(?:\w+\.)+\w+\/\w+$/;
 const callType = /^application\/(grpc|connect|proto|json)\b/i;
 
-/** Undefined for a request that is not the call of a method, existing or not. */
+/** Undefined if the request does not look like an RPC. */
 export function callRefusal(path: string, contentType: string | undefined, error: unknown): CallRefusal | undefined {
   if (contentType === undefined || !methodPath.test(path) || !callType.test(contentType)) return undefined;
   const told =
     errorCode(error) === 'not_found'
-      ? new ConnectError(shortened(`there is no method ${path.slice(1)} here`), Code.Unimplemented)
+      ? new ConnectError(shortened(`unknown method ${path.slice(1)}`), Code.Unimplemented)
       : asConnectError(error);
   const protocol = streamingProtocol(contentType);
   if (protocol === undefined) {

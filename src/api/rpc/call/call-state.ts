@@ -1,4 +1,4 @@
-// What is known of one call while it runs; the listener makes it, the interceptor fills in how the call ended.
+// The state of one call in flight. The handler creates it, and the interceptor records the outcome.
 
 import { Code, type ConnectError, type ContextKey, createContextKey } from '@connectrpc/connect';
 import type { Caller } from '../../auth/credentials.js';
@@ -9,31 +9,31 @@ export interface CallState {
   readonly id: string;
   /** `package.Service/Method`. */
   readonly method: string;
-  /** Name of the account that makes the call, once it is known. */
+  /** The caller's account, once it is authenticated. */
   account: string;
   /** `ok` or a Connect code's name, once it is known. */
   code: string | undefined;
-  /** The bytes that the call makes the process hold until it is over. */
+  /** The memory that is charged to the call. */
   readonly held?: HeldBytes;
-  /** Why the call was not admitted. Such a call ends before anything of its body is read. */
+  /** Why the call was not admitted. The body of such a call is never read. */
   refusal?: ConnectError;
 }
 
-/** Undefined for calls that came without the listener, through an in-process router. */
+/** Undefined for calls through an in-process router. */
 export const callStateKey: ContextKey<CallState | undefined> = createContextKey<CallState | undefined>(undefined, {
   description: 'state of the call',
 });
 
-/** The principal that the gate has found for the call. */
+/** The principal that the authorizer admitted. */
 export const principalKey: ContextKey<Principal> = createContextKey<Principal>(nobody, { description: 'principal' });
 
-/** What the caller presented. */
+/** The credentials that the caller presented. */
 export const callerKey: ContextKey<Caller> = createContextKey<Caller>(
   { authorization: undefined, address: '', certificateName: undefined },
   { description: 'caller' },
 );
 
-/** `not_found` and so on, as the Connect protocol spells them. */
+/** The Connect protocol's name for a code, such as `not_found`. */
 export function codeName(code: Code): string {
   return Code[code].replace(/(?!^)[A-Z]/g, '_$&').toLowerCase();
 }

@@ -1,10 +1,10 @@
-// Work on many items of one call, a few at a time.
+// A concurrent map with a fixed number of workers.
 
 import { CairnError } from '../../../base/errors.js';
 
 /**
- * Does `work` for each item, at most `concurrency` at once, and answers in order of the items. The first failure ends it,
- * as does the signal (`canceled`); work under way is waited for.
+ * Returns the results in the order of the items. Stops at the first failure or on abort (`canceled`), after waiting for
+ * the work in flight.
  */
 export async function concurrently<T, R>(
   items: readonly T[],

@@ -1,18 +1,18 @@
-// Deadlines in the headers of calls. For a call without a deadline, some libraries send the longest that the header can express.
-// Node's timers cannot wait as long, so such a call gets the longest deadline that they can keep.
+// Clamps call deadlines. For calls without a deadline, some libraries send the largest value that the header can
+// express, which overflows Node's timers.
 
 import { limits } from '../../../base/limits.js';
 
 export const deadlineHeaders = ['grpc-timeout', 'connect-timeout-ms'] as const;
 
-/** The longest deadline in each unit in which a header can exceed it. */
+/** The maximum, for each unit in which a header can exceed it. */
 const countMax: Readonly<Record<string, number>> = {
   H: limits.callMillisecondsMax / 3_600_000,
   M: limits.callMillisecondsMax / 60_000,
   S: limits.callMillisecondsMax / 1000,
 };
 
-/** The header's value, or the longest deadline if that is shorter. A malformed value stays, for the handler to refuse. */
+/** A malformed value is returned unchanged, for the handler to refuse. */
 export function boundedDeadline(header: string, value: string | null): string | null {
   if (value === null) return null;
   if (header === 'connect-timeout-ms') {

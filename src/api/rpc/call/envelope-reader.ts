@@ -1,4 +1,5 @@
-// Reads envelopes, however they are split, and hands out runs of the bytes that came.
+// An incremental parser for envelopes, the length-prefixed messages of gRPC and Connect. It returns views of the
+// received bytes.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeHeadBytes } from '../../../base/envelope.js';
@@ -6,11 +7,11 @@ import { RunList } from '../../flow/run-list.js';
 import { type MessageLimits, messageTooLong } from './message-limits.js';
 
 /**
- * Feed it with `push`. Then take a head, the runs of its message, the next head and so on, until more bytes are needed. Pushed
- * bytes are kept until they are taken, so the caller has to bound them. Many short pieces are joined.
+ * Feed it with `push`, then alternate `readHead` and `takeRun` until they need more bytes. Pushed bytes are buffered
+ * until taken, so the caller must bound them.
  */
 export class EnvelopeReader {
-  /** Flags and length of the message under way, and how much of it is still to be taken. */
+  /** The flags and length of the current message, and how much of it is still to be taken. */
   flags = 0;
   length = 0;
   remaining = 0;
@@ -19,7 +20,7 @@ export class EnvelopeReader {
   readonly #pieces = new RunList();
   /** How much of the first piece has been taken. */
   #taken = 0;
-  /** The first bytes of a head that was cut. */
+  /** Buffers a head that spans pieces. */
   #head: Uint8Array | undefined;
   #headBytes = 0;
   readonly #limits: MessageLimits;
@@ -39,7 +40,7 @@ export class EnvelopeReader {
     return this.heldBytes > 0 || this.#headBytes > 0 || this.remaining > 0;
   }
 
-  /** Reads the next envelope's head; false when it has not come yet. Fails for a message that is too long. */
+  /** Returns false if the next head is incomplete. Throws if the message is too long. */
   readHead(): boolean {
     const first = this.#pieces.runs[0];
     if (first === undefined) return false;
@@ -68,7 +69,7 @@ export class EnvelopeReader {
     if (this.length > this.#limits.bytesMax) throw messageTooLong(this.#limits, this.length);
   }
 
-  /** Bytes of the message under way, at most so many; undefined when none are here. Ask only while some remain. */
+  /** Takes up to `bytesMax` bytes of the current message; undefined if none are buffered. Requires `remaining > 0`. */
   takeRun(bytesMax: number): Uint8Array | undefined {
     const run = this.#take(Math.min(bytesMax, this.remaining));
     if (run !== undefined) this.remaining -= run.length;
@@ -84,7 +85,7 @@ export class EnvelopeReader {
     return run;
   }
 
-  /** The first piece is taken up to there. */
+  /** Consumes the first piece up to `end`. */
   #skip(first: Uint8Array, end: number): void {
     this.heldBytes -= end - this.#taken;
     this.#taken = end;

@@ -1,12 +1,11 @@
-// The message of an error in gRPC's trailers, in the encoding of gRPC's specification: only percent signs, and what is not
-// printable ASCII, are percent-encoded. The library that writes our trailers encodes as URLs do, a slash as `%2F`, and grpc-js
-// would show it like that.
+// Encodes `grpc-message` as the gRPC specification does, which escapes only `%` and characters outside printable ASCII.
+// Connect uses URL encoding (`%2F` for a slash), which grpc-js would display undecoded.
 
 import { shortened } from '../../common/error-map.js';
 
 const header = 'grpc-message';
 
-/** Corrects the trailers of gRPC in place. Those of gRPC-Web need no correction: its clients decode as URLs do. */
+/** Re-encodes gRPC trailers in place. gRPC-Web needs no change, because its clients use URL decoding. */
 export function withPlainMessage(trailers: Headers): Headers {
   const message = trailers.get(header);
   if (message !== null) {

@@ -1,11 +1,14 @@
-// Two streams as one.
+// Merges two async iterators.
 
 import { type Deferred, deferred } from '../../../base/async/deferred.js';
 
-/** The items of both, as they come, until `main` ends or one of the two fails. Neither is asked for more than is taken. */
+/**
+ * Yields items in order of arrival until `main` ends or either fails. Each source is read again only after its last
+ * item is consumed.
+ */
 export async function* besides<T, U>(main: AsyncIterator<T>, other: AsyncIterator<U>): AsyncGenerator<T | U> {
   type Source = AsyncIterator<T | U>;
-  /** At most one of each. */
+  /** At most one entry per source. */
   const ready: { readonly from: Source; readonly step: Promise<IteratorResult<T | U>> }[] = [];
   let wake: Deferred<void> | undefined;
   const ask = (from: Source) => {

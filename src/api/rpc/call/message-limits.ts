@@ -1,7 +1,8 @@
-// What one request message of each method may cost, and the checks for it. The general handler and the fast path both use them.
+// Per-method limits on request messages, and their enforcement in both the general handler and the fast path.
 //
-// A message is limited by its length after decompression and by the number of its fields. While it is received, decompressed and decoded,
-// its memory is charged to the budget that all calls share. The limits of public methods are so low that their messages are never charged.
+// A message is limited by its decompressed length and its number of fields. While it is received, decompressed and
+// decoded, its memory is charged to the budget that all calls share. The limits of public methods are so low that their
+// messages are never charged.
 
 import { createGunzip } from 'node:zlib';
 import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
@@ -24,7 +25,7 @@ import { countBinaryFields, countJsonFields } from '../../flow/message-cost.js';
 export interface MessageLimits {
   readonly bytesMax: number;
   readonly fieldsCountMax: number;
-  /** The status for a message that exceeds them, if it is not `resource_exhausted`. */
+  /** The status for an oversized message; `resource_exhausted` by default. */
   readonly code?: Code;
 }
 
@@ -60,7 +61,7 @@ export function messageLimitsOf(method: string, table = ofMethods): MessageLimit
   return table.get(method) ?? (isPublicMethod(method) ? limits.publicMessage : limits.ordinaryMessage);
 }
 
-/** The error for a message that is too long. `bytes` is absent when the rest of the message was not read. */
+/** `bytes` is absent if the message was not read to its end. */
 export function messageTooLong(
   { bytesMax, code = Code.ResourceExhausted }: MessageLimits,
   bytes?: number,
@@ -69,7 +70,7 @@ export function messageTooLong(
   return new ConnectError(`a message of this method has at most ${bytesMax} bytes; this one has ${length}`, code);
 }
 
-/** The cost of the current message of one call. All methods fail with a ConnectError. */
+/** Tracks the cost of a call's current message. All methods throw ConnectErrors. */
 export class MessageCost {
   readonly limits: MessageLimits;
   readonly #held: Pick<HeldBytes, 'take' | 'give'>;
@@ -81,7 +82,7 @@ export class MessageCost {
     this.#held = held;
   }
 
-  /** Counts memory of the message. Up to `fastPathHeldBytesMax` every call may hold without a charge to the budget. */
+  /** Adds to the message's memory. The budget is charged only once that exceeds `fastPathHeldBytesMax`. */
   add(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes <= limits.fastPathHeldBytesMax) return;
@@ -93,14 +94,14 @@ export class MessageCost {
     this.#chargedBytes = this.#bytes;
   }
 
-  /** Ends the message: its memory is free again. */
+  /** Refunds the current message. */
   release(): void {
     if (this.#chargedBytes > 0) this.#held.give(this.#chargedBytes);
     this.#bytes = 0;
     this.#chargedBytes = 0;
   }
 
-  /** Decompresses a message, and stops as soon as it is too long or the budget is used up. */
+  /** Stops as soon as the output is too long or the budget is exhausted. */
   async gunzip(compressed: Uint8Array): Promise<Uint8Array> {
     if (compressed.length === 0) return compressed;
     const pieces: Uint8Array[] = [];
@@ -113,12 +114,14 @@ export class MessageCost {
         pieces.push(piece);
       }
     } catch (error) {
-      throw error instanceof ConnectError ? error : new ConnectError('the message is no gzip', Code.InvalidArgument);
+      throw error instanceof ConnectError
+        ? error
+        : new ConnectError('the message is not valid gzip', Code.InvalidArgument);
     }
     return concatBytes(pieces);
   }
 
-  /** Call it before a message is decoded. Without a schema the message is JSON. */
+  /** Must be called before a message is decoded. Without a schema the message is JSON. */
   addFields(message: Uint8Array, schema: DescMessage | undefined): void {
     const { fieldsCountMax, code = Code.ResourceExhausted } = this.limits;
     let count: number;
@@ -134,7 +137,7 @@ export class MessageCost {
   }
 }
 
-/** The same error as Connect's for a message that cannot be decoded. */
+/** Matches Connect's error for an undecodable message. */
 export function malformedMessage(cause: unknown): ConnectError {
   return new ConnectError(`parse binary: ${cause instanceof Error ? cause.message : cause}`, Code.Internal);
 }

@@ -1,4 +1,4 @@
-// Nodes of the cluster as messages, and back.
+// Converts cluster nodes to and from their messages.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../../base/errors.js';
@@ -44,7 +44,7 @@ function toStatsMessage(stats: NodeStats) {
   };
 }
 
-/** Zeros for what is absent. */
+/** Absent fields become zero. */
 export function fromStatsMessage(message: NodeStatsMessage | undefined): NodeStats {
   const { activeStreams = 0, connectedClients = 0, cpuUsage = 0, memoryUsage = 0 } = message ?? {};
   return {
@@ -72,6 +72,6 @@ export function fromStatusMessage(message: NodeStatus): NodeState | undefined {
 function nameIn<T extends string>(table: Readonly<Record<T, number>>, value: number, what: string): T | undefined {
   if (value === 0) return undefined;
   const found = (Object.keys(table) as T[]).find((name) => table[name] === value);
-  if (found === undefined) throw new CairnError('invalid_argument', `${value} is no ${what} of a node`);
+  if (found === undefined) throw new CairnError('invalid_argument', `invalid node ${what}: ${value}`);
   return found;
 }

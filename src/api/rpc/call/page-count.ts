@@ -1,19 +1,19 @@
-// How many entries a page of a listing has.
+// Resolves the page size of list requests.
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 
-/** `pageSize` is what the request says: 0 means the default, above the limit means the limit. `invalid_argument` below 0. */
+/** 0 selects the default, and larger values are capped. Throws `invalid_argument` below 0. */
 export function pageCount(pageSize: number): number {
   return clamped(pageSize, limits.listPageCountDefault, limits.listPageCountMax);
 }
 
-/** The same for the lists that people look at. */
+/** The same, with lower limits, for lists that are shown to users. */
 export function shortPageCount(pageSize: number): number {
   return clamped(pageSize, limits.shortPageCountDefault, limits.shortPageCountMax);
 }
 
 function clamped(pageSize: number, byDefault: number, most: number): number {
-  if (pageSize < 0) throw new CairnError('invalid_argument', `${pageSize} is no page size`);
+  if (pageSize < 0) throw new CairnError('invalid_argument', `page_size must not be negative, but is ${pageSize}`);
   return Math.min(pageSize || byDefault, most);
 }

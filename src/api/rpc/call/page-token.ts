@@ -1,6 +1,6 @@
-// Tokens that say where a listing goes on. They are opaque to callers, and checked, so that a token of another list, or of a
-// later version, is refused instead of misread. Base64url of: version (1), position (any length), check (8), where the check is
-// the first bytes of the BLAKE3 of the list's name, a zero byte, and the version and position.
+// Opaque page tokens. A checksum ensures that a token of another list or format version is refused rather than misread.
+// The format is base64url of: version (1 byte), position (any length), checksum (8 bytes). The checksum is the
+// truncated BLAKE3 of the list's name, a zero byte, the version and the position.
 
 import { CairnError } from '../../../base/errors.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
@@ -8,13 +8,13 @@ import { hashBytes } from '../../../lib/blake3/hasher.js';
 const version = 1;
 const checkBytes = 8;
 
-/** A token for the page of the named list that begins at or after this position, whatever that is to the list. */
+/** The list defines what `position` means. */
 export function encodePageToken(list: string, position: Uint8Array): string {
   const checked = Buffer.concat([new Uint8Array([version]), position]);
   return Buffer.concat([checked, checkOf(list, checked)]).toString('base64url');
 }
 
-/** The position. `invalid_argument` unless `encodePageToken` made it for this list. */
+/** Returns the position. Throws `invalid_argument` unless the token was made for this list. */
 export function decodePageToken(list: string, text: string): Uint8Array {
   const token = Buffer.from(text, 'base64url');
   const checked = token.subarray(0, -checkBytes);
@@ -23,7 +23,7 @@ export function decodePageToken(list: string, text: string): Uint8Array {
     token.toString('base64url') === text &&
     token[0] === version &&
     token.subarray(-checkBytes).equals(checkOf(list, checked));
-  if (!sound) throw new CairnError('invalid_argument', 'the page token is not one of this list');
+  if (!sound) throw new CairnError('invalid_argument', 'invalid page token for this list');
   return new Uint8Array(checked.subarray(1));
 }
 

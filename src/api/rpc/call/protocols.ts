@@ -1,7 +1,7 @@
-// The three streaming protocols in what they differ: content types, names of headers, how a deadline is spelled, and how
-// an answer ends. gRPC ends with HTTP trailers and so needs HTTP/2; gRPC-Web with an envelope that holds trailers as
-// text; Connect with an envelope that holds JSON. Only binary messages run on the lane; everything else is for the general
-// handler, with which these tables share their encoders of errors.
+// The differences between the three streaming protocols: content types, header names, deadline format, and how a
+// response ends. gRPC ends with HTTP trailers and so needs HTTP/2; gRPC-Web ends with an envelope of trailers as text,
+// and Connect with an envelope of JSON. The fast path serves only binary messages, and encodes errors with the same
+// functions as the general handler.
 
 import type { ConnectError } from '@connectrpc/connect';
 import {
@@ -15,7 +15,7 @@ import { envelopeOf } from '../../../base/envelope.js';
 import type { CallRecord } from '../../common/call-log.js';
 import { withPlainMessage } from './grpc-message.js';
 
-/** How an answer ends: with a last envelope, or with trailers of HTTP. */
+/** The end of a response: a final envelope, or HTTP trailers. */
 export interface AnswerEnd {
   readonly bytes?: Uint8Array;
   readonly trailers?: Readonly<Record<string, string>>;
@@ -23,14 +23,14 @@ export interface AnswerEnd {
 
 export interface LaneProtocol {
   readonly name: CallRecord['protocol'];
-  /** Content type of answers, whatever spelling the request used. */
+  /** The content type of responses, whichever alias the request used. */
   readonly contentType: string;
   readonly needsHttp2: boolean;
   readonly encodingHeader: string;
   readonly acceptEncodingHeader: string;
   readonly timeoutHeader: string;
   readonly parseTimeout: typeof parseGrpcTimeout;
-  /** Marks the envelope with which a sender ends its messages. In requests it means nothing. */
+  /** The flag of the end-of-stream envelope. Such envelopes are ignored in requests. */
   readonly endFlag: number;
   end(error: ConnectError | undefined): AnswerEnd;
 }
@@ -94,12 +94,12 @@ const byContentType = new Map<string, LaneProtocol>([
   ['application/connect+proto', connect],
 ]);
 
-/** Undefined for what the lane leaves to the general handler. */
+/** Undefined for content types that only the general handler serves. */
 export function laneProtocol(contentType: string | undefined): LaneProtocol | undefined {
   return contentType === undefined ? undefined : byContentType.get(contentType);
 }
 
-/** The protocol of a content type, for any message format. Undefined for unary Connect, whose errors are those of HTTP. */
+/** Accepts any message format. Undefined for unary Connect, which uses HTTP errors. */
 export function streamingProtocol(contentType: string): LaneProtocol | undefined {
   if (/^application\/grpc-web\b/i.test(contentType)) return grpcWeb;
   if (/^application\/grpc\b/i.test(contentType)) return grpc;

@@ -1,4 +1,4 @@
-// Reads a part of a blob into existing memory.
+// Reads a range of a blob into an existing buffer.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import type { ByteRange } from '../../../base/range.js';

@@ -1,6 +1,6 @@
-// The bytes of a request on their way to a handler. They are counted, and a read fails when its caller stalls. When a handler stops reading early, the rest stays on the
-// connection, since destroying the request would destroy its answer, too. After the answer the rest is read and thrown away for
-// a while, so that the answer arrives and the connection can be used again.
+// The request body for the general RPC handler. It counts bytes and times out stalled clients. If a handler stops
+// reading early, the request is not destroyed, since that would destroy the response too. The rest is discarded after
+// the response, so that the response arrives and the connection stays usable.
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -8,7 +8,7 @@ import { endRequest, linger, lingerOver } from '../../common/linger.js';
 import type { NodeRequest } from '../../common/request-listener.js';
 import { callerStalled, cutOff } from '../../flow/cut-off.js';
 
-/** Tells `lingerOver` that the call was refused. The status that was sent does not: in many protocols it is always 200. */
+/** Makes `lingerOver` treat the call as refused. The real status is always 200 in most RPC protocols. */
 const refusedStatus = 400;
 
 export interface RequestBodyDeps {
@@ -18,11 +18,11 @@ export interface RequestBodyDeps {
 }
 
 export class RequestBody implements AsyncIterable<Uint8Array> {
-  /** Bytes handed out so far. */
+  /** Bytes read so far. */
   bytes = 0;
-  /** How long a read waits for the caller. */
+  /** The idle timeout of a read. */
   silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
-  /** While this is set, a read waits without a limit. */
+  /** Disables the idle timeout. */
   mayBeIdle = false;
   readonly #request: NodeRequest;
   readonly #source: AsyncIterable<Uint8Array>;
@@ -37,7 +37,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
     this.#clock = clock;
   }
 
-  /** Has every read fail with this error until `drain` is called. */
+  /** Makes every read fail with this error until `drain` is called. */
   refuse(error: Error): void {
     this.#refusal = error;
   }
@@ -69,7 +69,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
     return step;
   }
 
-  /** Reads and throws away the rest. Ends the request when that exceeds the bounds of `linger`. */
+  /** Discards the rest of the body, and terminates the request if that exceeds the limits of `linger`. */
   async drain(): Promise<void> {
     const clock = this.#clock;
     this.#refusal = undefined;
@@ -87,7 +87,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
     try {
       while (!this.#ended && !expired) await this.#next();
     } catch {
-      // The caller is gone, and nothing is left to read.
+      // The client has disconnected.
     } finally {
       cancel();
     }

@@ -1,12 +1,12 @@
-// Headers of a call in the one spelling that the general handler reads: deadlines that it can keep, content types with and
-// without the parameters that clients add, and the text form of gRPC-Web under the name of the binary one.
+// Normalizes request headers for Connect: clamps deadlines, removes the charset from JSON content types, and maps
+// gRPC-Web's text format to its binary one.
 
 import { boundedDeadline, deadlineHeaders } from './deadline.js';
 import { binaryTypeOf } from './web-text.js';
 
 const utf8Json = /^(application\/(?:[a-z-]+\+)?json)\s*;\s*charset="?utf-?8"?\s*;?$/i;
 
-/** Corrects the header in place. Tells whether the bodies are text. */
+/** Changes the headers in place. Returns whether the bodies are base64 text. */
 export function mendHeader(header: Headers): { readonly isText: boolean } {
   for (const name of deadlineHeaders) {
     const bounded = boundedDeadline(name, header.get(name));

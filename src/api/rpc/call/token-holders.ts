@@ -1,16 +1,16 @@
-// Remembers which caller a transport token was given to. A call that presents only the token moves blobs with that caller's
-// rights, for as long as the caller itself has them. When an HTTP/2 session redeems the token, the entry moves to that session;
-// without a session it is dropped.
+// Maps transport tokens to the callers that obtained them. A call that presents only the token has that caller's
+// permissions, as long as the caller keeps them. When a token is redeemed, its entry moves to the HTTP/2 session, or is
+// dropped if there is none.
 
 import { limits } from '../../../base/limits.js';
 import type { Caller } from '../../auth/credentials.js';
 
 export class TokenHolders {
-  /** The callers of tokens that no session owns yet; the oldest token first. */
+  /** Tokens that are not redeemed yet, oldest first. */
   readonly #issued = new Map<string, Caller>();
   readonly #owned = new WeakMap<object, Map<string, Caller>>();
 
-  /** Notes which caller a token was given to, unless that caller has no credentials. */
+  /** Records a token's holder, unless the caller has no credentials. */
   hold(token: string, caller: Caller): void {
     if (caller.authorization === undefined && caller.certificateName === undefined) return;
     if (this.#issued.size >= limits.tokenHoldersCountMax) {
@@ -20,7 +20,7 @@ export class TokenHolders {
     this.#issued.set(token, caller);
   }
 
-  /** The caller of a token that was redeemed just now, or that the session owns. */
+  /** Returns the holder of a token that was just redeemed, or that the session owns. */
   holder(text: string, session: object | undefined): Caller | undefined {
     const token = text.toLowerCase();
     const owned = session && this.#owned.get(session);

@@ -1,7 +1,8 @@
-// Single-use tokens that GetTransportDetails hands out and Transport calls present: UUIDs of version 8 holding
+// Single-use tokens that GetTransportDetails issues and Transport calls present. Each is a version 8 UUID with
 //   node id 16 bits · expiry 32 bits (Unix seconds) · counter 18 bits · MAC 56 bits (HMAC-SHA256 of the rest, truncated),
-// so that checking one needs the key alone. A token belongs to the first HTTP/2 session that presents it, for as long as
-// that session lives; outside HTTP/2 to one call. Redeemed ones are remembered until they would have expired.
+// so verification needs only the key. A token belongs to the first HTTP/2 session that presents it, for the life of
+// that session; without HTTP/2 it is valid for one call. Redeemed tokens are remembered until they expire, to prevent
+// replay.
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../../base/clock.js';
@@ -12,18 +13,17 @@ import type { Random } from '../../../base/random.js';
 export interface TransportTokenDeps {
   readonly clock: Clock;
   readonly random: Random;
-  /** Tells which node issued a token, 0–65,535. */
+  /** Identifies the issuing node: 0–65,535. */
   readonly nodeId: number;
 }
 
-/** Why a token was good or not. */
 export type Redemption = 'redeemed' | 'owned' | 'unknown' | 'expired' | 'spent' | 'overloaded';
 
 const uuidPattern = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const counterEnd = 1 << 18;
 const macOffset = 9;
 
-/** Whether a text has the form of a token, whoever made it. */
+/** Checks only the syntax. */
 export function looksLikeToken(text: string): boolean {
   return uuidPattern.test(text);
 }
@@ -33,20 +33,20 @@ export class TransportTokens {
   readonly #nodeId: number;
   readonly #key: Uint8Array;
   #counter: number;
-  /** Token → when it may be forgotten, oldest first. */
+  /** Redeemed tokens with the time at which they can be forgotten, oldest first. */
   readonly #spent = new Map<string, number>();
   readonly #owned = new WeakMap<object, Set<string>>();
   #ignoredCount = 0;
 
   constructor({ clock, random, nodeId }: TransportTokenDeps) {
-    assert(Number.isInteger(nodeId) && nodeId >= 0 && nodeId <= 0xffff, `${nodeId} is no node id`);
+    assert(Number.isInteger(nodeId) && nodeId >= 0 && nodeId <= 0xffff, `invalid node id ${nodeId}`);
     this.#clock = clock;
     this.#nodeId = nodeId;
     this.#key = random.bytes(32);
     this.#counter = Buffer.from(random.bytes(4)).readUInt32BE() % counterEnd;
   }
 
-  /** Tokens that were presented and ignored, since tokens are optional. */
+  /** The number of invalid tokens that were ignored because tokens are optional. */
   get ignoredCount(): number {
     return this.#ignoredCount;
   }
@@ -67,7 +67,7 @@ export class TransportTokens {
     return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-');
   }
 
-  /** Takes a token for a session, or for one call when there is no session. `redeemed` and `owned` are the good answers. */
+  /** Claims a token for a session, or for one call if there is none. Only `redeemed` and `owned` mean success. */
   redeem(text: string, session: object | undefined): Redemption {
     if (!looksLikeToken(text)) return 'unknown';
     const name = text.toLowerCase();

@@ -1,10 +1,10 @@
-// Waiting that ends with a signal.
+// Abortable waiting.
 
 import { CairnError } from '../../../base/errors.js';
 
 /**
- * The items of an iterable until the signal aborts, then `canceled`. `return` takes effect at once, also while an item is
- * awaited, and does not end the iterable: the request's listener reads what is left.
+ * Yields the items until the signal aborts, then throws `canceled`. `return` takes effect immediately, even during a
+ * pending `next`. It does not close the source, whose rest the RPC handler discards.
  */
 export function untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal): AsyncIterableIterator<T, undefined> {
   const iterator = items[Symbol.asyncIterator]();

@@ -1,9 +1,9 @@
-// What a call that works for long answers meanwhile.
+// Progress ticks for long-running calls.
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 
-/** Yields false once a second while the work goes on, and then true. Fails as the work does. */
+/** Yields false once a second while the work runs, then true. Throws if the work fails. */
 export async function* untilDone(work: Promise<unknown>, clock: Pick<Clock, 'after'>): AsyncGenerator<boolean> {
   const end = work.then(() => true);
   for (let isDone = false; !isDone; ) {

@@ -1,4 +1,4 @@
-// Streams that go on by themselves end when the server drains, so that they do not hold up the drain.
+// Ends an open-ended stream when the server drains, so that it does not delay the shutdown.
 
 import type { ServingState } from '../../common/serving-state.js';
 import { firstAborted } from './until-aborted.js';

@@ -1,18 +1,18 @@
-// gRPC-Web as text: the same bytes in base64, which the official client for browsers sends by default. Either side may pad each
-// piece that it sends, so padding may stand anywhere in a body, not only at its end.
+// gRPC-Web's text format: base64 of the binary format, and the default of the official browser client. Each piece may
+// be padded, so padding can appear anywhere in a body.
 
 import { Code, ConnectError } from '@connectrpc/connect';
 
 const textType = /^application\/grpc-web-text(\+proto)?$/i;
 
-/** The content type of the decoded body; undefined for a type that is no text. */
+/** The content type of the decoded body; undefined unless the type is gRPC-Web text. */
 export function binaryTypeOf(contentType: string): string | undefined {
   return textType.test(contentType) ? 'application/grpc-web+proto' : undefined;
 }
 
 export const textAnswerType = 'application/grpc-web-text+proto';
 
-/** The bytes of a body in base64. `invalid_argument` for anything else. */
+/** Throws `invalid_argument` for invalid base64. */
 export async function* decodeText(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let rest = '';
   for await (const piece of body) {
@@ -43,5 +43,5 @@ export async function* encodeText(body: AsyncIterable<Uint8Array>): AsyncGenerat
 }
 
 function notText(): ConnectError {
-  return new ConnectError('the body is no base64, as grpc-web-text has it', Code.InvalidArgument);
+  return new ConnectError('the grpc-web-text body is not valid base64', Code.InvalidArgument);
 }

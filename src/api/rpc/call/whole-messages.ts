@@ -1,6 +1,6 @@
-// A request's body for the general handler, as whole messages that are decompressed and within their limits. Connect's library has
-// one limit for all methods, and counts neither what decompression nor what decoding takes. From smaller pieces it would also join a
-// message by copying all of it again for each piece.
+// Splits a request body into whole, decompressed, limit-checked messages before Connect sees it. Connect has one limit
+// for all methods and does not account for decompression or decoding. It also reassembles a fragmented message in
+// quadratic time.
 
 import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { compressedFlag } from '@connectrpc/connect/protocol';
@@ -14,14 +14,17 @@ import { streamingProtocol } from './protocols.js';
 export interface MessageSource {
   readonly pieces: AsyncIterable<Uint8Array>;
   readonly method: Pick<DescMethod, 'input' | 'methodKind'>;
-  /** The request's headers. Those that describe the bytes on the wire are removed where Connect gets other bytes. */
+  /**
+   * The request headers. Length and encoding headers are removed where they no longer describe the bytes that Connect
+   * gets.
+   */
   readonly header: Headers;
   readonly cost: MessageCost;
-  /** Told before each read of a stream whether a message has begun and is not complete. */
+  /** Called before each read of an enveloped stream, with whether a message is incomplete. */
   readonly onRead?: (isInsideMessage: boolean) => void;
 }
 
-/** One message in each piece, with its envelope where the protocol has them. Fails with a ConnectError. */
+/** Yields one message per piece, in its envelope if the protocol has one. Throws ConnectErrors. */
 export function wholeMessages(source: MessageSource): AsyncIterable<Uint8Array> {
   const { header, method } = source;
   const contentType = header.get('content-type') ?? '';
@@ -35,7 +38,7 @@ export function wholeMessages(source: MessageSource): AsyncIterable<Uint8Array> 
   const isGzip = header.get('content-encoding') === 'gzip';
   if (isGzip) {
     header.delete('content-encoding');
-    // A caller that does not say which encodings it accepts gets the encoding of its request.
+    // Without Accept-Encoding, the response uses the request's encoding.
     if (!header.get('accept-encoding')) header.set('accept-encoding', 'gzip');
   }
   return bareMessage(source, { schema, isGzip }, declaredBytes);
@@ -72,7 +75,7 @@ async function* envelopes(
   endFlag: number,
 ): AsyncGenerator<Uint8Array> {
   const reader = new EnvelopeReader(cost.limits);
-  /** The envelope in flight, its head included; undefined between two. */
+  /** The current envelope, including its head; undefined between envelopes. */
   let runs: RunList | undefined;
   onRead?.(false);
   for await (const piece of pieces) {
@@ -87,7 +90,7 @@ async function* envelopes(
       const envelope = concatBytes(runs.runs);
       runs = undefined;
       yield await checked(envelope, format, endFlag, cost);
-      // A method with one request message has it until the call ends.
+      // A method with a single request message keeps it until the call ends.
       if (methodKind === 'client_streaming' || methodKind === 'bidi_streaming') cost.release();
     }
     onRead?.(reader.isInside);

@@ -1,4 +1,4 @@
-// Files and tasks as messages, and the kinds of events.
+// Converts files and tasks to messages, and filters events by kind.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../../base/errors.js';
@@ -43,10 +43,10 @@ const kinds: Readonly<Record<NonNullable<Event['payload']['case']>, EventKind>> 
 
 const everyKind: readonly EventKind[] = Object.values(kinds);
 
-/** All kinds where none is named. `invalid_argument` for one that does not exist. */
+/** An empty list selects all kinds. Throws `invalid_argument` for an unknown kind. */
 export function kindsIn(wanted: readonly EventKind[]): readonly EventKind[] {
   const unknown = wanted.find((kind) => !everyKind.includes(kind));
-  if (unknown !== undefined) throw new CairnError('invalid_argument', `${unknown} is no kind of event`);
+  if (unknown !== undefined) throw new CairnError('invalid_argument', `unknown event kind ${unknown}`);
   return wanted.length === 0 ? everyKind : wanted;
 }
 

@@ -1,4 +1,4 @@
-// cairn.v1.EventService: what happens in the cluster, and short answers about many nodes or files at once.
+// cairn.v1.EventService: streams of cluster events, and batch lookups of nodes and files.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
@@ -103,13 +103,13 @@ async function* syncEvents(deps: PlacedEventsDeps, requests: AsyncIterable<SyncE
 
 function checkCount(ids: readonly string[]): void {
   if (ids.length <= limits.batchGetCountMax) return;
-  throw new CairnError('invalid_argument', `${ids.length} ids are too many: at most ${limits.batchGetCountMax}`);
+  throw new CairnError('invalid_argument', `${ids.length} ids in one request, at most ${limits.batchGetCountMax}`);
 }
 
 async function* watchTask({ tasks }: EventDeps, taskId: string, signal: AbortSignal) {
   let told = '';
   for (;;) {
-    // Looked out for before the task is read, so that no change in between is missed.
+    // Subscribe before reading the task, so that no change is missed.
     const change = new AbortController();
     const stop = tasks.onChange(() => change.abort());
     try {

@@ -1,5 +1,5 @@
-// Events out of the changes of the metadata. An event's id is its revision with its place in that, so that every node gives the
-// same event the same id, and a caller can go on behind it anywhere.
+// Derives events from metadata changes. An event's id is its revision and its index within that revision. All nodes
+// therefore assign the same ids, and a client can resume on any node.
 
 import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import type { Clock } from '../../../base/clock.js';
@@ -24,36 +24,36 @@ export interface EventSourceDeps {
 
 type Payload = NonNullable<MessageInitShape<typeof EventSchema>['payload']>;
 
-/** The last event that a caller has sent. Nobody reads it but those who watch, so one row does for all. */
+/** Holds the last event that a client sent. Only watchers read it, so one key is enough. */
 const sentKey = 'cluster/event';
 
-/** From the first row about nodes to the last one about files. */
+/** Spans the node rows and the file rows. */
 const watched = { start: textKey('cluster/'), end: prefixRange(fileKeys.byId('')).end };
 
-/** Where events begin: behind one that a caller has seen. */
+/** The position after which a stream of events starts. */
 export interface EventPlace {
   readonly revision: number;
   readonly index: number;
 }
 
 /**
- * Behind the event of that id; without an id, behind all that there are. An id without an index is before all events of its
- * revision. `invalid_argument` for an id that is none. Fails as the metadata does at a node that is cut off from the others, so
- * that the caller asks another one.
+ * Returns the position after the given event, or after all existing events if the id is empty. An id without an index
+ * precedes all events of its revision. Throws `invalid_argument` for a malformed id. Fails on a node that is
+ * partitioned from the metadata, so that the client tries another.
  */
 export async function placeBehind({ kv }: EventSourceDeps, eventId: string): Promise<EventPlace> {
   const [, revision, index = -1] = /^(\d{1,15})(?:\.(\d{1,9}))?$/.exec(eventId) ?? [];
   if (revision === undefined && eventId !== '')
-    throw new CairnError('invalid_argument', `${JSON.stringify(eventId)} is no id of an event`);
+    throw new CairnError('invalid_argument', `invalid event id ${JSON.stringify(eventId)}`);
   const present = await kv.range({ start: textKey(sentKey) }, { keysOnly: true });
   if (revision === undefined) return { revision: present.revision + 1, index: -1 };
-  // There is no revision 0: whoever names it wants all events.
+  // Revisions start at 1, so 0 selects all events.
   return Number(revision) === 0 ? { revision: 1, index: -1 } : { revision: Number(revision), index: Number(index) };
 }
 
 /**
- * Every event from there on, and marks, which have no payload. Ends with the mark of that name, if one is given. `out_of_range` when
- * the place is too old, `unavailable` when this node is cut off from changes.
+ * Yields all events after the position, including markers, which have no payload. Ends at the marker named `mark`, if
+ * given. Throws `out_of_range` if the position is compacted, and `unavailable` if this node is partitioned.
  */
 export async function* eventsFrom(
   deps: EventSourceDeps,
@@ -73,14 +73,20 @@ export async function* eventsFrom(
   }
 }
 
-/** Ends `eventsFrom` where it was given this mark, when all events until now have been seen. Without a name it ends nothing. */
+/**
+ * Writes a marker. A named marker ends the matching `eventsFrom` after all earlier events; an unnamed one only shows
+ * progress.
+ */
 export function sendMark(deps: EventSourceDeps, mark = ''): Promise<void> {
   return send(deps, create(EventSchema, { nodeId: mark }));
 }
 
-/** Tells everybody who watches. `invalid_argument` for an event that says nothing, `too_large` beyond `eventBytesMax`. */
+/**
+ * Broadcasts an event to all watchers. Throws `invalid_argument` without a payload, and `too_large` above
+ * `eventBytesMax`.
+ */
 export async function sendEvent(deps: EventSourceDeps, event: Event): Promise<void> {
-  if (event.payload.case === undefined) throw new CairnError('invalid_argument', 'the event says nothing');
+  if (event.payload.case === undefined) throw new CairnError('invalid_argument', 'the event has no payload');
   await send(deps, { ...event, timestampMs: event.timestampMs || BigInt(deps.clock.now()) });
 }
 
@@ -92,14 +98,14 @@ async function send({ kv }: EventSourceDeps, event: Event): Promise<void> {
   await kv.txn({ success: [{ kind: 'put', key: textKey(sentKey), value }] });
 }
 
-/** Tells everybody who watches of a stream, in the transaction that has this operation. */
+/** Returns an operation that broadcasts a stream event when its transaction commits. */
 export function streamEvent(change: 'started' | 'stopped', streamKey: string, now: number): Operation {
   const type = change === 'started' ? StreamEvent_Type.STARTED : StreamEvent_Type.STOPPED;
   const event = { timestampMs: BigInt(now), payload: { case: 'stream' as const, value: { type, streamKey } } };
   return { kind: 'put', key: textKey(sentKey), value: toBinary(EventSchema, create(EventSchema, event)) };
 }
 
-/** Undefined for changes that are no events. */
+/** Undefined for changes that produce no event. */
 function eventOf(deps: EventSourceDeps, change: KvEvent): MessageInitShape<typeof EventSchema> | undefined {
   const key = new TextDecoder().decode(change.kind === 'put' ? change.item.key : change.key);
   if (key === sentKey) return change.kind === 'put' ? fromBinary(EventSchema, change.item.value) : undefined;

@@ -1,4 +1,4 @@
-// MessageStream: answers each message, and sends the events that the caller has subscribed to in between.
+// MessageStream: responds to each message, and interleaves the events that the client has subscribed to.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { deferred } from '../../../base/async/deferred.js';
@@ -56,7 +56,7 @@ class Subscription {
   }
 
   async answer({ case: kind, value }: MessageStreamRequest['payload']): Promise<Payload> {
-    if (kind === undefined) throw new CairnError('invalid_argument', 'the message says nothing that is known here');
+    if (kind === undefined) throw new CairnError('invalid_argument', 'the message has no known payload');
     if (kind === 'ping') return { case: 'pong', value: {} };
     const kinds = kindsIn(value.kinds);
     if (kind === 'unsubscribe') {
@@ -64,10 +64,7 @@ class Subscription {
     } else {
       const isFirst = this.#kinds.size === 0 && this.#events === undefined;
       if (!isFirst && value.afterEventId !== '') {
-        throw new CairnError(
-          'failed_precondition',
-          'events come already: after_event_id belongs to the first subscription',
-        );
+        throw new CairnError('failed_precondition', 'after_event_id is allowed only in the first subscription');
       }
       const place = isFirst ? await placeBehind(this.#deps, value.afterEventId) : undefined;
       this.#kinds = new Set([...this.#kinds, ...kinds]);
@@ -77,7 +74,7 @@ class Subscription {
   }
 
   /**
-   * The next event that is subscribed to, or how far the events are. When it fails, the subscription is over, and there can be
+   * Returns the next subscribed event or progress report. A failure ends the subscription, and the client may start
    * another.
    */
   async next(): Promise<Payload> {

@@ -1,5 +1,5 @@
-// Events, and now and then how far they are. The metadata remembers its changes for minutes: a caller who is cut off after a long silence
-// could not go on behind the last event.
+// Interleaves events with periodic progress reports. The metadata keeps its history only for minutes, so after a long
+// quiet period a client could not resume from its last event.
 
 import { backoff } from '../../../base/async/backoff.js';
 import type { Clock } from '../../../base/clock.js';
@@ -13,10 +13,12 @@ export interface PlacedEventsDeps extends EventSourceDeps {
   readonly random: Random;
 }
 
-/** An event, or the id that a caller who is cut off goes on behind. */
+/** An event, or the id after which a disconnected client should resume. */
 export type PlacedEvent = { readonly event: Event } | { readonly afterEventId: string };
 
-/** What `eventsFrom` tells. First of all comes the place where it begins, so that the caller knows that it has begun. */
+/**
+ * Wraps `eventsFrom`. The first item is the starting position, which confirms to the client that the watch has begun.
+ */
 export async function* placedEvents(
   deps: PlacedEventsDeps,
   place: EventPlace,
@@ -25,11 +27,11 @@ export async function* placedEvents(
 ): AsyncGenerator<PlacedEvent> {
   yield { afterEventId: place.index < 0 ? `${place.revision}` : `${place.revision}.${place.index}` };
   let cancel = () => {};
-  // Of many who watch, one is the first to send a mark, and all others wait anew when they see it.
+  // The delay is jittered: one watcher writes a marker first, and the others restart their timers when they see it.
   const markLater = () => {
     cancel();
     cancel = deps.clock.after(backoff(0, limits.eventMarkMilliseconds, deps.random), () => {
-      // Where nothing can be written now, the next mark may succeed.
+      // If the write fails, the next marker may succeed.
       sendMark(deps).catch(() => {});
       markLater();
     });

@@ -1,5 +1,6 @@
-// BlobService.BatchRead on the lane: digests are read from the bytes of the request, and blobs right into their places in the
-// answer. Requests in an unusual encoding, and answers in which an item has failed, go through the generated code.
+// BlobService.BatchRead on the fast path. Digests are parsed in place. If all blobs exist, the response is laid out
+// first and each blob is read directly into it. Non-canonical requests and responses with a failed item use the
+// generated code.
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
@@ -24,7 +25,6 @@ import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readRequest = messageReader(BatchReadRequestSchema);
 
-/** Returns the answer's bytes. */
 export async function laneBatchRead(
   deps: BatchReadDeps,
   call: LaneCall,

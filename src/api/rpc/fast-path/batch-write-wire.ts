@@ -1,23 +1,22 @@
-// Reads and writes BatchWrite's messages by hand, where they have the form that encoders give them: every field once, in order
-// of their numbers, nothing unknown. The generated code reads all others.
+// A hand-written codec for BatchWrite messages in canonical encoding: each field once, in field order, and no unknown
+// fields. The generated code handles all others.
 
 import type { NamedBlob } from '../../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { digestLength, EnvelopeWriter, endsWithFlag, fieldLength, tags } from '../../../base/envelope.js';
 import { limits } from '../../../base/limits.js';
 
-/** Blobs that are read, or answered, in one step. */
+/** The number of blobs that are decoded or encoded before yielding. */
 export const batchStepCount = 512;
 
 export interface DecodedBatch {
   readonly blobs: readonly NamedBlob[];
-  /** They are to be stored as parts. */
   readonly collectable: true | undefined;
 }
 
 /**
- * The blobs, as views of the message's bytes. Their lengths may differ from the sizes that are declared. Undefined for a
- * message that the generated code has to read, valid or not. Awaits `betweenSteps` where another step begins.
+ * Returns the blobs as views of the message; their lengths are not checked against their digests. Undefined if the
+ * generated code must decode the message, valid or not. Awaits `betweenSteps` every `batchStepCount` blobs.
  */
 export async function decodeBatchWrite(
   message: Uint8Array,
@@ -27,7 +26,7 @@ export async function decodeBatchWrite(
   const cursor = new Cursor(message);
   while (cursor.at < message.length) {
     if (endsWithFlag(message, cursor.at)) return { blobs, collectable: true };
-    // The generated code has a limit on fields, and the method refuses so many blobs.
+    // Fall back: the generated code enforces the field limit, and the method refuses this many blobs.
     if (blobs.length > limits.batchItemsCountMax) return undefined;
     if (beginsStep(blobs.length)) await betweenSteps();
     const itemEnd = cursor.enter(tags.bytes1, message.length);
@@ -50,8 +49,8 @@ function beginsStep(index: number): boolean {
 }
 
 /**
- * An envelope with the answer when every blob is stored. `existed` says which of them were there before, `rest` are the bytes of the
- * fields behind the items. In steps, too.
+ * Encodes the response envelope for a batch in which every blob was stored. `rest` holds the encoded fields that follow
+ * the items. Yields like `decodeBatchWrite`.
  */
 export async function encodeBatchWritten(
   blobs: readonly NamedBlob[],
@@ -77,13 +76,13 @@ export async function encodeBatchWritten(
   return writer.finish();
 }
 
-/** Reads the fields of a message in order. Where one is not as expected, the answer is NaN, which equals no position. */
+/** Reads fields in order. Returns NaN for an unexpected field, which then fails every position check. */
 class Cursor {
   at = 0;
 
   constructor(private readonly message: Uint8Array) {}
 
-  /** Steps into a field of bytes, and answers where it ends: within `end`. */
+  /** Enters a length-delimited field and returns its end, which must not exceed `end`. */
   enter(tag: number, end: number): number {
     const length = this.number(tag);
     return this.at + length <= end ? this.at + length : Number.NaN;

@@ -1,5 +1,5 @@
-// BlobService.BatchWrite on the lane: the blobs go to the store as they lie in the message, and the answer is written by
-// hand. Requests in an unusual encoding, and answers in which an item has failed, go through the generated code.
+// BlobService.BatchWrite on the fast path. Blobs go to the store as views of the request, and the response is encoded
+// by hand. Non-canonical requests and responses with a failed item use the generated code.
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
@@ -23,14 +23,13 @@ type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'lookups'>;
 
 const readRequest = messageReader(BatchWriteRequestSchema);
 
-/** Returns the answer's bytes. */
 export async function laneBatchWrite(
   deps: Deps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const { lookups } = deps;
-  // A blob costs about as much as a look-up does.
+  // A blob costs about one lookup.
   const betweenSteps = () => lookups.take(batchStepCount);
   const request = await messages.only(
     'unary',

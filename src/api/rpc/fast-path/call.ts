@@ -1,5 +1,5 @@
-// One call on the lane. It begins with its headers, and ends with its answer, its deadline, the caller's leaving or the server's
-// shutdown, whichever comes first. It is recorded once, when its exchange is closed.
+// One call on the fast path. It ends with its response, its deadline, a disconnect or the server's shutdown, whichever
+// comes first. It is recorded once, when its exchange closes.
 
 import { Code } from '@connectrpc/connect';
 import type { BufferPool } from '../../../base/async/buffer-pool.js';
@@ -21,7 +21,7 @@ import { RequestEnvelopes } from './request-envelopes.js';
 
 export class LaneCall implements CallSignal {
   readonly envelopes: RequestEnvelopes;
-  /** Whether the call has to end before it is answered, and why. */
+  /** Whether the call was aborted before its response ended, and why. */
   aborted = false;
   reason: unknown;
   readonly #deps: RpcDeps;
@@ -29,9 +29,9 @@ export class LaneCall implements CallSignal {
   readonly #exchange: LaneExchange;
   readonly #protocol: LaneProtocol;
   readonly #state: CallState;
-  /** Called when all of the answer has left, so that its memory may be used again. */
+  /** Called when the whole response has been sent, so that its memory can be reused. */
   whenSent: (() => void) | undefined;
-  /** What messages are charged to, and answers that are put together from blobs. */
+  /** Charged with request messages and with buffered responses. */
   readonly held: HeldBytes;
   readonly messageCost: MessageCost;
   #controller: AbortController | undefined;
@@ -40,11 +40,10 @@ export class LaneCall implements CallSignal {
   #hasEnded = false;
   #hasStalled = false;
   #sentBytes = 0;
-  /** The memory from `lendMemory` that holds the answer. */
+  /** The buffer from `lendMemory`. */
   #lent: Uint8Array | undefined;
-  /** All of the response has left. */
   #isSent = false;
-  /** The bytes that had moved at the last check of progress, if the call was waiting for its caller then. */
+  /** The byte count at the last progress check, if the call was waiting for the client then. */
   #waitingAtBytes: number | undefined;
 
   constructor(
@@ -78,29 +77,27 @@ export class LaneCall implements CallSignal {
     });
   }
 
-  /** Notes the account that makes the call. */
   admitted({ name }: Principal): void {
     this.#state.account = name;
   }
 
-  /** The budget for memory beyond what every call has from the start, and the clock. */
+  /** The dependencies of streaming buffers. */
   get memory(): Pick<RpcDeps, 'budget' | 'clock'> {
     const { budget, clock } = this.#deps;
     return { budget, clock };
   }
 
-  /** For translating the errors of single items. */
+  /** For translating the errors of individual items. */
   get errors(): ErrorContext {
     const { id: callId, method } = this.#state;
     return { logger: this.#deps.logger, method, callId, outOfRange: Code.OutOfRange };
   }
 
-  /** What a batch needs to know of this call. */
   get batch(): BatchCall {
     return { signal: this.signal, errors: this.errors, json: false, held: this.held };
   }
 
-  /** For code that needs an AbortSignal; created when it is first asked for. */
+  /** Created lazily, since most calls do not need it. */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
@@ -109,7 +106,7 @@ export class LaneCall implements CallSignal {
     return this.#controller.signal;
   }
 
-  /** Makes the call end: what it does next fails. The first reason stays. */
+  /** Makes the call's next step fail. The first reason wins. */
   abort(reason: unknown): void {
     if (this.aborted || this.#hasEnded) return;
     this.aborted = true;
@@ -120,8 +117,8 @@ export class LaneCall implements CallSignal {
   }
 
   /**
-   * Ends the call if it has waited for its caller since the last check and no byte has moved. Otherwise it could keep its memory and its
-   * open files for as long as the connection lives. With `mayBeIdle` the caller need not send a next message.
+   * Ends the call if it has been waiting for the client since the last check without progress. Otherwise it could hold
+   * memory and open files for the life of the connection. With `mayBeIdle`, the client may pause between messages.
    */
   checkProgress(mayBeIdle: boolean): void {
     const { envelopes } = this;
@@ -151,8 +148,8 @@ export class LaneCall implements CallSignal {
   }
 
   /**
-   * Sends bytes together. Resolves when they have left, so that their memory may be used again; or when the call has to
-   * end, and they may still be on their way.
+   * Resolves when the pieces have been sent and their memory can be reused. Also resolves on abort, when they may still
+   * be in use.
    */
   send(pieces: readonly Uint8Array[]): Promise<void> {
     return new Promise((resolve) => {
@@ -178,19 +175,19 @@ export class LaneCall implements CallSignal {
     this.#exchange.begin(this.#protocol.contentType);
   }
 
-  /** Memory for all of a small answer, its envelope included; taken back when the answer has left. */
+  /** Returns a pooled buffer for a whole small response. It goes back to the pool when the response has been sent. */
   lendMemory(length: number): Uint8Array {
     this.#lent ??= this.#spares.take(length);
     return this.#lent;
   }
 
-  /** Ends the answer successfully, after these last bytes. */
+  /** Sends the last pieces and a success status. */
   succeed(pieces: readonly Uint8Array[]): void {
     this.#state.code = 'ok';
     this.#end(pieces, this.#protocol.end(undefined));
   }
 
-  /** Answers with an error, after whatever was sent before it. */
+  /** Ends the response with an error status. */
   fail(error: unknown): void {
     this.#end([], this.#protocol.end(refusalOf(this.#deps, this.#state, error, this)));
   }
@@ -202,18 +199,18 @@ export class LaneCall implements CallSignal {
       return;
     }
     if (this.#hasStalled && this.#hasBegun) {
-      // A caller that does not take the bytes on their way would not take an end behind them.
+      // A client that has stopped reading would not read the status either.
       this.#exchange.destroy();
       return;
     }
     this.#begin();
     const before = this.#sentBytes;
     this.#count(pieces);
-    // Every call may hold a short response without a charge.
+    // Short responses are not charged to the budget.
     if (!this.aborted && this.#sentBytes - before <= limits.firstReadBytes) this.held.release();
     if (last.bytes !== undefined) this.#count([last.bytes]);
     this.#exchange.end(pieces, last, () => {
-      // Not before: the bytes of an answer that is broken off may still be on their way.
+      // Only now is the buffer safe to reuse: the bytes of an aborted response may still be queued.
       if (this.#lent !== undefined) this.#spares.give(this.#lent);
       this.whenSent?.();
       this.#isSent = true;
@@ -222,7 +219,7 @@ export class LaneCall implements CallSignal {
   }
 }
 
-/** The error of everything that the call still waits for when it has to end. */
+/** The error for pending operations of an aborted call. */
 function callEnded(reason: unknown): CairnError {
   return new CairnError('canceled', 'the call was canceled', { cause: reason });
 }

@@ -1,19 +1,19 @@
-// The first bytes of an upload's message, until they tell whether it is an ordinary chunk: UploadRequest.chunk (field 2,
-// length-delimited), its length, and then nothing but the chunk's bytes. They may come one at a time.
+// Parses the start of an UploadRequest, byte by byte, to find out whether it is a plain chunk: the tag of field 2, a
+// length, and then only the chunk's bytes.
 
 const chunkTag = 0x12;
-/** Tag and length of the longest message we take. */
+/** A tag and a four-byte length. */
 const prefixBytesMax = 5;
 
-/** Looks at the first bytes of each message. */
+/** An incremental parser for the start of each upload message. */
 export interface MessagePrefix {
   /** Begins the next message. */
   reset(): void;
-  /** The bytes taken so far, in a new buffer that the caller owns. */
+  /** A copy of the bytes taken so far. */
   readonly bytes: Uint8Array;
   /**
-   * Takes one byte, after which `remaining` bytes of the message are left. Answers whether those are the bytes of a chunk;
-   * undefined while that is not known.
+   * Takes one byte, after which `remaining` bytes of the message follow. Returns whether those are all chunk data, or
+   * undefined if that is not known yet.
    */
   take(byte: number, remaining: number): boolean | undefined;
 }

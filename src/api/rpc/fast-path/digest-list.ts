@@ -1,6 +1,6 @@
-// The digests in a message whose field 1 repeats them, as NegotiateBlobs' question and its answer do. They are read from the
-// message's bytes, and copied from there into the answer, so that no digest becomes a message object. Only the one encoding
-// that encoders produce is read here; the general decoder reads all others. FindMissing's question may have a flag behind them.
+// Reads the repeated digests in field 1 of a message in place, and copies them into the response without creating
+// message objects. Only the canonical encoding is supported; the generated decoder handles the rest. In FindMissing a
+// flag may follow the digests.
 
 import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { endsWithFlag } from '../../../base/envelope.js';
@@ -10,21 +10,20 @@ import { continues, FieldList, numberIn, stepCount } from './field-list.js';
 const listTag = 0x0a;
 const sizeTag = 0x08;
 const hashTag = 0x12;
-/** Length of the field with the hash, which is all that a digest of size zero has. */
+/** The length of the hash field, the only field of a digest of size zero. */
 const hashFieldBytes = 2 + hashLength;
 
 export class DigestList extends FieldList implements AskedDigests {
   readonly #sizes: number[] = [];
-  /** The message had the flag. */
   hasFlag = false;
 
-  /** Undefined for a message in another encoding, or with a malformed digest. The bytes must not change. */
+  /** Undefined for a non-canonical encoding or a malformed digest. The bytes must not change afterwards. */
   static parse(bytes: Uint8Array): DigestList | undefined {
     const list = new DigestList(bytes);
     return list.#parse(Number.POSITIVE_INFINITY) ? list : undefined;
   }
 
-  /** The same in steps, with a call of `beforeStep` before each. */
+  /** Like `parse`, but awaits `beforeStep` every `stepCount` digests. */
   static async parseInSteps(
     bytes: Uint8Array,
     beforeStep: () => Promise<void> | undefined,
@@ -37,7 +36,7 @@ export class DigestList extends FieldList implements AskedDigests {
     return list;
   }
 
-  /** Reads so many more digests, or all that are left; false when it meets anything else. */
+  /** Parses up to `countMax` more digests. Returns false on unexpected input. */
   #parse(countMax: number): boolean {
     const bytes = this.bytes;
     let at = this.startOf(this.count);

@@ -1,6 +1,6 @@
-// Transport.Download on the lane. Each block of the blob is read and verified while the one before it is on its way. A message is
-// an envelope's head in front of a run of the block; only small blobs are copied. The handle is closed before the answer ends,
-// and at once when the call has to end, also while the caller takes no bytes.
+// Transport.Download and BlobService.ReadSlice on the fast path. Each block is read and verified while the previous one
+// is sent. A message is a hand-written head followed by a view of the block; only small blobs are copied. The handle is
+// closed before the response ends, and immediately on abort, even if the client is not reading.
 
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
@@ -21,14 +21,13 @@ import { messageReader, type RequestMessages } from './request-messages.js';
 
 /** DownloadResponse.data: field 1, length-delimited. */
 const dataTag = 0x0a;
-/** Tag, and length in at most four bytes. */
+/** The envelope head, a tag and a four-byte length. */
 export const messageHeadBytesMax = envelopeHeadBytes + 5;
 /** DownloadRequest.metadata. */
 const metadataTag = 0x0a;
 
 const readRequest = messageReader(DownloadRequestSchema);
 
-/** Sends all but the last bytes of the answer, and returns those. */
 export async function laneDownload(
   { store }: Pick<BlobDeps, 'store'>,
   call: LaneCall,
@@ -39,7 +38,7 @@ export async function laneDownload(
   return answerNow(store, call, question) ?? answerWithPart(call, await openPart(store, { digest: question }));
 }
 
-/** All of a small blob, if the store has it at hand. */
+/** Returns the whole response if the store can read the blob synchronously. */
 function answerNow(
   store: Pick<BlobStore, 'readNow'>,
   call: LaneCall,
@@ -48,11 +47,11 @@ function answerNow(
   if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
   const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
   const start = writeHead(envelope, size, dataTag);
-  // A blob of another size is not the one that was asked for.
+  // A blob of another size does not match the digest.
   return store.readNow?.(hash, envelope.subarray(start)) === size ? [envelope.subarray(0, start + size)] : undefined;
 }
 
-/** Sends a part of a blob but for its last bytes, and returns those. `tag` is that of the field which holds the data. */
+/** Sends a range of a blob, and returns the last pieces for the caller to send. `tag` is the tag of the data field. */
 export async function answerWithPart(
   call: LaneCall,
   { handle, range }: OpenedPart,
@@ -60,7 +59,7 @@ export async function answerWithPart(
 ): Promise<readonly Uint8Array[]> {
   const bytes = range.end - range.start;
   if (bytes === 0 || bytes > limits.firstReadBytes) return sendBlob(call, handle, range, tag);
-  // A small blob needs no reading ahead, and no waiting for the caller.
+  // A small blob needs neither read-ahead nor backpressure.
   try {
     const pieces =
       bytes > limits.fastPathCopiedBytesMax
@@ -73,7 +72,7 @@ export async function answerWithPart(
   }
 }
 
-/** The head and the bytes in one piece of memory: copying them costs less than sending two pieces. */
+/** Puts the head and the data in one buffer: copying costs less than sending two pieces. */
 async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange, tag: number): Promise<Uint8Array[]> {
   const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
   const bytes = range.end - range.start;
@@ -82,14 +81,14 @@ async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange,
   return [envelope.subarray(0, start + bytes)];
 }
 
-/** Only decodes the question. Whether it is valid is checked later, when it is certain that no second one follows. */
+/** Only decodes. Validation happens later, once it is certain that no second message follows. */
 function readQuestion(message: Uint8Array, cost: MessageCost): Digest | DownloadRequest {
   return wholeBlob(message) ?? readRequest(message, cost);
 }
 
 /**
- * The digest in a question for a whole blob, which is the usual one; undefined for others. It is field 1 of field 1, and so
- * reads like a list of one digest within another field 1.
+ * Parses the common request, for a whole blob; undefined for any other. The digest is field 1 of field 1, so it parses
+ * as a list of one digest.
  */
 function wholeBlob(message: Uint8Array): Digest | undefined {
   if (message[0] !== metadataTag || message[1] !== message.length - 2) return undefined;
@@ -124,7 +123,7 @@ async function sendBlob(
   }
 }
 
-/** The bytes as messages with one field, the data. */
+/** Splits a block into messages with a single data field. */
 export function messagesOf(block: Uint8Array, tag = dataTag): Uint8Array[] {
   const pieces: Uint8Array[] = [];
   for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
@@ -134,13 +133,13 @@ export function messagesOf(block: Uint8Array, tag = dataTag): Uint8Array[] {
   return pieces;
 }
 
-/** The envelope and the field's head of a message with so many bytes of data. */
+/** The envelope head and field head for this much data. */
 export function messageHead(dataBytes: number, tag = dataTag): Uint8Array {
   const head = new Uint8Array(messageHeadBytesMax);
   return head.subarray(0, writeHead(head, dataBytes, tag));
 }
 
-/** Writes both heads to the beginning of `target`; answers where the data begins. */
+/** Writes both heads to the start of `target`, and returns the offset of the data. */
 function writeHead(target: Uint8Array, dataBytes: number, tag: number): number {
   let at = envelopeHeadBytes;
   target[at++] = tag;

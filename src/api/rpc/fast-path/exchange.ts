@@ -1,38 +1,37 @@
-// One request and its answer as the lane sees them, whichever version of HTTP carries them.
+// The fast path's view of a request and its response, independent of the HTTP version.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Connection } from '../../auth/connection.js';
 import type { AnswerEnd } from '../call/protocols.js';
 
 export interface ExchangeListener {
-  /** Bytes of the request. */
   data(piece: Uint8Array): void;
   /** The request is complete. */
   end(): void;
-  /** No more bytes will come or go. Called once. */
+  /** Called once, when the exchange is closed in both directions. */
   closed(): void;
 }
 
 export interface LaneExchange {
   readonly headers: IncomingHttpHeaders;
-  /** Stands for the HTTP/2 connection that the request came on. */
+  /** Identifies the HTTP/2 connection. */
   readonly session: object | undefined;
   readonly connection: Connection;
-  /** The caller is gone, and cannot be answered any more. */
+  /** Whether the client has disconnected. */
   readonly isGone: boolean;
-  /** To be called once, in the turn of the event loop in which the request comes. */
+  /** Must be called once, synchronously when the request arrives. */
   listen(listener: ExchangeListener): void;
-  /** Holds up the sender, who may still send a little, until `resume`. */
+  /** Applies backpressure until `resume`. Some bytes may still arrive. */
   pause(): void;
   resume(): void;
   /** Sends status 200 and the headers. */
   begin(contentType: string): void;
-  /** Sends bytes together. `sent` is called when they may change. */
+  /** `sent` is called when the pieces' memory can be reused. */
   write(pieces: readonly Uint8Array[], sent: () => void): void;
-  /** Sends the rest and ends the answer. `sent` is called when all of it has left. */
+  /** Sends the pieces and ends the response. `sent` is called when everything has been sent. */
   end(pieces: readonly Uint8Array[], last: AnswerEnd, sent: () => void): void;
-  /** Ends a request whose sender still sends after the answer. */
+  /** Terminates a request that is still arriving after its response. */
   giveUp(): void;
-  /** Breaks off: the caller sees an answer that ends in its middle. */
+  /** Aborts the response; the client sees it truncated. */
   destroy(): void;
 }

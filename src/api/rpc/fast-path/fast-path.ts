@@ -1,8 +1,6 @@
-// The lane serves the most frequent calls without the general handler, which costs more than their bytes and look-ups do.
-// Download, Upload, BatchRead and BatchWrite have envelopes written by hand around the bytes of the store. NegotiateBlobs and
-// FindMissing are answered from the bytes of their questions. Reads and writes of the metadata are served here, too. The lane
-// takes a request only when it knows every part of it. The general handler serves all others, and a caller cannot tell which of
-// the two answered.
+// The RPC fast path. It serves the most frequent calls without Connect, whose overhead exceeds the work of those calls.
+// It takes a request only if it supports its method, protocol and headers, and the general handler serves the rest.
+// Clients cannot distinguish the two.
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError } from '@connectrpc/connect';
@@ -27,16 +25,16 @@ import { MessageMemory } from './message-memory.js';
 import type { LaneMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
-/** The protocol of a call; undefined when the lane does not serve it, or the caller would take a compressed answer of text. */
+/** Undefined if the protocol is unsupported, or if the client accepts a compressed response for a text method. */
 function protocolOf({ isText, isUnary }: LaneMethod, headers: IncomingHttpHeaders): LaneProtocol | undefined {
-  // A caller that does not say which encodings it accepts is answered in the encoding of its request.
+  // Without `grpc-accept-encoding`, the response uses the request's encoding.
   const taken = headers['grpc-accept-encoding'] || headers['grpc-encoding'];
   if (isText && taken !== undefined && /\bgzip\b/.test(String(taken))) return undefined;
   const protocol = laneProtocol(headers['content-type']);
   return isUnary && protocol?.name === 'connect' ? undefined : protocol;
 }
 
-/** The general handler answers or refuses everything else, also a request without a host, or with an impossible one. */
+/** Anything else, including a missing or invalid host, is left to the general handler. */
 function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, host = headers.host): boolean {
   return method === 'POST' && headers.expect === undefined && host !== undefined && isHost(host);
 }
@@ -63,7 +61,7 @@ export class FastPath {
     });
   }
 
-  /** A function that answers the stream of HTTP/2, with extra headers in the answer; undefined when the lane does not take it. */
+  /** Returns a function that serves the HTTP/2 stream with extra response headers, or undefined to decline it. */
   matchStream(stream: ServerStream): ((extraHeaders: Readonly<Record<string, string>>) => void) | undefined {
     const { headers } = stream;
     const method = this.#methods.get(headers[':path'] ?? '');
@@ -72,7 +70,7 @@ export class FastPath {
     return (extraHeaders) => this.#answer(method!, protocol, new Http2Exchange(stream, extraHeaders));
   }
 
-  /** A function that answers the request of HTTP/1.1; undefined when the lane does not take it. */
+  /** Returns a function that serves the HTTP/1.1 request, or undefined to decline it. */
   matchRequest(request: NodeRequest, response: NodeResponse): (() => void) | undefined {
     const method = this.#methods.get(request.url ?? '');
     if (method === undefined || method.needsHttp2 || 'http2' in request || 'http2' in response) return undefined;
@@ -101,7 +99,7 @@ export class FastPath {
     });
   }
 
-  /** One timer for all calls, while there are any: most calls take less time than a timer of their own would. */
+  /** One timer serves all calls, because a timer per call would cost more than most calls do. */
   #checkProgressLater(): void {
     this.#isChecking = true;
     this.#deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
@@ -133,7 +131,7 @@ export class FastPath {
       const admitted = this.#deps.admit(name, headers, caller, exchange.session);
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
-      // Only a call that streams in both directions has no end of its own.
+      // Only bidirectional streams are open-ended.
       if (needsHttp2)
         stopWatching = this.#deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());
       const isGzip = isCompressed(exchange, protocol);
@@ -157,7 +155,7 @@ function header({ headers }: LaneExchange, name: string): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-/** Whether the request names gzip as the encoding of its messages. `unimplemented` for other compressions. */
+/** Whether the request's messages use gzip. Throws `unimplemented` for other compressions. */
 function isCompressed(exchange: LaneExchange, protocol: LaneProtocol): boolean {
   const encoding = header(exchange, protocol.encodingHeader);
   if (encoding === null) return false;

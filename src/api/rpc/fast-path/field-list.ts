@@ -1,14 +1,14 @@
-// The fields of a question that stand one behind the other, and some of which its answer repeats, copied from their bytes.
+// Indexes consecutive fields of a request, so that the response can repeat some of them by copying their bytes.
 
 import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
 
-/** Fields that are read, or copied, in one step. */
+/** The number of fields that are parsed or copied before yielding. */
 export const stepCount = 4096;
-/** What such a step costs, in look-ups. */
+/** The cost of one step, in lookups. */
 export const lookupsPerStep = 512;
-/** Fewer bytes are copied sooner than `set` is called. */
+/** Below this length a loop is faster than `set`. */
 const copiedByCallBytesMin = 64;
-/** Set in all bytes of a number but the last. */
+/** The continuation bit of a varint. */
 export const continues = 0x80;
 
 export class FieldList {
@@ -17,7 +17,7 @@ export class FieldList {
   protected readonly ends: number[] = [];
   readonly #begin: number;
 
-  /** The first field begins at `begin`. The bytes must not change. */
+  /** The first field starts at `begin`. The bytes must not change afterwards. */
   protected constructor(bytes: Uint8Array, begin = 0) {
     this.bytes = bytes;
     this.#begin = begin;
@@ -31,10 +31,7 @@ export class FieldList {
     return index === 0 ? this.#begin : this.ends[index - 1]!;
   }
 
-  /**
-   * The fields with these indexes, and `rest`, the bytes of others, in an envelope; in steps, with a call of `beforeStep`
-   * before each.
-   */
+  /** Returns an envelope with the selected fields, followed by `rest`. Awaits `beforeStep` every `stepCount` fields. */
   async encode(
     indexes: readonly number[],
     rest: Uint8Array,
@@ -53,12 +50,12 @@ export class FieldList {
     return envelope;
   }
 
-  /** Answers where the copies end. */
+  /** Returns the new end offset in `target`. */
   #copy(indexes: readonly number[], first: number, end: number, target: Uint8Array, start: number): number {
     let to = start;
     for (let i = first; i < end; ) {
       const from = this.startOf(indexes[i]!);
-      // Neighbours are copied together.
+      // Copy adjacent fields together.
       while (i + 1 < end && indexes[i + 1] === indexes[i]! + 1) i++;
       const until = this.ends[indexes[i++]!]!;
       if (until - from > copiedByCallBytesMin) {
@@ -70,9 +67,7 @@ export class FieldList {
   }
 }
 
-/**
- * The number in a field that fills these bytes. Undefined unless it has the shortest encoding, is not zero, and is below 2⁵³.
- */
+/** Parses a varint field that fills the range. Undefined unless it is minimally encoded, non-zero and below 2⁵³. */
 export function numberIn(bytes: Uint8Array, tag: number, start: number, end: number): number | undefined {
   const last = bytes[end - 1]!;
   if (bytes[start] !== tag || end - start < 2 || last === 0 || last >= continues) return undefined;

@@ -1,4 +1,4 @@
-// A call over HTTP/1.1: gRPC-Web and Connect, which end inside the body and need no trailers.
+// A fast-path exchange over HTTP/1.1. It carries gRPC-Web and Connect, which need no HTTP trailers.
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { type Connection, connectionOf } from '../../auth/connection.js';
@@ -17,7 +17,7 @@ export class Http1Exchange implements LaneExchange {
     this.#sink = sink;
     this.headers = source.headers;
     this.connection = connectionOf(source.socket);
-    // A `close` follows each error, and is enough.
+    // `close` follows every error, and is all that matters here.
     sink.on('error', () => {});
     source.on('error', () => {});
   }

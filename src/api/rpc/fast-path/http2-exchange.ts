@@ -1,4 +1,4 @@
-// A call on a stream of HTTP/2. Request and response objects would cost more than a small call itself.
+// A fast-path exchange directly on an HTTP/2 stream. Request and response objects would cost more than a small call.
 
 import { HeaderBlock } from '../../../lib/http2/header-block.js';
 import { errorCodes } from '../../../lib/http2/protocol.js';
@@ -7,9 +7,9 @@ import { type Connection, connectionOf } from '../../auth/connection.js';
 import type { AnswerEnd } from '../call/protocols.js';
 import type { ExchangeListener, LaneExchange } from './exchange.js';
 
-/** The heads of ordinary answers, by content type. There are as many as protocols. */
+/** Encoded response headers, by content type. */
 const heads = new Map<string, HeaderBlock>();
-/** Trailers that come again, since they say that all is well. */
+/** Encoded trailers. Only the success trailers are ever reused. */
 const encodedTrailers = new WeakMap<object, HeaderBlock>();
 
 export class Http2Exchange implements LaneExchange {
@@ -17,7 +17,7 @@ export class Http2Exchange implements LaneExchange {
   readonly #stream: ServerStream;
   readonly #extraHeaders: Readonly<Record<string, string>>;
   #isPaused = false;
-  /** Bytes that came meanwhile. Their sender does not get them granted again before it may go on. */
+  /** Bytes received while paused. Their flow-control credit is withheld until `resume`. */
   #pausedBytes = 0;
 
   constructor(stream: ServerStream, extraHeaders: Readonly<Record<string, string>>) {

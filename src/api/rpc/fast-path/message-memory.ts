@@ -1,6 +1,6 @@
-// Memory for large messages that are put together from their runs, used again once their calls are answered. New memory
-// for each would cost page faults, and have the collector go through the whole heap every few messages. A piece has the
-// largest length or a half of it, a quarter and so on, so that a message takes less than twice what it needs.
+// A buffer pool for reassembling large messages. Fresh memory for each would cause page faults, and a full V8 garbage
+// collection every few messages. Buffer sizes halve from the maximum downwards, so a buffer is less than twice as large
+// as its message.
 
 import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js';
 export class MessageMemory {
   readonly #pool = new BufferPool(limits.fastPathPoolBytesMax);
 
-  /** Joins runs into one message. It is a plain array, since a Buffer's views cost much more, and there are thousands of them. */
+  /** Returns a plain Uint8Array, because a message may get thousands of views, and those of a Buffer cost much more. */
   join(runs: readonly Uint8Array[]): Uint8Array {
     let length = 0;
     for (const run of runs) length += run.length;
@@ -27,7 +27,7 @@ export class MessageMemory {
     return this.#pool.take(pieceBytes(length));
   }
 
-  /** Takes back the memory of a message, which must not be used any more. */
+  /** The message must not be used afterwards. */
   release({ buffer }: Uint8Array): void {
     if (buffer.byteLength > limits.fastPathPooledBufferBytesMax || pieceBytes(buffer.byteLength) !== buffer.byteLength)
       return;
@@ -35,7 +35,7 @@ export class MessageMemory {
   }
 }
 
-/** Length of the smallest piece that holds so many bytes. */
+/** The smallest buffer size that holds `length` bytes. */
 function pieceBytes(length: number): number {
   let bytes: number = limits.fastPathPooledBufferBytesMax;
   while (bytes / 2 >= Math.max(length, limits.fastPathPooledBufferBytesMin)) bytes /= 2;

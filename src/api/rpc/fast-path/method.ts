@@ -1,4 +1,4 @@
-// A call that the lane serves.
+// The form in which a method is handed to the fast path.
 
 import type { DescMethod } from '@bufbuild/protobuf';
 import {
@@ -16,18 +16,18 @@ import type { LaneCall } from './call.js';
 import type { RequestMessages } from './request-messages.js';
 import { messageReader } from './request-messages.js';
 
-/** Sends the answer but for its last bytes, and returns those. */
+/** Sends the response except for its last pieces, which it returns. */
 export type Serve = (call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
 
 export interface LaneMethod {
   /** `package.Service/Method`. */
   readonly name: string;
   readonly serve: Serve;
-  /** Answers while the request is still coming, which HTTP/1.1 cannot carry. */
+  /** Whether the method streams in both directions, which HTTP/1.1 cannot carry. */
   readonly needsHttp2: boolean;
-  /** In the Connect protocol there are no envelopes around the messages of such a method. */
+  /** The Connect protocol does not use envelopes for unary methods. */
   readonly isUnary: boolean;
-  /** Its answers shrink when they are compressed. */
+  /** Whether the responses compress well. */
   readonly isText?: boolean;
   /** As in `RpcService`. */
   readonly messageLimits?: MessageLimitTable;

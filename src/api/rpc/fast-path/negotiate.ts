@@ -1,7 +1,6 @@
-// NegotiateBlobs and FindMissing on the lane. They tell which blobs are missing, with answers copied from the bytes of the
-// questions. NegotiateBlobs gives one answer for each question, in order, and reads the next question when the answer before it
-// has left. FindMissing has one question and one answer. The questions of both are the same on the wire: a list of digests in
-// field 1, with which their answers begin.
+// NegotiateBlobs and FindMissing on the fast path. The response is copied from the request's bytes, since in both
+// methods both messages begin with a list of digests in field 1. NegotiateBlobs sends one response per request, in
+// order, and reads the next request only after the previous response has been sent.
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
@@ -18,10 +17,10 @@ import { messageReader, type RequestMessages } from './request-messages.js';
 
 type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
 
-/** A question, and how its answer is written. */
+/** A parsed request, and the encoder of its response. */
 interface Question {
   readonly digests: DigestList | readonly DigestMessage[];
-  /** Parts count as present. NegotiateBlobs cannot ask so, nor for a number of copies. */
+  /** Count collectable blobs as present. Like `copiesMin`, only FindMissing has this option. */
   readonly asParts: boolean;
   readonly copiesMin?: number;
   encode(missing: DigestMessage[], keptUntilMs: bigint): Uint8Array;
@@ -29,7 +28,7 @@ interface Question {
 
 interface Method {
   readonly encode: Question['encode'];
-  /** Reads a question that `DigestList` does not. */
+  /** Decodes a request that `DigestList` cannot parse. */
   read(bytes: Uint8Array, cost: MessageCost): Omit<Question, 'encode'>;
 }
 
@@ -46,7 +45,6 @@ const finding: Method = {
     toBinary(FindMissingResponseSchema, create(FindMissingResponseSchema, { missing, keptUntilMs })),
 };
 
-/** Sends all answers itself. */
 export async function laneNegotiate(
   deps: Deps,
   call: LaneCall,
@@ -61,7 +59,6 @@ export async function laneNegotiate(
   }
 }
 
-/** Returns the answer's bytes. */
 export async function laneFindMissing(
   deps: Deps,
   call: LaneCall,

@@ -1,5 +1,5 @@
-// The envelopes of a request as they come. `onChange` is called at every change, and takes what is there. Bytes that are not
-// taken are held up to a limit; then the sender is held up. A call that has ended throws the rest away.
+// Buffers the envelopes of a request as they arrive. The consumer takes them in `onChange`. Above a limit of unconsumed
+// bytes the sender gets backpressure. After the call has ended, the rest is discarded.
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -10,11 +10,10 @@ import type { MessageLimits } from '../call/message-limits.js';
 import type { LaneExchange } from './exchange.js';
 
 export class RequestEnvelopes {
-  /** Bytes that have come. */
   receivedBytes = 0;
-  /** Nothing more will come, and nothing is missing. */
+  /** Whether the request is complete. */
   hasEnded = false;
-  /** Called when bytes have come, the request has ended, or it has failed. Must not throw. */
+  /** Called when bytes arrive, or the request ends or fails. Must not throw. */
   onChange: () => void = () => {};
   readonly reader: EnvelopeReader;
   readonly #exchange: LaneExchange;
@@ -28,12 +27,11 @@ export class RequestEnvelopes {
     this.reader = new EnvelopeReader(ofMethod);
   }
 
-  /** Whether more bytes are due and the sender is free to send them. */
+  /** Whether more bytes are expected and the sender is not paused. */
   get awaitsSender(): boolean {
     return !this.hasEnded && !this.#isPaused;
   }
 
-  /** Takes what has come. */
   take(piece: Uint8Array): void {
     this.receivedBytes += piece.length;
     if (this.#discarding) return;
@@ -44,20 +42,19 @@ export class RequestEnvelopes {
     this.#exchange.pause();
   }
 
-  /** The request is complete. */
   end(): void {
     this.#cancelLinger();
     this.hasEnded = true;
     this.onChange();
   }
 
-  /** The exchange is closed: what has not come will not come. */
+  /** Called when the exchange closes. Fails an incomplete request. */
   close(): void {
     this.#cancelLinger();
     if (!this.hasEnded) this.fail(cutOff());
   }
 
-  /** Makes every later reading fail. The first reason stays. */
+  /** Makes every later read fail. The first reason wins. */
   fail(reason: unknown): void {
     if (this.#failure !== undefined) return;
     this.#failure = { reason };
@@ -72,13 +69,16 @@ export class RequestEnvelopes {
     if (this.#failure !== undefined) throw this.#failure.reason;
   }
 
-  /** Lets the sender go on if it was held up. */
+  /** Lifts the backpressure. */
   resume(): void {
     this.#isPaused = false;
     this.#exchange.resume();
   }
 
-  /** Reads the next head: false at the end, undefined until all of it has come. `invalid_argument` when the end cuts it. */
+  /**
+   * Reads the next head. Returns false at the end, and undefined if more bytes are needed. Throws if the head is
+   * truncated.
+   */
   nextHead(): boolean | undefined {
     this.throwIfFailed();
     if (this.reader.readHead()) return true;
@@ -87,7 +87,7 @@ export class RequestEnvelopes {
     return false;
   }
 
-  /** The next bytes of the message under way, at most so many; undefined until they come. Ask only while some remain. */
+  /** Takes up to `bytesMax` bytes of the current message; undefined if none have arrived. Requires that some remain. */
   nextRun(bytesMax: number): Uint8Array | undefined {
     this.throwIfFailed();
     const run = this.reader.takeRun(bytesMax);
@@ -95,7 +95,7 @@ export class RequestEnvelopes {
     return run;
   }
 
-  /** Throws away what comes from now on. Ends the exchange when that exceeds the bounds of `linger`. */
+  /** Discards the rest of the request, and terminates it if that exceeds the limits of `linger`. */
   discard(clock: Clock): void {
     if (this.hasEnded || this.#exchange.isGone) return;
     this.#discarding = true;

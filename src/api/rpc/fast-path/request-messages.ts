@@ -1,4 +1,4 @@
-// Whole messages of a request: decompressed where they are compressed, and within the limits of their method.
+// Reassembles and decompresses the messages of a fast-path request, within the limits of its method.
 
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
@@ -10,11 +10,11 @@ import type { LaneProtocol } from '../call/protocols.js';
 import type { MessageMemory } from './message-memory.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 
-/** More bytes have to come. */
+/** More bytes are needed. */
 const waits = Symbol('waits');
-/** An envelope was taken that holds no message. */
+/** The envelope contained no message. */
 const nothing = Symbol('nothing');
-/** Makes something of a message. If it decodes the message, it must charge `cost` first, as `messageReader` does. */
+/** Parses a message. If it uses the generated decoder, it must charge `cost` first, as `messageReader` does. */
 type Read<T> = (bytes: Uint8Array, cost: MessageCost) => T | Promise<T>;
 /** A message, or undefined at the end. */
 type Step<T> = T | undefined | typeof waits | typeof nothing;
@@ -22,16 +22,15 @@ type Step<T> = T | undefined | typeof waits | typeof nothing;
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
   readonly #protocol: LaneProtocol;
-  /** The request names gzip as its encoding. */
   readonly #isGzip: boolean;
   readonly #memory: MessageMemory;
-  /** Has each message until the next one begins, or until `release`. */
+  /** Charged with each message until the next one begins, or until `release`. */
   readonly #cost: MessageCost;
-  /** The head of a message has been read, but not all of its bytes. */
+  /** Whether a message's head has been read, but not all its bytes. */
   #isInside = false;
-  /** The runs of the message under way. */
+  /** The runs of the current message. */
   #runs = new RunList();
-  /** The last message that was put together. */
+  /** The last message, if it was reassembled in pooled memory. */
   #joined: Uint8Array | undefined;
 
   constructor(
@@ -48,8 +47,8 @@ export class RequestMessages {
   }
 
   /**
-   * The next message as `read` makes it; undefined at the end. A promise only when the message has not come yet, was compressed,
-   * or is read in steps; until it resolves, it uses the envelopes' `onChange`.
+   * Returns the next message, parsed by `read`, or undefined at the end. Returns a promise only if the message is
+   * incomplete or compressed, or `read` is asynchronous. Takes over the envelopes' `onChange` until then.
    */
   next<T>(read: Read<T>): Promise<T | undefined> | T | undefined {
     const step = this.#step(read);
@@ -80,7 +79,7 @@ export class RequestMessages {
     return decoded instanceof Promise ? decoded.then((message) => message ?? nothing) : (decoded ?? nothing);
   }
 
-  /** The message of a request that must have exactly one. */
+  /** Reads a request that must have exactly one message. */
   async only<T>(kind: 'unary' | 'server-streaming', read: Read<T>): Promise<T> {
     await this.#arrival();
     const first = this.next(read);
@@ -92,7 +91,10 @@ export class RequestMessages {
     return message;
   }
 
-  /** Resolves when the whole request is here, or as much as may be held unread. A small request then needs no further waiting. */
+  /**
+   * Resolves when the request is complete or the buffer limit is reached. A small request then needs no further
+   * waiting.
+   */
   #arrival(): Promise<void> {
     const { envelopes } = this;
     return new Promise((resolve) => {
@@ -106,21 +108,21 @@ export class RequestMessages {
     });
   }
 
-  /** Gives back the memory of the last message. Its bytes, and what was decoded from them, must not be used any more. */
+  /** Frees the last message. Neither its bytes nor anything decoded from them may be used afterwards. */
   release(): void {
     this.#cost.release();
     if (this.#joined !== undefined) this.#memory.release(this.#joined);
     this.#joined = undefined;
   }
 
-  /** Begins the gathering of a message whose first bytes were taken already. */
+  /** Starts collecting a message whose first bytes the caller has already taken. */
   begin(taken: Uint8Array): void {
     this.#cost.release();
     this.#runs = new RunList();
     if (taken.length > 0) this.#runs.push(taken);
   }
 
-  /** Takes what has come of the message under way. Answers whether that was the rest of it. */
+  /** Collects the available bytes of the current message. Returns whether it is complete. */
   gather(): boolean {
     const { envelopes } = this;
     while (envelopes.reader.remaining > 0) {
@@ -132,7 +134,7 @@ export class RequestMessages {
     return true;
   }
 
-  /** The gathered message; undefined for the sender's end. A promise only when it was compressed, or is read in steps. */
+  /** Parses the collected message; undefined for an end-of-stream envelope. */
   decode<T>(read: Read<T>): Promise<T | undefined> | T | undefined {
     const { flags } = this.envelopes.reader;
     const { runs } = this.#runs;
@@ -162,7 +164,7 @@ function miscounted(how: string): ConnectError {
   return new ConnectError(`protocol error: ${how}`, Code.Unimplemented);
 }
 
-/** A function that decodes messages of one type, and fails with the same error as the general handler. */
+/** Returns a decoder that fails with the same errors as the general handler. */
 export function messageReader<D extends DescMessage>(
   schema: D,
 ): (bytes: Uint8Array, cost: MessageCost) => MessageShape<D> {

@@ -1,5 +1,5 @@
-// Transport.Upload on the lane: the metadata, then the chunks straight to the store, and one message that says how many
-// bytes are stored.
+// Transport.Upload on the fast path: reads the metadata, streams the chunks to the store, and responds with the
+// committed size.
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
@@ -14,10 +14,11 @@ import { ChunkPrefix, type MessagePrefix } from './chunk-prefix.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readMessage = messageReader(UploadRequestSchema);
-/** Of a copy: the digest refers to its message, and would hold all that the socket brought with it as long as the upload lasts. */
+/**
+ * Decodes a copy. The digest is a view of the message, and would keep the whole socket buffer alive during the upload.
+ */
 const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(message.slice(), cost);
 
-/** Returns the answer's bytes. */
 export async function laneUpload(
   deps: UploadDeps,
   call: LaneCall,

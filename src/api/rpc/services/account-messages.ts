@@ -1,4 +1,4 @@
-// Accounts and tokens as messages. None of them contains a password's hash.
+// Converts accounts and tokens to and from their messages. Password hashes are never included.
 
 import { CairnError } from '../../../base/errors.js';
 import { Operation as WireOperation, Role as WireRole } from '../../../gen/cairn/v1/account_service_pb.js';
@@ -44,7 +44,7 @@ export function toWireOperations(operations: Iterable<Operation>): WireOperation
   return Array.from(operations, (operation) => wireOperations[operation]);
 }
 
-/** `invalid_argument` for numbers that stand for no operation. */
+/** Throws `invalid_argument` for unknown values. */
 export function fromWireOperations(numbers: readonly WireOperation[]): Operation[] {
   return numbers.map((number) => named(wireOperations, number, 'an operation'));
 }
@@ -55,6 +55,6 @@ export function fromWireRoles(numbers: readonly WireRole[]): Role[] {
 
 function named<Name extends string>(table: Readonly<Record<Name, number>>, number: number, what: string): Name {
   const found = (Object.keys(table) as Name[]).find((name) => table[name] === number);
-  if (found === undefined) throw new CairnError('invalid_argument', `${number} is no number of ${what}`);
+  if (found === undefined) throw new CairnError('invalid_argument', `${number} is not ${what}`);
   return found;
 }

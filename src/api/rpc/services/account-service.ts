@@ -1,4 +1,5 @@
-// cairn.v1.AccountService. The gate checks the right to use a method; this file checks whose account a call is about.
+// cairn.v1.AccountService. The authorizer checks the permission for a method; this file checks which account a call may
+// affect.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../../base/clock.js';
@@ -79,7 +80,7 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
       const caller = callerOf(context);
       const name = ownerOf(caller, username);
       if (!mayManage(caller, id)) {
-        throw new CairnError('permission_denied', 'a token that is limited to some operations can revoke only itself');
+        throw new CairnError('permission_denied', 'a restricted token can revoke only itself');
       }
       await book.revokeToken(name, id);
       return {};
@@ -95,10 +96,10 @@ function callerOf({ values }: Pick<HandlerContext, 'values'>): Principal {
   return values.get(principalKey);
 }
 
-/** The account that a call is about: the caller's own when it names none. `permission_denied` for another, unless by an admin. */
+/** Returns the target account, by default the caller's own. Only admins may name another. */
 function ownerOf(caller: Principal, username: string): string {
   const name = username === '' ? caller.name : username;
-  if (name === '') throw new CairnError('invalid_argument', 'the call is made by nobody, and names no account');
+  if (name === '') throw new CairnError('invalid_argument', 'username is required for an anonymous caller');
   if (name !== caller.name) authorize(caller, 'admin');
   return name;
 }
@@ -121,7 +122,7 @@ async function listUsers({ accounts: { book } }: AccountServiceDeps, { pageSize,
   const list = `${AccountService.typeName}/ListUsers`;
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
   const limit = shortPageCount(pageSize);
-  // One account more than the page has room for shows whether there is another page.
+  // Fetch one extra entry to detect whether another page follows.
   const [found, totalCount] = await Promise.all([book.list({ after, limit: limit + 1 }), book.count()]);
   const page = found.slice(0, limit);
   const last = page.at(-1);
@@ -140,13 +141,13 @@ async function setPassword(
   const caller = values.get(principalKey);
   const name = ownerOf(caller, username);
   refuseWeak(password);
-  // A stolen token must not be enough to take over its account, even that of an admin.
+  // A stolen token must not be enough to take over its account, even an admin's.
   const isOwnByToken = name === caller.name && caller.session !== undefined;
   if (isOwnByToken || !caller.operations.has('admin')) {
     if (oldPassword === '') {
       throw new CairnError(
         'unauthenticated',
-        'the old password is required to set a new one (the command of 0.2.0 sends it with --user)',
+        'the old password is required to set a new one (the 0.2.0 CLI sends it with --user)',
       );
     }
     await accounts.checkPassword(name, oldPassword, values.get(callerKey).address);

@@ -1,4 +1,4 @@
-// cairn.v1.AgentService: what the other nodes of the cluster ask of this one.
+// cairn.v1.AgentService: the calls that nodes make to each other.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
@@ -18,9 +18,9 @@ import { untilDone } from '../call/until-done.js';
 import { type HoldPartsDeps, holdParts } from './hold-blobs.js';
 
 export interface FillProgress {
-  /** Blobs that were looked at. */
+  /** Blobs examined. */
   readonly examined: number;
-  /** Blobs that were fetched, and the sum of their sizes. */
+  /** Blobs fetched, and their total size. */
   readonly copied: number;
   readonly copiedBytes: number;
 }
@@ -28,24 +28,27 @@ export interface FillProgress {
 export interface AgentDeps {
   readonly nodeId: string;
   readonly version: string;
-  /** This node's own. */
+  /** The local store. */
   readonly store: Pick<LocalStore, 'list' | 'stat' | 'verify' | 'usage'>;
   readonly clock: Pick<Clock, 'after'>;
   freeBytes(): Promise<number>;
-  /** Fetches what this node lacks of a group. `failed_precondition` when it keeps no copies of that. */
+  /** Backfills a partition. Throws `failed_precondition` if this node is not one of its replicas. */
   fill(group: number, signal: AbortSignal, onProgress: (progress: FillProgress) => void): Promise<void>;
-  /** Resolves when this node goes by that placement or a later one, and no write of these blobs is under way any more that was then. */
+  /**
+   * Resolves when this node uses at least that placement revision, and the writes of these blobs in flight then have
+   * ended.
+   */
   writesSettled(blobs: readonly BlobHash[], placementRevision: number): Promise<void>;
-  /** Stores a blob on this node alone. */
+  /** Stores a blob on this node only. */
   take(
     source: AsyncIterable<Uint8Array>,
     options: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
   ): Promise<WriteResult>;
-  /** For those who ask this node. */
+  /** Begins a hold on behalf of the calling node. */
   readonly beginHold: HoldPartsDeps['beginHold'];
-  /** `failed_precondition` where no other node has these blobs. */
+  /** This node's side of two-phase delete. Throws `failed_precondition` without replication. */
   swept(): DeleteParticipant;
-  /** The same. */
+  /** Throws `failed_precondition` without replication. */
   keyRecords(): NodeKeyRecords;
 }
 
@@ -146,7 +149,7 @@ async function takeBlob(
 ): Promise<WriteResult> {
   const next = async () => {
     const { done, value } = await requests.next();
-    if (done) throw new CairnError('invalid_argument', 'the stream has ended before the blob');
+    if (done) throw new CairnError('invalid_argument', 'the stream ended before the end of the blob');
     return value;
   };
   const first = await next();

@@ -32,7 +32,7 @@ export function blockService(files: NumberedFiles): ServiceImpl<typeof BlockServ
 async function listVersions(files: NumberedFiles, { ino, pageSize, pageToken }: ListVersionsRequest) {
   const list = `cairn.v1.BlockService/ListVersions/${ino}`;
   const limit = shortPageCount(pageSize);
-  // One version more than the page has room for shows whether there is another page.
+  // Fetch one extra entry to detect whether another page follows.
   const [found, total] = await Promise.all([
     files.versions(ino, { before: versionOf(list, pageToken), limit: limit + 1 }),
     files.countVersions(ino),
@@ -58,7 +58,7 @@ async function pruneVersions(files: NumberedFiles, { ino, dryRun, pageToken, ...
   return { versions: pruned.map(message), nextPageToken: isAll ? '' : tokenOf(list, pruned.at(-1)!) };
 }
 
-/** The version that the page before ended with. */
+/** The last version of the previous page. */
 function versionOf(list: string, pageToken: string): number | undefined {
   return pageToken === '' ? undefined : Number(Buffer.from(decodePageToken(list, pageToken)).toString());
 }

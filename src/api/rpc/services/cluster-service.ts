@@ -1,4 +1,4 @@
-// cairn.v1.ClusterService: the nodes of the cluster, and what operators order for them.
+// cairn.v1.ClusterService: node membership, status and administration.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
@@ -43,11 +43,11 @@ export interface ClusterDeps {
     ClusterMember,
     'known' | 'register' | 'heartbeat' | 'notifyCoordinator' | 'turn' | 'coordinatorId'
   >;
-  /** How many nodes keep each blob; 0 where each keeps its own. */
+  /** The replication factor; 0 without replication. */
   replicas(): number;
-  /** Groups of blobs of which some node lacks copies, counted for each such node. */
+  /** The number of stale partition replicas. */
   groupsBehind(): number;
-  /** Grows whenever blobs belong to other nodes than before; 0 where each keeps its own. */
+  /** Increases whenever the placement changes; 0 without replication. */
   placementEpoch(): number;
   /** One list for each hash, in order. */
   locate(hashes: readonly BlobHash[]): Promise<LocatedReplica[][]>;
@@ -144,7 +144,7 @@ async function knownNode({ member }: ClusterDeps, nodeId: string): Promise<Known
 async function listNodes({ member }: ClusterDeps, request: ListNodesRequest) {
   const { zone, onlyAlive, pageToken, stewardTurn } = request;
   if (stewardTurn !== 0n && BigInt(member.turn ?? 0) !== stewardTurn) {
-    throw new CairnError('unavailable', 'this node does not look after the cluster');
+    throw new CairnError('unavailable', 'this node is not the coordinator');
   }
   const [role, state] = [fromRoleMessage(request.role), fromStatusMessage(request.status)];
   const limit = shortPageCount(request.pageSize);
@@ -166,7 +166,7 @@ async function listNodes({ member }: ClusterDeps, request: ListNodesRequest) {
 
 async function order(nodes: Nodes, nodeId: string, state: NodeState | undefined): Promise<void> {
   if (state !== 'online' && state !== 'maintenance' && state !== 'draining') {
-    throw new CairnError('invalid_argument', 'a node can be ordered to be in MAINTENANCE, DRAINING or ONLINE');
+    throw new CairnError('invalid_argument', 'status must be MAINTENANCE, DRAINING or ONLINE');
   }
   if (state !== 'maintenance') await nodes.setDraining(nodeId, state === 'draining');
   await nodes.setMaintenance(nodeId, state === 'maintenance');
@@ -190,12 +190,12 @@ async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServic
   };
 }
 
-/** Ends when the server drains, so that it does not hold up the drain. */
+/** Ends when the server drains, so that it does not delay the shutdown. */
 async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps, signal: AbortSignal) {
-  /** What was told of each node, by name. */
+  /** The last state sent for each node, by id. */
   let told: ReadonlyMap<string, string> | undefined;
   while (serving.status !== 'draining') {
-    // Looked out for before the nodes are read, so that no change in between is missed.
+    // Subscribe before reading the nodes, so that no change is missed.
     const change = new AbortController();
     const stop = nodes.onChange(() => change.abort());
     try {
@@ -207,7 +207,7 @@ async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps
         yield { nodes: changed.map(toNodeMessage), removedNodeIds };
       }
       told = now;
-      // Who is suspect stands in no row, so that has to be asked for now and then.
+      // Suspicion is not stored in the metadata, so it must be polled.
       const cancel = clock.after(limits.heartbeatMilliseconds, () => change.abort());
       await firstAborted([signal, serving.changed, change.signal]);
       cancel();

@@ -1,4 +1,4 @@
-// The Protocol Buffers files behind a set of services, found by file name or by the full name of anything in them.
+// An index of the protobuf files behind a set of services, by file name and by fully qualified symbol.
 
 import type { DescEnum, DescFile, DescMessage, DescService } from '@bufbuild/protobuf';
 import { toBinary } from '@bufbuild/protobuf';
@@ -49,7 +49,7 @@ export class DescriptorCatalog {
     for (const nested of message.nestedEnums) this.#addEnum(nested, message.typeName, file);
   }
 
-  /** The values of an enum are named beside it, not inside. */
+  /** Enum values are siblings of their enum, not children. */
   #addEnum(enumeration: DescEnum, scope: string, file: DescFile): void {
     this.#symbols.set(enumeration.typeName, file);
     for (const { name } of enumeration.values) this.#symbols.set(scope === '' ? name : `${scope}.${name}`, file);

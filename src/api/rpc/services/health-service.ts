@@ -1,5 +1,5 @@
-// grpc.health.v1.Health: SERVING until the server drains or can no longer write. A Watch ends when the server drains, so that
-// it does not hold up the drain.
+// grpc.health.v1.Health: SERVING unless the server is draining or read-only. Watch ends when the server drains, so that
+// it does not delay the shutdown.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
@@ -9,7 +9,7 @@ import { firstAborted } from '../call/until-aborted.js';
 
 export interface HealthDeps {
   readonly serving: ServingState;
-  /** Full names; the empty name asks about the whole server. */
+  /** Fully qualified names. The empty name stands for the whole server. */
   readonly serviceNames: readonly string[];
 }
 
@@ -30,7 +30,7 @@ export function healthService({ serving, serviceNames }: HealthDeps): ServiceImp
       const answer = () => (names.has(service) ? current() : { status: Status.SERVICE_UNKNOWN });
       let told: Status | undefined;
       for (;;) {
-        // `changed` is taken before the answer is made, so that no change in between is missed.
+        // Take `changed` before reading the status, so that no change is missed.
         const { changed, status } = serving;
         const now = answer();
         if (now.status !== told) yield now;

@@ -1,5 +1,5 @@
-// Holds parts for as long as a call goes on. When the server drains, the call ends, since no other can follow that needs the parts. What is
-// under way still counts on them, so they are held until the process ends.
+// Holds collectable blobs for the duration of a call. The call ends when the server drains, but the hold then stays
+// until the process exits, because calls in flight still depend on it.
 
 import type { Clock } from '../../../base/clock.js';
 import type { ServingState } from '../../common/serving-state.js';
@@ -7,13 +7,16 @@ import { firstAborted } from '../call/until-aborted.js';
 import { untilDone } from '../call/until-done.js';
 
 export interface HoldPartsDeps {
-  /** From now on parts stay that are found or stored, or all there are, until the returned function is called. */
+  /**
+   * Holds the collectable blobs that are found or stored from now on, or all of them, until the returned function is
+   * called.
+   */
   beginHold(ofAll: boolean): Promise<() => void>;
   readonly serving: ServingState;
   readonly clock: Pick<Clock, 'after'>;
 }
 
-/** Yields once the hold has begun, and then once a second, so that the caller knows of it. */
+/** Yields when the hold has begun, and then once a second as a keep-alive. */
 export async function* holdParts(
   { beginHold, serving, clock }: HoldPartsDeps,
   signal: AbortSignal,

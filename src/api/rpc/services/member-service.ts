@@ -1,4 +1,4 @@
-// cairn.v1.MemberService: the members of the group that keeps the metadata. The gate admits only admins.
+// cairn.v1.MemberService: the membership of the metadata's Raft group. For admins only.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { MemberService } from '../../../gen/cairn/v1/member_service_pb.js';

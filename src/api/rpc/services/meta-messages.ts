@@ -1,6 +1,6 @@
-// Translates between the metadata's types and the messages of the wire, and tells how many bytes those take. Values of the
-// accounts are not sent: an admin could keep the signing key, and still sign tokens after losing that role. Only a backup gets the
-// accounts themselves, with hashes of their passwords.
+// Converts metadata types to and from their messages, and estimates their encoded size. Values under the accounts
+// prefix are redacted: an admin could otherwise keep the signing key and sign tokens after losing the role. Only
+// backups get the account records, which include password hashes.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../../base/errors.js';
@@ -48,11 +48,11 @@ export function toMetaEvent(event: KvEvent): MessageInitShape<typeof MetaEventSc
 }
 
 export function fromMetaRange(range: MetaRange | undefined): KeyRange {
-  if (range === undefined) throw new CairnError('invalid_argument', 'the range is missing');
+  if (range === undefined) throw new CairnError('invalid_argument', 'range is required');
   return { start: range.start, end: range.end };
 }
 
-/** The options of a page. Fields that are zero or empty on the wire were not set. */
+/** Zero and empty fields count as unset. */
 export function fromPageFields(fields: { limit: number; after: Uint8Array; keysOnly: boolean }) {
   const { limit, after, keysOnly } = fields;
   return {
@@ -76,7 +76,7 @@ export function fromMetaCompare({ key, is: wireComparison, target }: MetaCompare
     throw new CairnError('invalid_argument', 'a compare needs a comparison and a target');
   }
   if (target.case === 'value' && isOfAccounts(key)) {
-    throw new CairnError('permission_denied', 'values of the accounts are not told, nor compared');
+    throw new CairnError('permission_denied', 'account values cannot be read or compared');
   }
   if (target.case === 'value') return { key, is, target: 'value', value: target.value };
   return { key, is, target: target.case, value: Number(target.value) };
@@ -86,7 +86,7 @@ export function fromMetaOperation({ operation }: MetaOperation): Operation {
   switch (operation.case) {
     case 'put':
       if (isOfAccounts(operation.value.key)) {
-        throw new CairnError('permission_denied', 'accounts are changed by AccountService alone');
+        throw new CairnError('permission_denied', 'accounts can be changed only through AccountService');
       }
       return { kind: 'put', key: operation.value.key, value: operation.value.value };
     case 'delete':
@@ -98,7 +98,7 @@ export function fromMetaOperation({ operation }: MetaOperation): Operation {
   }
 }
 
-/** Shortens pages so that together they fit one answer. `fit` must be called for each page of the answer, in order. */
+/** Truncates pages so that together they fit one response. Call `fit` for each page, in order. */
 export class PageFitter {
   readonly #json: boolean;
   readonly #withAccounts: boolean;
@@ -150,7 +150,7 @@ export function* eventRuns(events: readonly KvEvent[], json: boolean): Generator
   yield [events.slice(start), false];
 }
 
-/** Most bytes of an item beside key and value: tags, lengths, names of fields, numbers. */
+/** The maximum overhead of an item besides its key and value: tags, lengths, field names, numbers. */
 const binaryItemBytes = 64;
 const jsonItemBytes = 192;
 

@@ -1,5 +1,5 @@
-// cairn.v1.MetaService: the metadata itself, as its store has it. The gate admits only admins. The most frequent calls are in
-// `metaCalls`, which both the general handler and the lane use.
+// cairn.v1.MetaService: raw access to the metadata store, for admins only. The fast path shares the methods in
+// `metaCalls`.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
@@ -32,7 +32,7 @@ export function metaCalls(kv: KvStore) {
       if (item === undefined) throw new CairnError('not_found', 'there is no such key');
       return { item: toMetaItem(item) };
     },
-    /** `json`: whether the answer is sent as JSON. */
+    /** `json` is whether the response is encoded as JSON. */
     async rangeKeys(request: RangeKeysRequest, json: boolean) {
       const options = { ...readOptions(request), ...fromPageFields(request) };
       const page = await kv.range(fromMetaRange(request.range), options);

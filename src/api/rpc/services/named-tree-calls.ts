@@ -1,4 +1,4 @@
-// The calls of cairn.v1.TreeService that are about names of trees.
+// The methods of cairn.v1.TreeService for named trees.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { toHash } from '../../../base/digest.js';
@@ -34,7 +34,7 @@ type NamedTreeMethod =
 
 export function namedTreeCalls(deps: TreeServiceDeps): Pick<ServiceImpl<typeof TreeService>, NamedTreeMethod> {
   const names = (): TreeNames => {
-    if (deps.treeNames === undefined) throw new CairnError('unimplemented', 'this server keeps no names of trees');
+    if (deps.treeNames === undefined) throw new CairnError('unimplemented', 'this server does not support named trees');
     return deps.treeNames;
   };
   return {
@@ -69,7 +69,7 @@ async function listNamedTrees(names: TreeNames, { pageSize, pageToken }: ListNam
   const list = 'cairn.v1.TreeService/ListNamedTrees';
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
   const limit = shortPageCount(pageSize);
-  // One tree more than the page has room for shows whether there is another page.
+  // Fetch one extra entry to detect whether another page follows.
   const [found, total] = await Promise.all([names.list({ after, limit: limit + 1 }), names.count()]);
   return page(list, found, limit, total, ({ name }) => name);
 }
@@ -103,7 +103,7 @@ async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest) 
   };
 }
 
-/** The version that the page before ended with. */
+/** The last version of the previous page. */
 function versionOf(list: string, pageToken: string): number | undefined {
   return pageToken === '' ? undefined : Number(Buffer.from(decodePageToken(list, pageToken)).toString());
 }

@@ -1,4 +1,4 @@
-// The calls of cairn.v1.RetentionService that are about pins.
+// The methods of cairn.v1.RetentionService for pins.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { formatHash, hashLength, toHash } from '../../../base/digest.js';
@@ -41,10 +41,10 @@ export function pinCalls(deps: Deps): Pick<ServiceImpl<typeof RetentionService>,
 async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: HandlerContext): Promise<Pin> {
   const blob = toHash(hash);
   const look = async () => {
-    // Also finds out whether the blob is still there.
+    // This also checks that the blob still exists.
     const kind = await pinnedKind(deps.store, blob);
     const [found] = await deps.store.stat([blob], { intent: 'hold' });
-    if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted meanwhile`);
+    if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted concurrently`);
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
     if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);
   };
@@ -55,7 +55,7 @@ async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsR
   const list = `cairn.v1.RetentionService/ListPins/${of}`;
   const name = of === '' ? undefined : of;
   const limit = shortPageCount(pageSize);
-  // One pin more than the page has room for shows whether there is another page.
+  // Fetch one extra entry to detect whether another page follows.
   const after = pageToken === '' ? undefined : placeOf(decodePageToken(list, pageToken));
   const [found, total] = await Promise.all([pins.list({ name, after, limit: limit + 1 }), pins.count(name)]);
   if (name !== undefined && total === 0) throw noPin(name);

@@ -1,5 +1,5 @@
-// Server reflection, so that `buf curl` and grpcurl need no files. Versions v1 and v1alpha differ in their package alone
-// and share one implementation. There are no extensions here.
+// gRPC server reflection, so that `buf curl` and grpcurl need no proto files. v1 and v1alpha differ only in their
+// package, and share one implementation. No extensions are defined.
 
 import type { DescFile } from '@bufbuild/protobuf';
 import { Code, type ServiceImpl } from '@connectrpc/connect';
@@ -53,7 +53,7 @@ function answer(catalog: DescriptorCatalog, { messageRequest: question }: { read
         value: { baseTypeName: question.value, extensionNumber: [] },
       };
     case undefined:
-      return refusal(Code.InvalidArgument, 'the request asks nothing');
+      return refusal(Code.InvalidArgument, 'the request is empty');
   }
 }
 

@@ -1,4 +1,4 @@
-// cairn.v1.RetentionService: what is kept, and why.
+// cairn.v1.RetentionService: holds, leases, pins, garbage collection and usage.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
@@ -23,20 +23,20 @@ import { pinCalls } from './pin-calls.js';
 
 export interface RetentionDeps extends Pick<HoldPartsDeps, 'beginHold'> {
   readonly pins: Pins;
-  /** What is noted beside the blobs, in order of keys, from behind `after`; none mean the end. */
+  /** Lists key records in key order, starting after `after`. An empty result marks the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
   writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
-  /** Fails while the metadata may lack roots. */
+  /** Throws while the metadata may be missing GC roots. */
   checkMetadata(): Promise<void>;
   readonly usage: Pick<UsageMeter, 'measure'>;
   readonly collector: Pick<Collector, 'collectAll'>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
-  /** In words; undefined for a blob that nothing needs. */
+  /** Describes what references the blob; undefined if nothing does. */
   referrersOf(blob: BlobHash): Promise<string | undefined>;
 }
 
 export interface RetentionServiceDeps extends RetentionDeps, HoldPartsDeps, TreeCheckDeps, MissingDigestsDeps {
-  /** See `RpcParts`. */
+  /** See `BlobDeps`. */
   readonly keptUntil?: (() => number) | undefined;
 }
 
@@ -44,7 +44,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
   const { collector, usage, store, clock } = deps;
   return {
     async *holdParts({ all }, { signal, values }) {
-      // As long as somebody holds all parts, nothing is collected.
+      // A hold on all blobs blocks garbage collection entirely.
       if (all) authorize(values.get(principalKey), 'admin');
       yield* holdParts(deps, signal, all);
     },
@@ -80,7 +80,10 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     ...pinCalls(deps),
     async writeNotes({ notes: keyRecords }) {
       if (keyRecords.length > limits.keyRecordsInResponseCountMax) {
-        throw new CairnError('invalid_argument', `a request has at most ${limits.keyRecordsInResponseCountMax} notes`);
+        throw new CairnError(
+          'invalid_argument',
+          `a request must not have more than ${limits.keyRecordsInResponseCountMax} key records`,
+        );
       }
       await deps.writeNotes(keyRecords.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
       return {};
@@ -92,7 +95,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     async listNotes({ after }) {
       const behind = after.length === 0 ? undefined : toHash(after);
       const found = await deps.listNotes(behind, limits.keyRecordsInResponseCountMax);
-      // A damaged one says nothing any more, and its empty value is passed over.
+      // A damaged record is sent with an empty value, which the client skips.
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },
   };

@@ -1,4 +1,4 @@
-// cairn.v1.ScrubService: the look at old blobs, and what it has found.
+// cairn.v1.ScrubService: starts scrubs, and reports their progress and findings.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
@@ -15,14 +15,14 @@ import { untilDone } from '../call/until-done.js';
 
 export interface ScrubDeps {
   readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow'>;
-  /** The store itself: what is read here does not count as used. */
+  /** The undecorated store, so that these reads do not count as uses. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
 }
 
 export interface ScrubServiceDeps extends ScrubDeps {
   readonly store: Pick<BlobStore, 'usage'>;
   readonly clock: Pick<Clock, 'after'>;
-  /** Undefined where there is no metadata that could need blobs. */
+  /** Undefined on a server without metadata. */
   readonly retention?: { referrersOf(blob: BlobHash): Promise<string | undefined> } | undefined;
 }
 

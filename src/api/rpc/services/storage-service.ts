@@ -29,7 +29,7 @@ export interface StorageServiceDeps {
 
 type BlockMessage = MessageInitShape<typeof BlockSchema>;
 
-/** Bytes of a block's message beside its data, at most. */
+/** The maximum overhead of a block message besides its data. */
 const headBytes = 32;
 
 export function storageService(deps: StorageServiceDeps): ServiceImpl<typeof StorageService> {
@@ -55,13 +55,13 @@ async function readAll(deps: StorageServiceDeps, request: Read_Request, signal: 
     places.push(place);
     bytes += headBytes + (place.block?.bytes ?? 0);
     if (bytes > limits.responseBytesMax) {
-      throw new CairnError('too_large', 'these blocks do not fit into one answer: StreamRead sends any number');
+      throw new CairnError('too_large', 'the blocks do not fit into one response; use StreamRead');
     }
   }
   return concurrently(places, limits.blocksConcurrencyMax, signal, (place) => readBlock(deps.store, place));
 }
 
-/** The version that is asked for, and from which place to before which. */
+/** Resolves the requested version and the half-open range of block indexes. */
 async function wanted(
   { numberedFiles }: StorageServiceDeps,
   { ino, startBlockIdx, endBlockIdx, historyVersion }: Read_Request,
@@ -70,7 +70,7 @@ async function wanted(
   const start = startBlockIdx?.val ?? 0n;
   const last = endBlockIdx?.val;
   if (last !== undefined && start > last) {
-    throw new CairnError('invalid_argument', `the first block, ${start}, is behind the last, ${last}`);
+    throw new CairnError('invalid_argument', `the first block, ${start}, is after the last, ${last}`);
   }
   return { file, start: Number(start), end: last === undefined ? file.end : Math.min(Number(last) + 1, file.end) };
 }
@@ -79,7 +79,7 @@ async function readBlock(store: BlobStore, { index, block }: BlockPlace): Promis
   if (block === undefined) return { index: BigInt(index) };
   const handle = await store.open(block.blob);
   if (handle === undefined) {
-    throw new CairnError('corrupt', `block ${index} is missing, which is ${formatHash(block.blob)}`);
+    throw new CairnError('corrupt', `block ${index} (${formatHash(block.blob)}) is missing`);
   }
   try {
     const pieces: Uint8Array[] = [];
@@ -97,7 +97,7 @@ function write(
 ): Promise<number> {
   checkSize(blockData);
   if (expected !== 0 && crc32(blockData) !== expected) {
-    throw new CairnError('invalid_argument', 'the block has another CRC-32 than the request says');
+    throw new CairnError('invalid_argument', 'the block does not match the CRC-32 in the request');
   }
   return numberedFiles.write(ino, blockIdx === undefined ? undefined : Number(blockIdx), blockData);
 }
@@ -120,7 +120,7 @@ async function writeStream(
     for (let step = await messages.next(); !step.done; step = await messages.next()) {
       const { mode } = step.value;
       if (mode.case !== 'block') {
-        throw new CairnError('failed_precondition', 'after the header, each message must have a block');
+        throw new CairnError('failed_precondition', 'every message after the header must contain a block');
       }
       if (blocks.length === limits.blocksPerStreamCountMax) {
         throw new CairnError('too_large', `one call appends at most ${limits.blocksPerStreamCountMax} blocks`);
@@ -128,7 +128,7 @@ async function writeStream(
       checkSize(mode.value);
       await blocks.at(-limits.blocksConcurrencyMax);
       const stored = added.add(mode.value);
-      // It is told when the block is waited for.
+      // The error is thrown when the block is awaited.
       stored.catch(() => {});
       blocks.push(stored);
     }
@@ -145,6 +145,6 @@ async function writeStream(
 
 function checkSize({ length }: Uint8Array): void {
   if (length <= limits.numberedBlockBytesMax) return;
-  const message = `a block has at most ${limits.numberedBlockBytesMax} bytes, so that an answer has room for it`;
+  const message = `a block must not exceed ${limits.numberedBlockBytesMax} bytes, so that it fits into a response`;
   throw new CairnError('too_large', message);
 }

@@ -22,7 +22,7 @@ import { untilAborted } from '../call/until-aborted.js';
 export interface StreamServiceDeps {
   readonly streams: LiveStreams;
   readonly clock: Pick<Clock, 'now'>;
-  /** Counts the readers of a stream at other nodes. */
+  /** Counts the readers of a stream on other nodes. */
   readonly readersElsewhere?: ((key: string) => Promise<number>) | undefined;
 }
 
@@ -86,11 +86,12 @@ async function* subscribe(
 ) {
   const stream = await streams.find(streamKey);
   if (streamId !== '' && streamId !== stream.id) {
-    throw new CairnError('not_found', `${JSON.stringify(streamKey)} is the key of another stream now`);
+    throw new CairnError('not_found', `key ${JSON.stringify(streamKey)} now belongs to another stream`);
   }
   const parts = fromOffset === undefined ? await streams.partsFromNow(stream) : [{ start: Number(fromOffset) }];
   const { start } = parts.at(-1)!;
-  // In one message, so that nobody who is cut off has the place to go on at without the metadata.
+  // Send the metadata records and the resume offset in one message, so that a disconnected client never has only the
+  // offset.
   const latest: PlacedRecord[] = [];
   for (const part of parts.slice(0, -1)) {
     for await (const records of streams.records(stream, part, signal)) latest.push(...records);
@@ -106,7 +107,7 @@ async function listStreams(deps: StreamServiceDeps, { pageSize, pageToken }: Lis
   const { streams } = deps;
   const limit = shortPageCount(pageSize);
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(listName, pageToken)).toString();
-  // One more than the page has room for shows whether there is another page.
+  // Fetch one extra entry to detect whether another page follows.
   const [found, total] = await Promise.all([streams.list({ after, limit: limit + 1 }), streams.count()]);
   const page = found.slice(0, limit);
   return {

@@ -1,5 +1,5 @@
-// cairn.v1.TreeService: what stored directory trees hold, how two of them differ, and whether one is complete. Pages go on
-// after a path, so they cost the same wherever they begin. The calls about names of trees are in named-tree-calls.ts.
+// cairn.v1.TreeService: lists, compares and checks stored directory trees. Pages resume after a path, so every page
+// costs the same. The methods for named trees are in named-tree-calls.ts.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
@@ -64,7 +64,7 @@ async function listChanges({ store }: TreeServiceDeps, request: DiffTreesRequest
   const json = answersInJson(context);
   const bytesOf = (item: TreeItem | undefined) => (item === undefined ? 0 : itemMessageBytes(item, json));
   const nodes = callNodes(store, context.signal);
-  // A tree does not differ from itself, but has to be there.
+  // The diff of a tree with itself is empty, but the tree must exist.
   if (hashesEqual(before, after)) await TreeReader.open(nodes, before);
   const changes = diffTrees(nodes, before, after, from);
   const page = await takePage(changes, count, (change) => bytesOf(change.before) + bytesOf(change.after));
@@ -98,14 +98,13 @@ async function checkTree(
 
 interface Page<T> {
   readonly entries: readonly T[];
-  /** Whether there are more after these. */
   readonly goesOn: boolean;
 }
 
-/** What an answer holds besides its entries: counts, and a token of the longest path. */
+/** Reserved for the rest of a response: counts, and a page token with the longest path. */
 const answerRestBytes = 8 * 1024;
 
-/** At most `count` entries, and no more than fit one answer; but at least one, if there is any. */
+/** Takes up to `count` entries that fit one response, but at least one if there is any. */
 async function takePage<T>(entries: AsyncIterable<T>, count: number, bytesOf: (entry: T) => number): Promise<Page<T>> {
   const taken: T[] = [];
   let freeBytes = limits.responseBytesMax - answerRestBytes;
@@ -117,12 +116,12 @@ async function takePage<T>(entries: AsyncIterable<T>, count: number, bytesOf: (e
   return { entries: taken, goesOn: false };
 }
 
-/** A name for one list alone, so that it refuses the page tokens of every other. */
+/** A name unique to one listing, so that page tokens of other listings are refused. */
 function listName(method: string, ...of: readonly string[]): string {
   return JSON.stringify([TreeService.typeName, method, ...of]);
 }
 
-/** The path that the page begins after. */
+/** The last path of the previous page. */
 function positionOf(list: string, pageToken: string): string | undefined {
   return pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
 }

@@ -1,5 +1,5 @@
-// WatchKeys: the changes of keys as they happen and, for those who want it, how far the watch is. The metadata remembers its changes
-// for minutes: a client that is cut off after a long silence could not go on behind the last change that it was told of.
+// WatchKeys: streams key changes and, on request, progress reports. The metadata keeps its history only for minutes, so
+// after a long quiet period a client could not resume from the last change it saw.
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -13,7 +13,9 @@ export interface WatchKeysDeps {
   readonly clock: Pick<Clock, 'after'>;
 }
 
-/** Fails with `unavailable` when this server is cut off from changes, which the client could not notice. `json`: as it is sent. */
+/**
+ * Throws `unavailable` if this server is partitioned from the metadata, which the client could not detect by itself.
+ */
 export async function* watchKeys(
   { kv, clock }: WatchKeysDeps,
   request: Pick<WatchKeysRequest, 'range' | 'from' | 'withProgress'>,
@@ -21,7 +23,7 @@ export async function* watchKeys(
   signal: AbortSignal,
 ) {
   const range = fromMetaRange(request.range);
-  // A server that is cut off fails here, before it has answered anything.
+  // A partitioned server fails here, before it has sent anything.
   const present = await kv.range(range, { limit: 1, keysOnly: true });
   const from = request.from === 0n ? present.revision + 1 : Number(request.from);
   const ending = new AbortController();
