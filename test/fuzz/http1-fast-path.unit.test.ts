@@ -49,7 +49,7 @@ async function readByFastPath(bytes: Uint8Array): Promise<Read | undefined> {
       // As the server does with a second range, or one in another spelling.
       return given.range === undefined;
     },
-    answer({ hash, range }) {
+    serve({ hash, range }) {
       const asked = range && { range: `bytes=${range.start}-${range.end - 1}` };
       read = { url: `/blobs/${hashHex(hash)}`, headers: { ...admitted, ...asked } };
       return true;

@@ -13,7 +13,10 @@ const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
 export const hostOfOldRequests = 'localhost';
 
 /** Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. */
-export function mendAuthority({ headers, httpVersion }: Pick<NodeRequest, 'headers'> & { httpVersion?: string }): void {
+export function normalizeAuthority({
+  headers,
+  httpVersion,
+}: Pick<NodeRequest, 'headers'> & { httpVersion?: string }): void {
   if (httpVersion === '1.0') headers.host ??= hostOfOldRequests;
   for (const name of [':authority', 'host']) {
     const value = headers[name];
@@ -37,7 +40,7 @@ export function hasTwoHosts(request: NodeRequest): boolean {
 const absoluteForm = /^https?:\/\/([^/?#]*)(.*)$/is;
 
 /** Reduces an absolute URL (RFC 9112 section 3.2.2) to its path. The URL's host overrides the Host header. */
-export function mendTarget(request: Pick<NodeRequest, 'headers' | 'url'>): void {
+export function normalizeTarget(request: Pick<NodeRequest, 'headers' | 'url'>): void {
   if (request.url?.startsWith('/') !== false) return;
   const [, host, rest] = absoluteForm.exec(request.url) ?? [];
   if (host === undefined || rest === undefined) return;
@@ -46,11 +49,11 @@ export function mendTarget(request: Pick<NodeRequest, 'headers' | 'url'>): void 
 }
 
 /** Wraps a slow check in a bounded cache of the hosts that passed it. */
-export function rememberingHosts(ask: (host: string) => boolean): (host: string) => boolean {
+export function cachedHostCheck(check: (host: string) => boolean): (host: string) => boolean {
   const known = new Set<string>();
   return (host) => {
     if (known.has(host)) return true;
-    if (!ask(host)) return false;
+    if (!check(host)) return false;
     if (known.size >= limits.hostsRememberedCountMax) known.clear();
     known.add(host);
     return true;
@@ -58,4 +61,4 @@ export function rememberingHosts(ask: (host: string) => boolean): (host: string)
 }
 
 /** Whether `host[:port]` is valid in a URL. */
-export const isHost = rememberingHosts((host) => URL.canParse(`http://${host}`));
+export const isHost = cachedHostCheck((host) => URL.canParse(`http://${host}`));

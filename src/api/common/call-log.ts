@@ -3,19 +3,19 @@
 import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
-/** One finished call, for logs and metrics. */
+/** A finished RPC. */
 export interface CallRecord {
   readonly id: string;
-  /** `ip:port` of the caller, or empty when it was gone already. */
+  /** The client's `ip:port`; empty if it had already disconnected. */
   readonly peer: string;
-  /** Name of the account that made the call; empty when the call needed none, or was not admitted. */
+  /** The caller's account; empty if the call needed none or was refused. */
   readonly account: string;
   readonly protocol: 'connect' | 'grpc' | 'grpc-web';
   /** `package.Service/Method`. */
   readonly method: string;
   /** `ok`, or the Connect code's name (`not_found`); `unknown` for requests that failed before they reached a method. */
   readonly code: string;
-  /** Bytes of the request's and the response's body. */
+  /** The sizes of the request and response bodies. */
   readonly bytesIn: number;
   readonly bytesOut: number;
   readonly milliseconds: number;

@@ -1,4 +1,4 @@
-// Keeps an exception inside the request that caused it. Handlers catch their own failures; what escapes them is a defect of the server.
+// Confines an exception to the request that caused it. Handlers catch their own errors, so one that escapes is a bug.
 // It is logged, and it ends one request instead of the thread.
 
 import type { Logger } from '../../base/logger.js';
@@ -10,7 +10,7 @@ export function logException(logger: Logger, error: unknown): void {
   logger.error({ err: error }, 'an exception ended a request');
 }
 
-/** Responds with 500, or breaks off a response that has begun. */
+/** Responds with 500, or aborts a response that has begun. */
 export function failResponse(logger: Logger, response: NodeResponse, error: unknown): void {
   logException(logger, error);
   try {
@@ -27,7 +27,7 @@ export function failStream(logger: Logger, stream: ServerStream, error: unknown)
   stream.reset(errorCodes.internalError);
 }
 
-/** Wraps a callback that works for one response, such as an event listener. */
+/** Wraps a callback, such as an event listener, so that an exception fails only this response. */
 export function contained<Args extends unknown[]>(
   logger: Logger,
   response: NodeResponse,

@@ -113,12 +113,12 @@ export function toConnectError(error: unknown, context: ErrorContext): ConnectEr
 export function asConnectError(error: unknown, outOfRange: ErrorContext['outOfRange'] = Code.OutOfRange): ConnectError {
   const code = errorCode(error);
   const connect = code === 'out_of_range' ? outOfRange : errorTable[code].connect;
-  const isTold = codeToString(connect) === code;
-  return new ConnectError(publicMessage(error), connect, isTold ? undefined : { [errorCodeHeader]: code });
+  const isExact = codeToString(connect) === code;
+  return new ConnectError(publicMessage(error), connect, isExact ? undefined : { [errorCodeHeader]: code });
 }
 
 /** Replacements for messages that may contain a file system path. Paths appear only in the log. */
-const placelessMessages: Partial<Record<ErrorCode, string>> = {
+const pathlessMessages: Partial<Record<ErrorCode, string>> = {
   corrupt: 'stored data is damaged',
   storage: 'disk I/O failed on the server',
   no_space: "the server's disk is full",
@@ -128,8 +128,8 @@ const placelessMessages: Partial<Record<ErrorCode, string>> = {
 /** The message of an error in a form that is safe to send to clients. */
 export function publicMessage(error: unknown): string {
   if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
-  const placeless = error.message.includes('/') ? placelessMessages[error.code] : undefined;
-  return error.publicMessage ?? placeless ?? shortened(error.message);
+  const pathless = error.message.includes('/') ? pathlessMessages[error.code] : undefined;
+  return error.publicMessage ?? pathless ?? shortened(error.message);
 }
 
 /** Truncates a message, which may quote long input, and replaces unpaired surrogates, which no protocol can encode. */

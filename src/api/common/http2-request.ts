@@ -9,7 +9,7 @@ import { limits } from '../../base/limits.js';
 import { HeaderBlock, type HeaderFields } from '../../lib/http2/header-block.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
-import { cutOff } from '../flow/cut-off.js';
+import { requestInterrupted } from '../flow/cut-off.js';
 import { RunList } from '../flow/run-list.js';
 
 type Callback = (error?: Error | null) => void;
@@ -22,7 +22,7 @@ export function requestOf(stream: ServerStream): { request: Http2Request; respon
     data: (piece) => request.receive(piece),
     end: () => request.receiveEnd(),
     closed() {
-      if (!request.complete) request.destroy(cutOff());
+      if (!request.complete) request.destroy(requestInterrupted());
       if (!stream.isAnswered) response.destroy();
     },
   });
@@ -179,7 +179,7 @@ export class Http2Response extends Writable {
       return;
     }
     // A write to a destroyed response must not appear to succeed.
-    this.http2.write(bytes, () => callback(this.destroyed ? cutOff() : null));
+    this.http2.write(bytes, () => callback(this.destroyed ? requestInterrupted() : null));
   }
 
   override _final(callback: Callback): void {

@@ -40,16 +40,16 @@ export function linger(
   { silentMilliseconds, milliseconds, bytes }: LingerBounds = afterRefusal,
 ): () => void {
   const bytesEnd = receivedBytes() + bytes;
-  const look = (seenBytes: number, waited: number) => {
+  const poll = (seenBytes: number, waited: number) => {
     cancel = clock.after(silentMilliseconds, () => {
       const received = receivedBytes();
       const isOver = received === seenBytes || received > bytesEnd || waited >= milliseconds;
       if (isOver) giveUp();
-      else look(received, waited + silentMilliseconds);
+      else poll(received, waited + silentMilliseconds);
     });
   };
   let cancel = () => {};
-  look(receivedBytes(), silentMilliseconds);
+  poll(receivedBytes(), silentMilliseconds);
   return () => cancel();
 }
 

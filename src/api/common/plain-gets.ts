@@ -22,7 +22,7 @@ export interface GetListener {
    */
   admits(headers: IncomingHttpHeaders): boolean;
   /** Returns whether the request was served. If not, nothing was sent. Never rejects. */
-  answer(get: PlainGet, socket: Socket): boolean | Promise<boolean>;
+  serve(get: PlainGet, socket: Socket): boolean | Promise<boolean>;
 }
 
 /** The header lines of a connection's last request, without its range. */
@@ -85,23 +85,23 @@ export class PlainGets {
         return;
       }
       const { authorization } = admitted;
-      const answering = this.#listener.answer({ hash: parseHash(hex), range, authorization }, socket);
-      if (answering === true) return;
+      const serving = this.#listener.serve({ hash: parseHash(hex), range, authorization }, socket);
+      if (serving === true) return;
       giveBack(piece);
-      if (answering === false) leave();
-      else answerSoon(piece, answering).catch(fail);
+      if (serving === false) leave();
+      else awaitServed(piece, serving).catch(fail);
     };
     const giveBack = (piece: Buffer) => {
       socket.pause();
       socket.unshift(piece);
     };
-    const answerSoon = async (piece: Buffer, answering: Promise<boolean>) => {
+    const awaitServed = async (piece: Buffer, serving: Promise<boolean>) => {
       this.#busy.add(socket);
       // The request stays in the socket's buffer meanwhile, so a half-close by the client does not end the socket.
-      const isAnswered = await answering;
-      if (isAnswered) socket.read(piece.length);
+      const isServed = await serving;
+      if (isServed) socket.read(piece.length);
       this.#busy.delete(socket);
-      if (!isAnswered) leave();
+      if (!isServed) leave();
       else if (this.#isDraining) socket.destroySoon();
       else socket.resume();
     };

@@ -28,20 +28,20 @@ export class ServingState {
   }
 
   /** Records that a component refuses writes for this reason. An undefined reason clears it. */
-  setReadOnly(part: string, reason: string | undefined): void {
+  setReadOnly(component: string, reason: string | undefined): void {
     const before = this.reason;
-    if (reason === undefined) this.#reasons.delete(part);
-    else this.#reasons.set(part, reason);
-    if (this.reason !== before) this.#tell();
+    if (reason === undefined) this.#reasons.delete(component);
+    else this.#reasons.set(component, reason);
+    if (this.reason !== before) this.#notify();
   }
 
   drain(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     const changed = this.#changed;
     this.#changed = forMany();
     changed.abort();

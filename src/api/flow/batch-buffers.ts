@@ -21,7 +21,7 @@ export class BatchBuffers {
   #length: number;
   #filled = 0;
   /** The other buffer, unless the store is reading it. */
-  #spare: Buffer | undefined;
+  #idle: Buffer | undefined;
   #lent: Buffer | undefined;
   #grantedBytes = 0;
   #cancelWatch: (() => void) | undefined;
@@ -34,7 +34,7 @@ export class BatchBuffers {
     this.#length = Math.min(size, limits.uploadBatchBytesMin);
   }
 
-  get room(): number {
+  get freeBytes(): number {
     return this.#length - this.#filled;
   }
 
@@ -48,7 +48,7 @@ export class BatchBuffers {
 
   /** Copies as many bytes as fit. Returns the rest, or undefined if there is none. */
   add(bytes: Uint8Array): Uint8Array | undefined {
-    const fit = bytes.length <= this.room ? bytes : bytes.subarray(0, this.room);
+    const fit = bytes.length <= this.freeBytes ? bytes : bytes.subarray(0, this.freeBytes);
     if (fit.length > 0) {
       this.#buffer ??= this.#makeBuffer();
       this.#buffer.set(fit, this.#filled);
@@ -85,33 +85,33 @@ export class BatchBuffers {
   }
 
   #makeBuffer(): Buffer {
-    const spare = this.#spare;
-    if (spare?.length !== this.#length) return takeBuffer(this.#length);
-    this.#spare = undefined;
-    return spare;
+    const idle = this.#idle;
+    if (idle?.length !== this.#length) return takeBuffer(this.#length);
+    this.#idle = undefined;
+    return idle;
   }
 
-  #dropSpare(): void {
-    if (this.#spare !== undefined) giveBuffer(this.#spare);
-    this.#spare = undefined;
+  #dropIdle(): void {
+    if (this.#idle !== undefined) giveBuffer(this.#idle);
+    this.#idle = undefined;
   }
 
   /** Called when the store has read the lent buffer and waits for more. */
   release(): void {
     if (this.#lent !== undefined) {
-      this.#dropSpare();
-      this.#spare = this.#lent;
+      this.#dropIdle();
+      this.#idle = this.#lent;
       this.#lent = undefined;
     }
     this.#cancelWatch?.();
-    if (this.#spare !== undefined && this.isEmpty) {
+    if (this.#idle !== undefined && this.isEmpty) {
       this.#cancelWatch = this.#clock.after(limits.stalledPieceMilliseconds, () => this.#giveUp());
     }
   }
 
   #giveUp(): void {
     if (!this.isEmpty) return;
-    this.#dropSpare();
+    this.#dropIdle();
     this.#length = Math.min(this.#size - this.totalBytes, limits.uploadBatchBytesMin);
     this.#giveBack();
   }
@@ -125,7 +125,7 @@ export class BatchBuffers {
   /** Returns the memory to the budget. A lent buffer stays with the store. */
   close(): void {
     this.#cancelWatch?.();
-    this.#dropSpare();
+    this.#dropIdle();
     this.#giveBack();
   }
 }

@@ -7,7 +7,7 @@ import type { BatchBuffers } from './batch-buffers.js';
 /** The producer of the bytes. It calls `BatchedSource.advance` whenever its state changes. */
 export interface BatchFeed {
   /** Called when the store requests the next batch. */
-  asked(): void;
+  onRead(): void;
   /** Copies received bytes into the buffers until they are full. Throws if the input is invalid or receiving failed. */
   fill(): void;
   /** Whether all bytes have been copied. */
@@ -22,7 +22,7 @@ type Step = IteratorResult<Uint8Array, undefined>;
 
 const done: Step = { done: true, value: undefined };
 
-interface Question {
+interface PendingRead {
   readonly resolve: (step: Step) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -33,8 +33,8 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
   readonly #batches: BatchBuffers;
   #hasLeft = false;
   /** Whether a partial batch is scheduled for the end of this event loop iteration. */
-  #answersSoon = false;
-  #question: Question | undefined;
+  #isDeliveryScheduled = false;
+  #pending: PendingRead | undefined;
 
   constructor(feed: BatchFeed, batches: BatchBuffers) {
     this.#feed = feed;
@@ -48,17 +48,17 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
   next(): Promise<Step> {
     if (this.#hasLeft) return this.failure === undefined ? Promise.resolve(done) : Promise.reject(this.failure);
     return new Promise((resolve, reject) => {
-      this.#question = { resolve, reject };
+      this.#pending = { resolve, reject };
       this.#batches.release();
-      this.#feed.asked();
+      this.#feed.onRead();
       this.advance();
     });
   }
 
   return(): Promise<Step> {
     this.#leave();
-    this.#question?.resolve(done);
-    this.#question = undefined;
+    this.#pending?.resolve(done);
+    this.#pending = undefined;
     return Promise.resolve(done);
   }
 
@@ -75,34 +75,34 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
     } catch (error) {
       this.failure = error;
     }
-    if (this.#question === undefined) return;
-    if (this.failure !== undefined || this.#feed.hasEnded || this.#batches.isFull) this.#answer();
-    else if (!this.#answersSoon && !this.#batches.isEmpty) {
+    if (this.#pending === undefined) return;
+    if (this.failure !== undefined || this.#feed.hasEnded || this.#batches.isFull) this.#deliver();
+    else if (!this.#isDeliveryScheduled && !this.#batches.isEmpty) {
       // More bytes may arrive in this event loop iteration. Deliver the batch at its end.
-      this.#answersSoon = true;
+      this.#isDeliveryScheduled = true;
       setImmediate(() => {
-        this.#answersSoon = false;
-        this.#answer();
+        this.#isDeliveryScheduled = false;
+        this.#deliver();
       });
     }
-    if (this.#question !== undefined) this.#feed.resume();
+    if (this.#pending !== undefined) this.#feed.resume();
   }
 
-  #answer(): void {
-    const question = this.#question;
-    if (question === undefined) return;
+  #deliver(): void {
+    const pending = this.#pending;
+    if (pending === undefined) return;
     const { hasEnded } = this.#feed;
     const batch = this.failure === undefined ? this.#batches.take() : undefined;
     if (batch === undefined && this.failure === undefined && !hasEnded) return;
-    this.#question = undefined;
+    this.#pending = undefined;
     if (batch !== undefined) {
-      question.resolve({ done: false, value: batch });
+      pending.resolve({ done: false, value: batch });
       // The other buffer is free.
       if (!hasEnded) this.#feed.resume();
       return;
     }
     this.#leave();
-    if (this.failure === undefined) question.resolve(done);
-    else question.reject(this.failure);
+    if (this.failure === undefined) pending.resolve(done);
+    else pending.reject(this.failure);
   }
 }

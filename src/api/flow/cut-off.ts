@@ -2,7 +2,7 @@
 
 import { Code, ConnectError } from '@connectrpc/connect';
 
-export function cutOff(cause?: unknown): ConnectError {
+export function requestInterrupted(cause?: unknown): ConnectError {
   return new ConnectError('the request was interrupted', Code.Canceled, undefined, undefined, cause);
 }
 

@@ -22,7 +22,7 @@ export interface ReadAheadDeps {
 }
 
 /** The start of a piece within the list of parts. */
-interface Place {
+interface Position {
   readonly index: number;
   /** The offset within a range. */
   readonly offset: number;
@@ -33,9 +33,9 @@ export class ReadAhead {
   readonly #pieces: readonly Part[];
   readonly #signal: Pick<AbortSignal, 'aborted'>;
   readonly #deps: ReadAheadDeps;
-  #place: Place = { index: 0, offset: 0 };
+  #position: Position = { index: 0, offset: 0 };
   /** The start of the prefetched piece. */
-  #aheadPlace: Place = this.#place;
+  #aheadPosition: Position = this.#position;
   #ahead: Promise<Uint8Array> | undefined;
   /** Whether the prefetched piece was dropped and must be read again. */
   #dropped = false;
@@ -72,7 +72,7 @@ export class ReadAhead {
   /** Stops prefetching, and resolves when no read is in flight. */
   async settle(): Promise<void> {
     this.#cancelWatch?.();
-    this.#place = { index: this.#pieces.length, offset: 0 };
+    this.#position = { index: this.#pieces.length, offset: 0 };
     this.#size.giveBack();
     await this.#ahead?.catch(() => {});
   }
@@ -89,7 +89,7 @@ export class ReadAhead {
   /** Drops the prefetched piece after a stall. The caller still holds the previous piece. */
   #drop(): void {
     this.#dropped = true;
-    this.#place = this.#aheadPlace;
+    this.#position = this.#aheadPosition;
     this.#buffers.forget();
     this.#size.shrink();
     // Keep the promise until the read ends, because the handle is in use until then.
@@ -118,20 +118,20 @@ export class ReadAhead {
   /** Advances the position, and returns the piece to read. */
   #cut(): Part | undefined {
     for (;;) {
-      this.#aheadPlace = this.#place;
-      const { index, offset } = this.#place;
+      this.#aheadPosition = this.#position;
+      const { index, offset } = this.#position;
       const part = this.#pieces[index];
       if (part === undefined) return undefined;
-      const behind = { index: index + 1, offset: 0 };
+      const after = { index: index + 1, offset: 0 };
       if (part instanceof Uint8Array) {
-        this.#place = behind;
+        this.#position = after;
         return part;
       }
       const start = part.start + offset;
       // A remainder that fits one piece is read whole, regardless of block boundaries.
       const isLast = part.end - start <= this.#size.bytes;
       const end = isLast ? part.end : blockStart(start + this.#size.bytes);
-      this.#place = end < part.end ? { index, offset: end - part.start } : behind;
+      this.#position = end < part.end ? { index, offset: end - part.start } : after;
       if (end < part.end) this.#size.grow();
       if (start < end) return { start, end };
     }

@@ -36,7 +36,6 @@ export class RunList {
     this.#runs.push(this.#block.subarray(this.#start, this.#filled));
   }
 
-  /** Removes the first run. */
   shift(): void {
     this.#runs.shift();
     if (this.#runs.length === 0) this.#start = undefined;

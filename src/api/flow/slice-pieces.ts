@@ -16,7 +16,7 @@ export interface SlicePiecesDeps extends ReadAheadDeps {
 type Blocks = Pick<ReadAhead, 'next' | 'settle'>;
 
 /** Equals the initial memory of `ReadAhead`: two pieces. */
-const readAtOnceBytesMax = 2 * limits.firstReadBytes;
+const onePieceBytesMax = 2 * limits.firstReadBytes;
 
 export class SlicePieces {
   readonly #handle: BlobHandle;
@@ -56,8 +56,8 @@ export class SlicePieces {
       const encoder = new SliceEncoder(hasher, handle.digest, range, parents);
       const { covered } = encoder;
       const blocks =
-        covered.end - covered.start <= readAtOnceBytesMax
-          ? readAtOnce(handle, covered)
+        covered.end - covered.start <= onePieceBytesMax
+          ? readInOnePiece(handle, covered)
           : new ReadAhead(handle, [covered], signal, { budget, clock, recycles: true });
       return new SlicePieces(handle, parents, encoder, blocks, recycles);
     } catch (error) {
@@ -97,7 +97,7 @@ export class SlicePieces {
 }
 
 /** Reads a short range as one piece. The empty blob also yields a piece, because its slice has a header. */
-function readAtOnce(handle: BlobHandle, range: ByteRange): Blocks {
+function readInOnePiece(handle: BlobHandle, range: ByteRange): Blocks {
   let isRead = false;
   return {
     async next() {

@@ -52,13 +52,13 @@ export async function countedLookup(
   { countLookup }: Pick<GatewayReading, 'countLookup'>,
   { method }: Exchange,
   namespace: string,
-  look: () => Promise<HttpResponse>,
+  lookUp: () => Promise<HttpResponse>,
 ): Promise<HttpResponse> {
   const count = (isHit: boolean) => method === 'GET' && countLookup(namespace, isHit);
   try {
-    const answer = await look();
+    const response = await lookUp();
     count(true);
-    return answer;
+    return response;
   } catch (error) {
     if (errorCode(error) === 'not_found') count(false);
     throw error;

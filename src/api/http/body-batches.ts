@@ -14,7 +14,7 @@ export function readBatches(exchange: Exchange, declared: number | undefined): B
 }
 
 /** The number of progress checks per stall timeout. */
-const looksAtSender = 10;
+const checksPerTimeout = 10;
 
 class BodyBatches implements BatchFeed {
   readonly source: BatchedSource;
@@ -28,7 +28,7 @@ class BodyBatches implements BatchFeed {
   #receivedBytes = 0;
   /** The byte count at the last progress check, and the number of consecutive checks without progress. */
   #seenBytes = 0;
-  #idleLooks = 0;
+  #idleChecks = 0;
   #cancelWatch: (() => void) | undefined;
   #stopListening: (() => void) | undefined;
 
@@ -38,7 +38,7 @@ class BodyBatches implements BatchFeed {
     this.source = new BatchedSource(this, this.#batches);
   }
 
-  asked(): void {
+  onRead(): void {
     this.#stopListening ??= this.#listen();
   }
 
@@ -46,7 +46,7 @@ class BodyBatches implements BatchFeed {
     const { request, response, expectsContinue } = this.#exchange;
     const take = (piece: Uint8Array) => this.#take(piece);
     const cleanUp = finished(request as Readable, { writable: false }, (cause) => {
-      this.#end(cause != null || !request.complete ? brokenOff(cause) : undefined);
+      this.#end(cause != null || !request.complete ? interrupted(cause) : undefined);
     });
     request.on('data', take);
     if (expectsContinue) response.writeContinue();
@@ -78,11 +78,11 @@ class BodyBatches implements BatchFeed {
    * piece.
    */
   #watch(): void {
-    this.#cancelWatch = this.#exchange.clock.after(limits.stalledBodyMillisecondsMax / looksAtSender, () => {
+    this.#cancelWatch = this.#exchange.clock.after(limits.stalledBodyMillisecondsMax / checksPerTimeout, () => {
       const isIdle = this.#receivedBytes === this.#seenBytes && this.#rest === undefined;
-      this.#idleLooks = isIdle ? this.#idleLooks + 1 : 0;
+      this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0;
       this.#seenBytes = this.#receivedBytes;
-      if (this.#idleLooks < looksAtSender) this.#watch();
+      if (this.#idleChecks < checksPerTimeout) this.#watch();
       else this.#end(new CairnError('timeout', 'the upload stalled'));
     });
   }
@@ -91,9 +91,9 @@ class BodyBatches implements BatchFeed {
     if (this.#failure !== undefined) throw this.#failure;
     while (this.#rest !== undefined && !this.#batches.isFull) {
       if (this.#receivedBytes > limits.blobBytesMax) {
-        throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+        throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
       }
-      if (this.#batches.room === 0)
+      if (this.#batches.freeBytes === 0)
         throw new CairnError('invalid_argument', 'the body is longer than its Content-Length');
       this.#rest = this.#batches.add(this.#rest);
     }
@@ -114,6 +114,6 @@ class BodyBatches implements BatchFeed {
   }
 }
 
-function brokenOff(cause: unknown): CairnError {
+function interrupted(cause: unknown): CairnError {
   return new CairnError('canceled', 'the upload was interrupted', { cause });
 }

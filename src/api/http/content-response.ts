@@ -19,7 +19,7 @@ export interface Content {
   readonly headers: ResponseHeaders;
 }
 
-export interface ContentAnswer extends Pick<HttpResponse, 'status' | 'headers'> {
+export interface ContentResponse extends Pick<HttpResponse, 'status' | 'headers'> {
   readonly parts: readonly Part[];
 }
 
@@ -37,7 +37,7 @@ export function respondToCondition(
 }
 
 /** Returns 200 or 206, or throws a 416. HEAD ignores Range, which is defined only for GET. */
-export function contentResponse(exchange: Exchange, random: Random, content: Content): ContentAnswer {
+export function contentResponse(exchange: Exchange, random: Random, content: Content): ContentResponse {
   const { size, tag, contentType, headers } = content;
   const isHead = exchange.method === 'HEAD';
   const ranges = isHead ? undefined : requestedRanges(exchange, tag, size);

@@ -79,7 +79,7 @@ export class Exchange {
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {
       this.#fail('unauthenticated');
-      this.breakOff();
+      this.abortResponse();
     });
   }
 
@@ -140,7 +140,7 @@ export class Exchange {
   }
 
   /** Sends a complete response, and aborts it if the client takes too long to read it. */
-  answer(status: number, headers: ResponseHeaders, body: Uint8Array): void {
+  respond(status: number, headers: ResponseHeaders, body: Uint8Array): void {
     if (this.aborted) return;
     const withLength = status === 204 || status === 304 ? headers : { 'content-length': body.length, ...headers };
     this.response.writeHead(status, withLength);
@@ -152,7 +152,7 @@ export class Exchange {
     this.response.end(body);
     // The kernel usually accepts a small response immediately, and a timer would cost more than the write.
     if (this.response.writableFinished) return;
-    const giveUp = () => this.answerError(new CairnError('timeout', 'the download stalled'));
+    const giveUp = () => this.respondWithError(new CairnError('timeout', 'the download stalled'));
     this.#cancelTimeout = this.clock.after(limits.stalledBodyMillisecondsMax, giveUp);
   }
 
@@ -160,13 +160,13 @@ export class Exchange {
    * Sends an error response, with the status of the error's code unless a `Refusal` overrides it. If the response has
    * already begun, aborts it, so that a truncated body does not look complete.
    */
-  answerError(reason: unknown): void {
+  respondWithError(reason: unknown): void {
     const { cause: error, headers, status } = reason instanceof Refusal ? reason : { cause: reason };
     const code = errorCode(error);
     this.#fail(code);
     if (isServerFault(code)) this.fault = error;
     if (this.response.headersSent) {
-      this.breakOff();
+      this.abortResponse();
       return;
     }
     const always = {
@@ -176,18 +176,18 @@ export class Exchange {
     const refusal = callRefusal(this.path, this.header('content-type'), error);
     if (refusal !== undefined) {
       this.response.addTrailers({ ...refusal.trailers });
-      this.answer(refusal.status, { 'content-type': refusal.contentType, ...always }, refusal.body);
+      this.respond(refusal.status, { 'content-type': refusal.contentType, ...always }, refusal.body);
       return;
     }
     const value = this.path.startsWith(numberedErrorsPath)
       ? toLumeoError(error, this.clock.now())
       : this.describeError(code, publicMessage(error));
-    const answer = jsonResponse(status ?? httpStatus(code), value, { ...headers, ...always });
-    this.answer(answer.status, answer.headers, answer.body);
+    const respond = jsonResponse(status ?? httpStatus(code), value, { ...headers, ...always });
+    this.respond(respond.status, respond.headers, respond.body);
   }
 
   /** Destroys the HTTP/1.1 connection or resets the HTTP/2 stream. */
-  breakOff(): void {
+  abortResponse(): void {
     this.response.destroy();
   }
 

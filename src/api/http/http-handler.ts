@@ -20,7 +20,7 @@ import type { HttpResponse } from './response.js';
 import { type Found, type Route, Router } from './router.js';
 import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
-import { sendAnswer } from './send-response.js';
+import { sendResponse } from './send-response.js';
 
 export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   /** Consulted before any request body is read. */
@@ -47,7 +47,7 @@ export interface HttpHandler {
 export function httpHandler(deps: HttpDeps): HttpHandler {
   const find = (path: string) => router.find('GET', path);
   const router: Router = new Router([...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])]);
-  const underWay = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
 
   function run(
     exchange: Exchange,
@@ -57,25 +57,25 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     const started = deps.clock.monotonic();
     const id = deps.nextCallId();
     const call = ended(deps, exchange, address, handle).then(() => {
-      underWay.delete(call);
+      inFlight.delete(call);
       const { account, code, bytesIn, bytesOut, fault } = exchange;
       if (fault !== undefined) deps.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
       const milliseconds = deps.clock.monotonic() - started;
       deps.onCall({ id, peer, account, protocol: 'http', method: name, code, bytesIn, bytesOut, milliseconds });
     });
-    underWay.add(call);
+    inFlight.add(call);
   }
 
   return {
     gets: {
       admits: wantsWholeBlob,
-      answer(get, socket) {
-        const answering = servePlainGet(deps, get, socket);
-        if (typeof answering === 'boolean') return answering;
-        const forget = () => void underWay.delete(call);
-        const call: Promise<void> = answering.then(forget, forget);
-        underWay.add(call);
-        return answering;
+      serve(get, socket) {
+        const serving = servePlainGet(deps, get, socket);
+        if (typeof serving === 'boolean') return serving;
+        const forget = () => void inFlight.delete(call);
+        const call: Promise<void> = serving.then(forget, forget);
+        inFlight.add(call);
+        return serving;
       },
     },
     handler(request, response) {
@@ -117,7 +117,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
       });
     },
     async settled() {
-      await Promise.all(underWay);
+      await Promise.all(inFlight);
     },
   };
 }
@@ -126,19 +126,19 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
 async function ended(deps: HttpDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
   const { request, response } = exchange;
   try {
-    let answer: HttpResponse;
+    let result: HttpResponse;
     try {
-      answer = await handle(exchange);
+      result = await handle(exchange);
     } finally {
       if (exchange.account === '' && !deps.authorizer.isOpen()) {
         markAnonymous(request, response);
         deps.anonymous.enterUntilClosed(address, response);
       }
     }
-    await sendAnswer(exchange, answer);
+    await sendResponse(exchange, result);
   } catch (error) {
     try {
-      exchange.answerError(error);
+      exchange.respondWithError(error);
     } catch (unsent) {
       failResponse(deps.logger, response, unsent);
     }

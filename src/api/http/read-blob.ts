@@ -8,7 +8,7 @@ import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { blobBody } from './blob-body.js';
 import { blobTag } from './conditions.js';
-import { type ContentAnswer, contentResponse, respondToCondition } from './content-response.js';
+import { type ContentResponse, contentResponse, respondToCondition } from './content-response.js';
 import type { Exchange } from './exchange.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 
@@ -28,7 +28,7 @@ export interface BlobView {
 }
 
 /** `cache-control` for content that is addressed by its digest. */
-export const everlasting = 'max-age=31536000, immutable';
+export const immutableMaxAge = 'max-age=31536000, immutable';
 /** `Accept` can select a slice, and the origin check can refuse the request. */
 export const blobVary = 'accept, origin';
 
@@ -54,7 +54,7 @@ export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): 
   const isWhole = exchange.method === 'GET' && wantsWholeBlob(exchange.request.headers);
   const size = isWhole ? deps.store.readNow?.(hash, scratch) : undefined;
   if (size === undefined) return serveBlob(deps, exchange, hash, plainView);
-  const { status, headers } = answerBlob(exchange, deps.random, toDigest(hash, size), plainView);
+  const { status, headers } = blobResponse(exchange, deps.random, toDigest(hash, size), plainView);
   return { status, headers, body: Buffer.from(scratch.subarray(0, size)) };
 }
 
@@ -68,22 +68,22 @@ export async function serveBlob(
   if (exchange.method === 'HEAD') {
     const [stat] = await store.stat([hash]);
     if (stat === undefined) throw noSuchBlob(hash);
-    return answerBlob(exchange, random, toDigest(hash, stat.size), view);
+    return blobResponse(exchange, random, toDigest(hash, stat.size), view);
   }
   const handle = await store.open(hash);
   if (handle === undefined) throw noSuchBlob(hash);
-  let answer: ContentAnswer;
+  let response: ContentResponse;
   try {
-    answer = answerBlob(exchange, random, handle.digest, view);
+    response = blobResponse(exchange, random, handle.digest, view);
   } catch (error) {
     await handle.close();
     throw error;
   }
-  const { status, headers, parts } = answer;
+  const { status, headers, parts } = response;
   return { status, headers, body: await blobBody(exchange, handle, parts) };
 }
 
-function answerBlob(exchange: Exchange, random: Random, { hash, size }: Digest, view: BlobView): ContentAnswer {
+function blobResponse(exchange: Exchange, random: Random, { hash, size }: Digest, view: BlobView): ContentResponse {
   if (view.size !== undefined && view.size !== size) throw noSuchBlob(hash);
   const tag = blobTag(hash);
   const headers = { 'accept-ranges': 'bytes', ...immutableHeaders(exchange, tag), ...view.headers };
@@ -94,7 +94,7 @@ function answerBlob(exchange: Exchange, random: Random, { hash, size }: Digest, 
 
 /** The `cache-control` of immutable content. A response to an account must stay out of shared caches. */
 export function immutableCaching(account: string): string {
-  return `${account === '' ? 'public' : 'private'}, ${everlasting}`;
+  return `${account === '' ? 'public' : 'private'}, ${immutableMaxAge}`;
 }
 
 export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: string): ResponseHeaders {

@@ -14,7 +14,7 @@ export function declaredBytes(exchange: Exchange): number | undefined {
   if (text === undefined) return undefined;
   const bytes = Number(text);
   if (bytes > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes, not ${text}`);
+    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes; this one has ${text}`);
   }
   return bytes;
 }
@@ -34,7 +34,7 @@ export async function* readBody(
       received += piece.length;
       exchange.bytesIn += piece.length;
       if (received > limits.blobBytesMax) {
-        throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+        throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
       }
       yield piece;
     } else if (request.readableEnded) return;
@@ -49,15 +49,15 @@ function change({ request, clock }: Exchange, silentMillisecondsMax: number): Pr
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => () => {
       cancelTimeout();
-      request.off('readable', goOn).off('close', goOn);
+      request.off('readable', proceed).off('close', proceed);
       settle();
     };
-    const goOn = end(resolve);
+    const proceed = end(resolve);
     const cancelTimeout = clock.after(
       silentMillisecondsMax,
       end(() => reject(new CairnError('timeout', 'the upload stalled'))),
     );
-    request.on('readable', goOn).on('close', goOn);
+    request.on('readable', proceed).on('close', proceed);
   });
 }
 

@@ -14,7 +14,7 @@ export interface RouteMethod {
   /** The required permission. */
   readonly need: Permission;
   readonly handle: RouteHandler;
-  /** The handler checks the conditions of a request. For all other handlers, a change with conditions is refused. */
+  /** Whether the handler evaluates preconditions. If not, the router refuses conditional writes. */
   readonly isConditional?: boolean | undefined;
 }
 

@@ -32,8 +32,8 @@ export function saveRoute({ authorizer, find }: SaveRouteDeps): Route {
           const { address, certificateName } = connectionOf(exchange.request.socket);
           const caller = { authorization: `Bearer ${token}`, address, certificateName };
           exchange.admitted(authorizer, await authorizer.admit(caller, need), need);
-          const { headers, ...answer } = await handle(exchange);
-          return { ...answer, headers: { ...headers, 'content-disposition': dispositionOf({ name }) } };
+          const { headers, ...response } = await handle(exchange);
+          return { ...response, headers: { ...headers, 'content-disposition': dispositionOf({ name }) } };
         },
       },
     },

@@ -9,9 +9,12 @@ import type { BodyPieces, HttpResponse, ResponseHeaders } from './response.js';
 const noBytes = new Uint8Array(0);
 
 /** Returns early if the client disconnects. */
-export async function sendAnswer(exchange: Exchange, { status, headers, body = noBytes }: HttpResponse): Promise<void> {
+export async function sendResponse(
+  exchange: Exchange,
+  { status, headers, body = noBytes }: HttpResponse,
+): Promise<void> {
   if (body instanceof Uint8Array) {
-    exchange.answer(status, headers, body);
+    exchange.respond(status, headers, body);
     return;
   }
   try {
@@ -49,15 +52,15 @@ function drained(exchange: Exchange): Promise<void> {
   return new Promise((resolve, reject) => {
     const settle = (how: () => void) => () => {
       cancelTimeout();
-      response.off('drain', goOn);
-      signal.removeEventListener('abort', goOn);
+      response.off('drain', proceed);
+      signal.removeEventListener('abort', proceed);
       how();
     };
-    const goOn = settle(resolve);
+    const proceed = settle(resolve);
     const giveUp = settle(() => reject(new CairnError('timeout', 'the download stalled')));
     const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, giveUp);
-    response.once('drain', goOn);
-    signal.addEventListener('abort', goOn);
-    if (signal.aborted) goOn();
+    response.once('drain', proceed);
+    signal.addEventListener('abort', proceed);
+    if (signal.aborted) proceed();
   });
 }

@@ -58,8 +58,10 @@ async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: strin
     return serveBlob({ store, random }, exchange, stream.blob, { contentType, headers, size: stream.over?.size });
   }
   const isFromNow = exchange.query.get('from') === 'now';
-  const { status, headers, ...part } = isFromNow ? fromNow : partOf(exchange, (await streams.status(stream)).size);
-  const body = piecesOf(bytesOf(deps, exchange, stream, isFromNow ? await streams.partsFromNow(stream) : [part]));
+  const { status, headers, ...range } = isFromNow
+    ? fromNow
+    : resolveStreamRange(exchange, (await streams.status(stream)).size);
+  const body = piecesOf(bytesOf(deps, exchange, stream, isFromNow ? await streams.partsFromNow(stream) : [range]));
   const common = { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
   return { status, headers: { ...common, 'accept-ranges': 'bytes', ...passivePage, ...headers }, body };
 }
@@ -75,11 +77,11 @@ async function* bytesOf(
 ): AsyncGenerator<Uint8Array> {
   // Flushes the headers, even if the first byte has not been published yet.
   yield new Uint8Array(0);
-  for (const part of wanted) yield* streams.bytes(stream, part, signal);
+  for (const range of wanted) yield* streams.bytes(stream, range, signal);
 }
 
 /** Resolves the request's range against a live stream of the given current size. */
-function partOf(
+function resolveStreamRange(
   exchange: Exchange,
   size: number,
 ): StreamPart & { readonly status: number; readonly headers: ResponseHeaders } {

@@ -6,7 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { codingWeights } from './accept-encoding.js';
 import type { Route } from './router.js';
 
-export interface BrowserPageDeps {
+export interface WebUiDeps {
   /** The HTML document. */
   readonly document: Uint8Array;
   /** Reads an asset, or returns undefined. The name with `.gz` appended is its compressed form. */
@@ -32,7 +32,7 @@ const policy = [
 // With `no-referrer` the UI's forms would send a null Origin, which the origin check refuses.
 const always = { 'x-content-type-options': 'nosniff', 'referrer-policy': 'same-origin' };
 
-export function browserPageRoutes({ document, readFile }: BrowserPageDeps): Route[] {
+export function browserPageRoutes({ document, readFile }: WebUiDeps): Route[] {
   return [
     {
       path: '/',

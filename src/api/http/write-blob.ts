@@ -37,14 +37,14 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
     // A client that waits for `100 Continue` can skip the upload. Others are already sending; their bytes are only
     // verified.
     if (!exchange.expectsContinue) await consume(verifiedBody(readBatches(exchange, declared), hash, stat.size));
-    return answerWritten(exchange, { digest: toDigest(hash, stat.size), existed: true }, until);
+    return writtenResponse(exchange, { digest: toDigest(hash, stat.size), existed: true }, until);
   }
   const body = readBatches(exchange, declared);
   const { signal } = exchange;
   const written = await store.write(body, { signal, expect: { hash, size: declared }, copiesMin });
   // Another upload may have stored the blob since the first check.
   if (written.existed) requireConditions(exchange, blobTag(hash));
-  return answerWritten(exchange, written, until);
+  return writtenResponse(exchange, written, until);
 }
 
 /** Returns 201 for a new blob and 200 for an existing one, both with its location and digest. */
@@ -53,7 +53,7 @@ export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Ex
   refuseOtherThanWholeBlobs(exchange);
   const until = keptUntil?.();
   const options = { signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
-  return answerWritten(exchange, await store.write(readBatches(exchange, declared), options), until);
+  return writtenResponse(exchange, await store.write(readBatches(exchange, declared), options), until);
 }
 
 /** Returns 204 or 404, or 409 for a referenced blob unless `force=true`. */
@@ -89,7 +89,7 @@ export function wantedReplicas(exchange: Pick<Exchange, 'header'>): number | und
   throw new CairnError('invalid_argument', `${copiesHeader} must be a number, not ${JSON.stringify(text)}`);
 }
 
-function answerWritten(
+function writtenResponse(
   exchange: Exchange,
   { digest: { hash, size }, existed, copies }: Pick<WriteResult, 'digest' | 'existed' | 'copies'>,
   keptUntil: number | undefined,

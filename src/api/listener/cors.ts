@@ -6,10 +6,10 @@ import { errorCodeHeader } from '../../base/errors.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
 /** Adds the CORS headers. Returns true if the request was a preflight, to which it has then responded. */
-export type Cors = (request: Pick<NodeRequest, 'headers' | 'method'>, response: CorsAnswer) => boolean;
+export type Cors = (request: Pick<NodeRequest, 'headers' | 'method'>, response: CorsResponse) => boolean;
 
 /** The subset of a response that is used here. */
-export interface CorsAnswer {
+export interface CorsResponse {
   setHeader(name: string, value: string): unknown;
   writeHead(status: number): unknown;
   end(): unknown;

@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { nodeTokenHeader } from '../auth/node-tokens.js';
-import { hasTwoHosts, mendAuthority, mendTarget } from '../common/authority.js';
+import { hasTwoHosts, normalizeAuthority, normalizeTarget } from '../common/authority.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { RequestListener, RequestListeners, StreamListener } from '../common/request-listener.js';
 import type { ServingStatus } from '../common/serving-state.js';
@@ -14,13 +14,13 @@ import type { FastPath } from '../rpc/fast-path/fast-path.js';
 import type { Cors } from './cors.js';
 import type { OriginCheck } from './origin-check.js';
 
-export interface FrontDeps {
+export interface DispatcherDeps {
   readonly originCheck: OriginCheck;
   readonly cors: Cors;
   /** Undefined on a listener without RPC. */
   readonly rpc: ((fallback: RequestListener) => RequestListener) | undefined;
   /** Undefined if the fast path is disabled. */
-  readonly lane: FastPath | undefined;
+  readonly fastPath: FastPath | undefined;
   /** Undefined on a listener without RPC. */
   readonly nodeCalls: NodeCalls | undefined;
   readonly http: HttpHandler;
@@ -32,7 +32,7 @@ export interface FrontDeps {
 /** The handlers for calls from other nodes, which use only the local replica. */
 export interface NodeCalls {
   readonly handler: RequestListener;
-  readonly lane: FastPath | undefined;
+  readonly fastPath: FastPath | undefined;
 }
 
 /** Selects the fast path for a call; undefined selects the general handler. */
@@ -46,19 +46,19 @@ export function isForNodes(headers: IncomingHttpHeaders, path: string | undefine
 }
 
 /** The checks that precede routing. Returns false if it has responded, with a refusal or to a preflight. */
-export type Entrance = (...[request, response]: Parameters<RequestListener>) => boolean;
+export type Precheck = (...[request, response]: Parameters<RequestListener>) => boolean;
 
 export function createEntrance({
   originCheck,
   cors,
   http,
   serving,
-}: Pick<FrontDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Entrance {
+}: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Precheck {
   return (request, response) => {
     // Close the connection, so that the client sends its next request to another server.
     if (serving.status === 'draining' && 'shouldKeepAlive' in response) response.shouldKeepAlive = false;
-    mendTarget(request);
-    mendAuthority(request);
+    normalizeTarget(request);
+    normalizeAuthority(request);
     const refusal = hasTwoHosts(request)
       ? new CairnError('invalid_argument', 'the request has more than one Host header')
       : originCheck(request);
@@ -75,14 +75,14 @@ export function fastPathStreams({
   originCheck,
   cors,
   fastPathFor,
-}: Pick<FrontDeps, 'originCheck' | 'cors'> & { readonly fastPathFor: FastPathChoice }): StreamListener {
+}: Pick<DispatcherDeps, 'originCheck' | 'cors'> & { readonly fastPathFor: FastPathChoice }): StreamListener {
   return (stream) => {
     const { headers } = stream;
-    const answer = fastPathFor(headers, headers[':path'])?.matchStream(stream);
-    if (answer === undefined) return false;
-    mendAuthority({ headers });
+    const serve = fastPathFor(headers, headers[':path'])?.matchStream(stream);
+    if (serve === undefined) return false;
+    normalizeAuthority({ headers });
     if (originCheck({ headers }) !== undefined) return false;
-    answer(corsHeaders(cors, headers));
+    serve(corsHeaders(cors, headers));
     return true;
   };
 }
@@ -96,36 +96,36 @@ export function plainGets({
   cors,
   serving,
   httpNow,
-}: Pick<FrontDeps, 'originCheck' | 'cors' | 'serving'> & {
+}: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'serving'> & {
   readonly httpNow: () => HttpHandler | undefined;
 }): GetListener {
   return {
     admits(headers) {
-      mendAuthority({ headers });
+      normalizeAuthority({ headers });
       if (isForNodes(headers, undefined) || originCheck({ headers }) !== undefined) return false;
       return Object.keys(corsHeaders(cors, headers)).length === 0 && httpNow()?.gets.admits(headers) === true;
     },
     // While draining, the general handler responds and closes the connection.
-    answer: (get, socket) => serving.status !== 'draining' && (httpNow()?.gets.answer(get, socket) ?? false),
+    serve: (get, socket) => serving.status !== 'draining' && (httpNow()?.gets.serve(get, socket) ?? false),
   };
 }
 
-export function createDispatcher(deps: FrontDeps): RequestListeners {
+export function createDispatcher(deps: DispatcherDeps): RequestListeners {
   const { rpc, nodeCalls, http, servesHttp } = deps;
   const fallback: RequestListener = servesHttp
     ? http.handler
     : (request, response) => http.refuse(request, response, new CairnError('not_found', 'this port serves only RPC'));
   const handler = rpc?.(fallback) ?? fallback;
-  const enters = createEntrance(deps);
+  const passesPrecheck = createEntrance(deps);
   return {
     handler(request, response) {
-      if (!enters(request, response)) return;
+      if (!passesPrecheck(request, response)) return;
       if (nodeCalls !== undefined && isForNodes(request.headers, request.url)) nodeCalls.handler(request, response);
       else handler(request, response);
     },
     streams: fastPathStreams({
       ...deps,
-      fastPathFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.lane : deps.lane),
+      fastPathFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.fastPath : deps.fastPath),
     }),
     gets: servesHttp ? plainGets({ ...deps, httpNow: () => http }) : undefined,
   };

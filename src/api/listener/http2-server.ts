@@ -3,15 +3,15 @@
 import type { Socket } from 'node:net';
 import { Session, type SessionDeps } from '../../lib/http2/session.js';
 
-export type Http2EndDeps = SessionDeps;
+export type Http2ServerDeps = SessionDeps;
 
-export interface Http2End {
+export interface Http2Server {
   serve(socket: Socket): void;
   /** Sends GOAWAY, and closes each connection after its last stream. */
   drain(): void;
 }
 
-export function ownHttp2(deps: Http2EndDeps): Http2End {
+export function ownHttp2(deps: Http2ServerDeps): Http2Server {
   const sessions = new Set<Session>();
   let isDraining = false;
   return {

@@ -9,7 +9,7 @@ import type { HeaderBlock } from '../../lib/http2/header-block.js';
 import { type ErrorCode, errorCodes } from '../../lib/http2/protocol.js';
 import type { RequestHeaders } from '../../lib/http2/request-headers.js';
 import type { ServerStream, StreamListener } from '../../lib/http2/server-stream.js';
-import type { Http2End, Http2EndDeps } from './http2-server.js';
+import type { Http2Server, Http2ServerDeps } from './http2-server.js';
 
 /** Ignored by Node 20. The values are high, because Node also counts resets that arrive too late to emit an event. */
 const resetsAllowed = {
@@ -17,7 +17,7 @@ const resetsAllowed = {
   streamResetRate: limits.streamResetsUntoldCountMax,
 };
 
-export function nodeHttp2(deps: Http2EndDeps): Http2End {
+export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
   const { clock, settingsMilliseconds, openStreams, onStream, onException } = deps;
   const sockets = new WeakMap<ServerHttp2Session, Socket>();
   const sessions = new Set<ServerHttp2Session>();

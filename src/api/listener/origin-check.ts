@@ -5,10 +5,10 @@
 
 import ipaddr from 'ipaddr.js';
 import { CairnError } from '../../base/errors.js';
-import { rememberingHosts } from '../common/authority.js';
+import { cachedHostCheck } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
-export interface GuardDeps {
+export interface OriginCheckDeps {
   /** Additional host names of this server, without port. */
   readonly allowedHosts: readonly string[];
   /** The configured CORS origins; `*` for all. */
@@ -18,13 +18,13 @@ export interface GuardDeps {
 /** Returns a `permission_denied` error, or undefined if the request passes. */
 export type OriginCheck = (request: Pick<NodeRequest, 'headers'>) => CairnError | undefined;
 
-export function loopbackOriginCheck({ allowedHosts, corsOrigins }: GuardDeps): OriginCheck {
+export function loopbackOriginCheck({ allowedHosts, corsOrigins }: OriginCheckDeps): OriginCheck {
   const ours = new Set(allowedHosts.map((host) => host.toLowerCase()));
-  const isGood = rememberingHosts((host) => isOurs(hostName(host), ours));
+  const isGood = cachedHostCheck((host) => isOurs(hostName(host), ours));
   const refuseForeign = originCheck(corsOrigins);
 
   return ({ headers }) => {
-    // HTTP/2 clients send :authority and may send Host beside it: each must name this server.
+    // HTTP/2 clients may send Host as well as :authority. Both must name this server.
     const hosts = [headers[':authority'], headers.host].filter((host) => host !== undefined) as string[];
     const [first] = hosts;
     if (first === undefined || !hosts.every(isGood)) {
@@ -37,13 +37,13 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins }: GuardDeps): O
   };
 }
 
-export interface ExposedGuardDeps extends Pick<GuardDeps, 'corsOrigins'> {
+export interface ExposedOriginCheckDeps extends Pick<OriginCheckDeps, 'corsOrigins'> {
   /** Whether the server requests client certificates, which a browser presents on behalf of any page. */
   readonly asksForCertificates: boolean;
 }
 
 /** The check for a server that other machines can reach. It applies only to requests with ambient credentials. */
-export function exposedOriginCheck({ corsOrigins, asksForCertificates }: ExposedGuardDeps): OriginCheck {
+export function exposedOriginCheck({ corsOrigins, asksForCertificates }: ExposedOriginCheckDeps): OriginCheck {
   const refuseForeign = originCheck(corsOrigins);
   return ({ headers }) => {
     const { authorization } = headers;

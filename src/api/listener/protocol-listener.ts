@@ -55,7 +55,7 @@ export interface ProtocolListenerDeps {
 }
 
 export interface ProtocolListener extends Pick<Listener, 'listen'> {
-  /** Takes a connection that another listener has accepted. */
+  /** Takes a connection that was accepted elsewhere. */
   accept(socket: Socket): void;
   /** Takes a forwarded connection, which is already decrypted. */
   adopt(socket: Socket): void;
@@ -120,20 +120,20 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
  * the other one when the request has ended or timed out. `linger` may close it earlier.
  */
 class LingeringResponse extends ServerResponse {
-  /** Node calls this when the answer is sent, and `destroySoon` right after it if the connection ends. */
+  /** Node calls this after sending the response, and then `destroySoon` if the connection is to close. */
   override detachSocket(socket: Socket): void {
     super.detachSocket(socket);
     const request = this.req;
     if (request.complete) return;
     socket.destroySoon = () => {
-      // Back to the method of its class.
+      // Restore the prototype's method.
       delete (socket as Partial<Socket>).destroySoon;
       if (request.complete) {
         socket.destroySoon();
         return;
       }
       socket.end();
-      // Node destroys a socket whose time is over.
+      // Node's server destroys the socket on timeout.
       socket.setTimeout(limits.stalledBodyMillisecondsMax);
       request.once('close', () => socket.destroySoon());
     };
@@ -189,7 +189,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
   const gets = deps.gets && new PlainGets(deps.gets, (socket) => http1.emit('connection', socket), onException);
   const sockets = new Set<Socket>();
   /** Sockets whose protocol is not known yet. */
-  const strangers = new Set<Socket>();
+  const unidentified = new Set<Socket>();
   /** Each with a promise that resolves when it has ended. */
   const lmofConnections = new Map<OtherConnection, Promise<void>>();
   let draining = false;
@@ -221,16 +221,16 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
 
   const keep = (socket: Socket) => {
     sockets.add(socket);
-    strangers.add(socket);
+    unidentified.add(socket);
     socket.on('close', () => {
       sockets.delete(socket);
-      strangers.delete(socket);
+      unidentified.delete(socket);
       checkClosed();
     });
   };
   const serveRecognized = (socket: Socket) => {
     recognize(socket, deps.clock, milliseconds, (protocol) => {
-      strangers.delete(socket);
+      unidentified.delete(socket);
       serve(socket, protocol);
     });
   };
@@ -245,9 +245,9 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       serveRecognized(socket);
       return;
     }
-    const found = (spoken: Socket, protocol: Protocol) => {
-      strangers.delete(socket);
-      serve(spoken, protocol);
+    const found = (decryptedSocket: Socket, protocol: Protocol) => {
+      unidentified.delete(socket);
+      serve(decryptedSocket, protocol);
     };
     deps.tls.decrypt(socket, (decrypted) => {
       const agreed = decrypted.alpnProtocol;
@@ -286,7 +286,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       gets?.drain();
       http2.drain();
       for (const connection of lmofConnections.keys()) connection.drain();
-      for (const socket of strangers) socket.destroy();
+      for (const socket of unidentified) socket.destroy();
     },
     async closed() {
       await whenClosed;

@@ -29,10 +29,10 @@ import { withPlainMessage } from './call/grpc-message.js';
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from './call/message-limits.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
 import { RequestBody } from './call/request-body.js';
-import { mendHeader } from './call/request-header.js';
+import { normalizeHeaders } from './call/request-header.js';
 import type { RpcDeps } from './call/rpc-deps.js';
 import { type RpcService, rpcRoutes } from './call/rpc-service.js';
-import { decodeText, encodeText, textAnswerType } from './call/web-text.js';
+import { decodeText, encodeText, textResponseType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { FastPath } from './fast-path/fast-path.js';
 
@@ -49,7 +49,7 @@ export function rpcHandler(
   deps: RpcDeps,
   services: readonly RpcService[],
   fallback: RequestListener,
-  lane?: FastPath,
+  fastPath?: FastPath,
 ): RequestListener {
   const router = createConnectRouter({
     acceptCompression: [compressionGzip],
@@ -67,16 +67,16 @@ export function rpcHandler(
       fallback(request, response);
       return;
     }
-    const serveOnFastPath = lane?.matchRequest(request, response);
+    const serveOnFastPath = fastPath?.matchRequest(request, response);
     if (serveOnFastPath === undefined)
-      answer(deps, handler, limitTables.get(handler.service), request, response).catch((error) =>
+      serve(deps, handler, limitTables.get(handler.service), request, response).catch((error) =>
         failResponse(deps.logger, response, error),
       );
     else serveOnFastPath();
   };
 }
 
-async function answer(
+async function serve(
   deps: RpcDeps,
   handler: UniversalHandler,
   limitTable: MessageLimitTable | undefined,
@@ -104,7 +104,7 @@ async function answer(
     record(true, 0, 0);
     return;
   }
-  const { isText } = mendHeader(received.header);
+  const { isText } = normalizeHeaders(received.header);
   const source = received.body as AsyncIterable<Uint8Array>;
   const body = new RequestBody({ request, source, clock: deps.clock });
   const countAnonymous = () => {
@@ -151,25 +151,25 @@ async function answer(
       },
     });
     const headerOf = (name: string) => request.headers[name];
-    const answered = await handler({ ...received, body: noteFailure(call, messages) });
-    if (isText) answered.header?.set('content-type', textAnswerType);
-    if (answered.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf));
-    if (answered.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
-    const sent = answered.body && isText ? encodeText(answered.body) : answered.body;
+    const result = await handler({ ...received, body: recordFailure(call, messages) });
+    if (isText) result.header?.set('content-type', textResponseType);
+    if (result.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf));
+    if (result.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
+    const sent = result.body && isText ? encodeText(result.body) : result.body;
     const counted =
       sent &&
       observed(sent, {
-        asked: () => cancelWatch(),
+        requested: () => cancelWatch(),
         given(bytes) {
           bytesOut += bytes;
           watchCaller();
         },
         ended() {
-          if (answered.trailer) withPlainMessage(answered.trailer);
+          if (result.trailer) withPlainMessage(result.trailer);
           watchCaller();
         },
       });
-    await universalResponseToNodeResponse({ ...answered, ...(counted && { body: counted }) }, asHttp1(response));
+    await universalResponseToNodeResponse({ ...result, ...(counted && { body: counted }) }, asHttp1(response));
   } catch (error) {
     if (received.signal.aborted || response.headersSent) {
       // The client has disconnected, or will see a truncated response.
@@ -230,7 +230,7 @@ function endWhenRevoked(
 }
 
 /** Records the code of errors that occur before the method runs, which the interceptor does not see. */
-async function* noteFailure(call: CallState, messages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* recordFailure(call: CallState, messages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* messages;
   } catch (error) {
@@ -254,18 +254,21 @@ function protocolOf({ headers }: NodeRequest): CallRecord['protocol'] {
 
 interface BodyObserver {
   /** Called when the previous pieces have been consumed. */
-  asked(): void;
+  requested(): void;
   given(bytes: number): void;
   ended(): void;
 }
 
-function observed(body: AsyncIterable<Uint8Array>, { asked, given, ended }: BodyObserver): AsyncIterable<Uint8Array> {
+function observed(
+  body: AsyncIterable<Uint8Array>,
+  { requested, given, ended }: BodyObserver,
+): AsyncIterable<Uint8Array> {
   return {
     [Symbol.asyncIterator]() {
       const iterator = body[Symbol.asyncIterator]();
       const observing: AsyncIterator<Uint8Array> = {
         async next() {
-          asked();
+          requested();
           const step = await iterator.next();
           if (step.done) ended();
           else given(step.value.length);

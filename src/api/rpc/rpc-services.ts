@@ -1,4 +1,4 @@
-// Which services there are. The one place that knows them all.
+// The list of Cairn's own RPC services.
 
 import { limits } from '../../base/limits.js';
 import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';

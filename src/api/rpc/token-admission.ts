@@ -1,7 +1,6 @@
-// Admits RPCs before anything of their bodies is read: every call by the gate, and Transport calls also by their transport
-// token. That token is in `x-cairn-transport-token`, or else in `authorization`. The latter may hold an account's credentials
-// instead, so a bearer counts as a transport token only if it has the form of one. A caller that presents only a transport
-// token moves blobs as the account that asked for the token.
+// Admits RPCs before their bodies are read. The authorizer checks every call, and Transport calls may also need a
+// transport token. That token is in `x-cairn-transport-token` or in `authorization`, where a bearer token counts as one
+// only if it is a UUID. A caller that presents only a transport token acts as the account that obtained it.
 
 import { CairnError } from '../../base/errors.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
@@ -16,7 +15,7 @@ export interface AdmissionDeps {
   readonly tokens: TransportTokens;
   readonly tokenHolders: TokenHolders;
   readonly authorizer: Authorizer;
-  /** `required`: Transport calls without a good token are refused. `optional`: unknown tokens are ignored and counted. */
+  /** `required` refuses Transport calls without a valid token. `optional` ignores and counts invalid tokens. */
   readonly transportTokens: 'optional' | 'required';
 }
 
@@ -24,7 +23,7 @@ type Header = Pick<Headers, 'get'>;
 
 const tokenHeader = 'x-cairn-transport-token';
 
-/** Admits calls as the gate does, and fails as it does. `unauthenticated` and `overloaded` may also be about transport tokens. */
+/** Throws what the authorizer throws, and also `unauthenticated` or `overloaded` for transport tokens. */
 export function admission(deps: AdmissionDeps): Admission {
   const { authorizer, transportTokens } = deps;
   return (method, header, caller, session) => {
@@ -48,14 +47,14 @@ function admit(
 }
 
 /**
- * The token, when it is good. `unauthenticated` when tokens are required and this one is absent, foreign, expired or spent.
- * The session is the HTTP/2 session the call came on, and becomes the token's owner.
+ * Returns the token if it is valid, and binds it to the HTTP/2 session. Throws `unauthenticated` if tokens are required
+ * and this one is absent, unknown, expired or spent.
  */
 function redeemToken({ tokens, transportTokens }: AdmissionDeps, header: Header, session: object | undefined) {
   const required = transportTokens === 'required';
   const token = presentedToken(header);
   if (token === undefined) {
-    if (required) throw new CairnError('unauthenticated', 'this server wants the token of GetTransportDetails');
+    if (required) throw new CairnError('unauthenticated', 'this server requires a token from GetTransportDetails');
     return undefined;
   }
   const redemption = tokens.redeem(token, session);

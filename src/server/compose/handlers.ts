@@ -1,4 +1,4 @@
-// Puts together what answers: RPCs, their lane, plain HTTP and LMOF for clients, and the calls of other nodes. All faces share one
+// Puts together what answers: RPCs, their fastPath, plain HTTP and LMOF for clients, and the calls of other nodes. All faces share one
 // budget of memory, and end together.
 
 import { setMaxListeners } from 'node:events';
@@ -121,8 +121,8 @@ export function composeFaces(deps: FacesDeps): Faces {
   const rpcDeps: RpcDeps & ServiceDeps = { ...rpcPartsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
   const services = rpcServices(rpcDeps, deps.gateways?.services(rpcDeps));
   const methods = [...ownMethods(rpcDeps), ...(deps.gateways?.fastPathMethods(rpcDeps) ?? [])];
-  const lane = config.lane ? new FastPath(rpcDeps, methods) : undefined;
-  const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, lane);
+  const fastPath = config.lane ? new FastPath(rpcDeps, methods) : undefined;
+  const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, fastPath);
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
   const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
@@ -143,7 +143,7 @@ export function composeFaces(deps: FacesDeps): Faces {
     listenersFor: ({ face, host }) => ({
       ...createDispatcher({
         ...{ originCheck: guardFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
-        ...(face === 'http' ? { rpc: undefined, lane: undefined, nodeCalls: undefined } : { rpc, lane, nodeCalls }),
+        ...(face === 'http' ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined } : { rpc, fastPath, nodeCalls }),
       }),
       lmof: face === 'all' ? lmof : undefined,
       budget,

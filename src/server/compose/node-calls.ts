@@ -1,4 +1,4 @@
-// Puts together what answers the other nodes of the cluster: the services and the lane that clients use, over this node's own
+// Puts together what answers the other nodes of the cluster: the services and the fastPath that clients use, over this node's own
 // store alone, and AgentService.
 
 import type { RequestListener } from '../../api/common/request-listener.js';
@@ -67,8 +67,8 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     readersElsewhere: undefined,
     completeTrees: undefined,
   };
-  const lane = config.lane ? new FastPath(rpcDeps, ownMethods(rpcDeps)) : undefined;
+  const fastPath = config.lane ? new FastPath(rpcDeps, ownMethods(rpcDeps)) : undefined;
   const notFound = new CairnError('not_found', 'nodes are answered by RPC alone');
   const refuse: RequestListener = (request, response) => http.refuse(request, response, notFound);
-  return { lane, handler: rpcHandler(rpcDeps, rpcServices(rpcDeps), refuse, lane) };
+  return { fastPath, handler: rpcHandler(rpcDeps, rpcServices(rpcDeps), refuse, fastPath) };
 }

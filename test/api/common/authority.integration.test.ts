@@ -2,7 +2,7 @@ import { request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { mendTarget } from '../../../src/api/common/authority.js';
+import { normalizeTarget } from '../../../src/api/common/authority.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
 describe('the target of a request', () => {
@@ -19,7 +19,7 @@ describe('the target of a request', () => {
     { url: 'http:///x', want: { url: '/x', host: '' } },
   ])('$url', ({ url, want }) => {
     const asked = { url, headers: { host: 'beside' } };
-    mendTarget(asked);
+    normalizeTarget(asked);
     expect({ url: asked.url, host: asked.headers.host }).toEqual(want);
   });
 });

@@ -62,12 +62,12 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openGate):
       http,
       serving,
     },
-    ...{ rpc: undefined, lane: undefined, nodeCalls: undefined, servesHttp: true },
+    ...{ rpc: undefined, fastPath: undefined, nodeCalls: undefined, servesHttp: true },
   });
   const gets: typeof front.gets = {
     admits: (headers) => front.gets!.admits(headers),
-    answer(get, socket) {
-      const answering = front.gets!.answer(get, socket);
+    serve(get, socket) {
+      const answering = front.gets!.serve(get, socket);
       const count = (isAnswered: boolean) => {
         if (isAnswered) shortAnswers++;
         return isAnswered;

@@ -42,9 +42,9 @@ describe('BatchBuffers', () => {
     const { batches: other } = batchesOf(3 * largest, budget);
     const { lengths, batches } = batchesOf(4 * largest, budget);
     expect(Math.max(...lengths)).toBe(largestBeside);
-    other.add(Buffer.alloc(other.room));
+    other.add(Buffer.alloc(other.freeBytes));
     other.take();
-    expect(other.room).toBeLessThanOrEqual(largestBeside);
+    expect(other.freeBytes).toBeLessThanOrEqual(largestBeside);
     other.close();
     batches.close();
     batches.close();
@@ -62,7 +62,7 @@ describe('BatchBuffers', () => {
   it('take no more memory than the blob has bytes', () => {
     const { lengths, batches } = batchesOf(10, new ByteBudget(0));
     expect(lengths).toEqual([10]);
-    expect(batches.room).toBe(0);
+    expect(batches.freeBytes).toBe(0);
     expect(batches.isFull).toBe(false);
   });
 
@@ -86,14 +86,14 @@ describe('BatchBuffers', () => {
     };
     const batches = new BatchBuffers(100 * first, { budget, clock });
     for (let round = 0; round < 3; round++) {
-      batches.add(Buffer.alloc(batches.room));
+      batches.add(Buffer.alloc(batches.freeBytes));
       batches.take();
       batches.release();
     }
-    expect(batches.room).toBeGreaterThan(first);
+    expect(batches.freeBytes).toBeGreaterThan(first);
     expect(budget.takenBytes).toBeGreaterThan(0);
     pass();
-    expect(batches.room).toBe(first);
+    expect(batches.freeBytes).toBe(first);
     expect(budget.takenBytes).toBe(0);
     batches.add(Buffer.from('more'));
     pass();

@@ -18,8 +18,8 @@ import { WatchedStore } from './watched-store.js';
 
 const everyWay = faces.filter(({ isJson, name }) => !isJson && !name.includes('gzip')).map(({ name }) => ({ name }));
 
-describe.each([{ withLane: true }, { withLane: false }])('with the lane: $withLane', ({ withLane }) => {
-  const setUp = useRpcServer({ withLane });
+describe.each([{ withFastPath: true }, { withFastPath: false }])('with the lane: $withLane', ({ withFastPath }) => {
+  const setUp = useRpcServer({ withFastPath });
 
   describe.each(everyWay)('a call that ends in its middle: $name', ({ name }) => {
     it('closes the handle when a download is canceled', async () => {

@@ -33,7 +33,7 @@ export interface RpcServer {
 }
 
 export interface GivenDeps extends Partial<RpcDeps & ServiceDeps & AdmissionDeps> {
-  readonly withLane?: boolean;
+  readonly withFastPath?: boolean;
   readonly http2?: Http2Kind;
 }
 
@@ -76,9 +76,9 @@ export function testParts({
 }
 
 /** Serves uploads and downloads on the lane, unless told not to. */
-export async function startRpcServer({ withLane = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
+export async function startRpcServer({ withFastPath = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
   const { deps, calls, errors } = testParts(given);
-  const lane = withLane ? new FastPath(deps, ownMethods(deps)) : undefined;
+  const lane = withFastPath ? new FastPath(deps, ownMethods(deps)) : undefined;
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);
     response.end('no RPC');
@@ -86,9 +86,9 @@ export async function startRpcServer({ withLane = true, http2, ...given }: Given
   const port = createProtocolListener({
     handler: rpcHandler(deps, rpcServices(deps), notFound, lane),
     streams(stream) {
-      const answer = lane?.matchStream(stream);
-      answer?.({});
-      return answer !== undefined;
+      const serve = lane?.matchStream(stream);
+      serve?.({});
+      return serve !== undefined;
     },
     // Tests may hold up the clock of the calls.
     clock: systemClock,

@@ -91,14 +91,14 @@ describe('optional transport tokens', () => {
   });
 });
 
-describe.each([true, false])('where there are accounts, with the lane: %s', (withLane) => {
+describe.each([true, false])('where there are accounts, with the lane: %s', (withFastPath) => {
   const as = (name: string) => ({ authorization: basic(name) });
 
   async function setUpAccounts(transportTokens: 'optional' | 'required') {
     const test = await testAccounts();
     await test.add('root', 'admin');
     await test.add('rob', 'reader');
-    const all = await setUp(transportTokens, { withLane, authorizer: test.accounts.authorizer });
+    const all = await setUp(transportTokens, { withFastPath, authorizer: test.accounts.authorizer });
     cleanUps.push(() => test.accounts.close());
     const upload = (over: ReturnType<typeof createGrpcTransport>, headers: Record<string, string>) =>
       createClient(Transport, over).upload(uploadMessages(freshBlob(10)), { headers });

@@ -37,9 +37,9 @@ const front = createDispatcher({
   originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
   cors: createCors([]),
   rpc: (fallback) => rpcHandler(deps, [{ descriptor, register: conformanceRoutes(registry) }], fallback),
-  lane: undefined,
+  fastPath: undefined,
   nodeCalls: undefined,
-  http: { handler: refuse, refuse, settled: async () => {}, gets: { admits: () => false, answer: () => false } },
+  http: { handler: refuse, refuse, settled: async () => {}, gets: { admits: () => false, serve: () => false } },
   servesHttp: true,
   serving: deps.serving,
 });

@@ -36,7 +36,7 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
   return [
     {
       path: '/lfs/{repository...}/objects/batch',
-      methods: { POST: { need: 'read', handle: (exchange, repository) => answerBatch(deps, exchange, repository) } },
+      methods: { POST: { need: 'read', handle: (exchange, repository) => serveBatch(deps, exchange, repository) } },
     },
     {
       path: '/lfs/{repository...}/objects/{oid}',
@@ -64,7 +64,7 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
     },
     {
       path: '/lfs/{repository...}/locks/verify',
-      methods: { POST: { need: 'read', handle: () => lfsAnswer({ ours: [], theirs: [] }) } },
+      methods: { POST: { need: 'read', handle: () => lfsResponse({ ours: [], theirs: [] }) } },
     },
   ];
 }
@@ -102,7 +102,7 @@ async function sizesOf(
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
 }
 
-async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<HttpResponse> {
+async function serveBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<HttpResponse> {
   const { operation, objects, hash_algo: algorithm = 'sha256' } = await readJson(exchange, Batch, jsonType);
   if (algorithm !== 'sha256') throw new CairnError('invalid_argument', 'hash_algo must be sha256');
   const oids = objects.map(({ oid, size }) => toDigest(parseHash(oid), size).hash);
@@ -116,12 +116,12 @@ async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: st
     if (!isHere && operation === 'download') return { ...object, error: { code: 404, message: 'object not found' } };
     return { ...object, authenticated: true, actions: { [operation]: { href: objectsUrl + object.oid, ...header } } };
   });
-  return lfsAnswer({ transfer: 'basic', objects: described, hash_algo: 'sha256' });
+  return lfsResponse({ transfer: 'basic', objects: described, hash_algo: 'sha256' });
 }
 
-function lfsAnswer(value: unknown): HttpResponse {
-  const answer = jsonResponse(200, value);
-  return { ...answer, headers: { ...answer.headers, 'content-type': jsonType } };
+function lfsResponse(value: unknown): HttpResponse {
+  const response = jsonResponse(200, value);
+  return { ...response, headers: { ...response.headers, 'content-type': jsonType } };
 }
 
 /** The URL that the client used, also behind a proxy that terminates TLS and sets `x-forwarded-proto`. */

@@ -16,7 +16,7 @@ import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, writeValue } from '../keyed-values.js';
 
 /** Configuration errors of the client. These are reported unchanged, and may fail the build. */
-const toldAsTheyAre: readonly ErrorCode[] = ['unauthenticated', 'permission_denied', 'invalid_argument'];
+const reportedUnchanged: readonly ErrorCode[] = ['unauthenticated', 'permission_denied', 'invalid_argument'];
 
 export function nxRoutes(deps: GatewayDeps): Route[] {
   const methodsFor = (hashAt: 0 | 1): Record<string, RouteMethod> => {
@@ -28,12 +28,12 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
       GET: {
         need: 'read',
         handle: (exchange, ...path) =>
-          toldAs(exchange, 'not_found', 404, () => readValue(deps, exchange, nameOf(path))),
+          reportedAs(exchange, 'not_found', 404, () => readValue(deps, exchange, nameOf(path))),
       },
       PUT: {
         need: 'write',
         handle: (exchange, ...path) =>
-          toldAs(exchange, 'permission_denied', 403, async () => {
+          reportedAs(exchange, 'permission_denied', 403, async () => {
             const reference = await readReference(deps.keyRecords, nameOf(path));
             const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { intent: 'hold' }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is already stored');
@@ -50,19 +50,19 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
 }
 
 /** Reports server failures with a status that Nx ignores, and logs the original error. */
-async function toldAs(
+async function reportedAs(
   exchange: Exchange,
   code: ErrorCode,
   status: number,
-  answer: () => Promise<HttpResponse>,
+  respond: () => Promise<HttpResponse>,
 ): Promise<HttpResponse> {
   try {
-    return await answer();
+    return await respond();
   } catch (error) {
     // A failed range or condition is not the server's fault, and Nx sends neither.
     if (error instanceof Refusal) throw error;
     const actual = errorCode(error);
-    if ([code, 'already_exists', 'canceled', ...toldAsTheyAre].includes(actual)) throw error;
+    if ([code, 'already_exists', 'canceled', ...reportedUnchanged].includes(actual)) throw error;
     if (actual !== 'failed_precondition') exchange.fault = error;
     throw new Refusal(new CairnError(code, `the cache is temporarily unavailable: ${actual}`), {}, status);
   }

@@ -22,14 +22,14 @@ import { orFinalRefusal } from './final-refusal.js';
 import { readMessage, type StoredMessage } from './read-message.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
-type Asked = Pick<GetActionResultRequest, 'instanceName' | 'actionDigest' | 'digestFunction'>;
+type ActionKey = Pick<GetActionResultRequest, 'instanceName' | 'actionDigest' | 'digestFunction'>;
 
-/** A call. Its signal is read only by long walks, since the fast path creates it on demand. */
+/** Only long walks read the signal, because the fast path creates it on demand. */
 export interface Cancelable {
   readonly signal: AbortSignal;
 }
 
-function nameOf({ instanceName, actionDigest, digestFunction }: Asked): ReferenceName {
+function nameOf({ instanceName, actionDigest, digestFunction }: ActionKey): ReferenceName {
   const { hash, size } = fromRemoteDigest(actionDigest);
   return { namespace: `bazel/${instanceName}`, key: `${digestFunction || 1}/${hashHex(hash)}/${size}` };
 }
@@ -70,29 +70,29 @@ export async function hasOutputs(
   call?: Cancelable,
 ): Promise<boolean> {
   const store = storeFor(deps, digestFunction);
-  const needed = new Map<string, Digest>();
-  const need = (message: Parameters<typeof fromRemoteDigest>[0]) => {
+  const outputs = new Map<string, Digest>();
+  const addOutput = (message: Parameters<typeof fromRemoteDigest>[0]) => {
     const digest = fromRemoteDigest(message);
-    needed.set(hashKey(digest.hash), digest);
-    refuseTooMany(needed.size, limits.remoteOutputsCountMax, 'outputs');
+    outputs.set(hashKey(digest.hash), digest);
+    refuseTooMany(outputs.size, limits.remoteOutputsCountMax, 'outputs');
   };
-  for (const { digest } of outputFiles) need(digest);
-  if (stdoutDigest) need(stdoutDigest);
-  if (stderrDigest) need(stderrDigest);
+  for (const { digest } of outputFiles) addOutput(digest);
+  if (stdoutDigest) addOutput(stdoutDigest);
+  if (stderrDigest) addOutput(stderrDigest);
   const readTrees = new Set<string>();
   for (const { treeDigest } of outputDirectories) {
     const digest = fromRemoteDigest(treeDigest);
     if (readTrees.has(digestKey(digest))) continue;
     if (readTrees.size > 0) await yieldTurn(call?.signal);
     readTrees.add(digestKey(digest));
-    need(treeDigest);
+    addOutput(treeDigest);
     const tree = await readMessage(store, TreeSchema, digest);
     if (tree === undefined) return false;
     const { root, children } = tree.message;
     const directories: Directory[] = root ? [root, ...children] : children;
-    for (const { files } of directories) for (const { digest } of files) need(digest);
+    for (const { files } of directories) for (const { digest } of files) addOutput(digest);
   }
-  const digests = [...needed.values()];
+  const digests = [...outputs.values()];
   for (let start = 0; start < digests.length; start += limits.lookupSliceCountMax) {
     if (start > 0) await yieldTurn(call?.signal);
     const slice = digests.slice(start, start + limits.lookupSliceCountMax);

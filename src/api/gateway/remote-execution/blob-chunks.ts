@@ -31,10 +31,10 @@ export async function splitBlob(
   const digestOf = digestFunction === DigestFunction_Value.BLAKE3 ? digestBlob : sha256Digest;
   const cutter = new StreamCutter(createCutter(defaultChunking));
   const chunkDigests: { hash: string; sizeBytes: bigint }[] = [];
-  let gathered: Uint8Array[] = [];
+  let pieces: Uint8Array[] = [];
   const endChunk = async () => {
-    const bytes = concatBytes(gathered);
-    gathered = [];
+    const bytes = concatBytes(pieces);
+    pieces = [];
     const digest = digestOf(bytes);
     await store.write(bytes, { expect: digest, signal });
     chunkDigests.push({ hash: hashHex(digest.hash), sizeBytes: BigInt(digest.size) });
@@ -42,12 +42,12 @@ export async function splitBlob(
   };
   for await (const block of blocksOf(deps, blobDigest, digestFunction, signal)) {
     for (const { bytes, ends } of cutter.push(block)) {
-      gathered.push(bytes);
+      pieces.push(bytes);
       if (ends) await endChunk();
     }
   }
-  gathered.push(cutter.rest());
-  if (gathered.some(({ length }) => length > 0)) await endChunk();
+  pieces.push(cutter.rest());
+  if (pieces.some(({ length }) => length > 0)) await endChunk();
   return { chunkDigests, chunkingFunction: ChunkingFunction_Value.FAST_CDC_2020 };
 }
 

@@ -51,8 +51,8 @@ export async function findMissingBlobs(
   signal: AbortSignal,
 ): Promise<{ missingBlobDigests: DigestMessage[] }> {
   const store = storeFor(deps, digestFunction);
-  const asked = { count: blobDigests.length, at: (index: number) => fromRemoteDigest(blobDigests[index]) };
-  const missing = await missingIndexes({ ...lookups, store }, asked, signal);
+  const requested = { count: blobDigests.length, at: (index: number) => fromRemoteDigest(blobDigests[index]) };
+  const missing = await missingIndexes({ ...lookups, store }, requested, signal);
   return { missingBlobDigests: missing.map((index) => blobDigests[index]!) };
 }
 
@@ -70,8 +70,10 @@ export async function batchUpdateBlobs(
   held?.take(sizes.reduce((sum, size, index) => sum + size - requests[index]!.data.length, 0));
   const outcomes: (boolean | CairnError)[] = [];
   for (let start = 0; start < requests.length; start += limits.batchItemsCountMax) {
-    const some = requests.slice(start, start + limits.batchItemsCountMax);
-    const blobs = await concurrently(some, limits.batchConcurrencyMax, signal, (sent) => sentBlob(sent).catch(refusal));
+    const batch = requests.slice(start, start + limits.batchItemsCountMax);
+    const blobs = await concurrently(batch, limits.batchConcurrencyMax, signal, (sent) =>
+      sentBlob(sent).catch(refusal),
+    );
     outcomes.push(...(await writeBatch(store, blobs, { signal })).outcomes);
   }
   return {
@@ -121,19 +123,19 @@ export async function batchReadBlobs(
   call: BatchCall,
 ) {
   const reading = { store: storeFor(deps, digestFunction), lookups };
-  const asked = digests.map((digest): Planned => {
+  const requested = digests.map((digest): Planned => {
     try {
       return fromRemoteDigest(digest);
     } catch (error) {
       return refusal(error);
     }
   });
-  const sizes = asked.map((item) => (item instanceof CairnError ? 0 : item.size));
+  const sizes = requested.map((item) => (item instanceof CairnError ? 0 : item.size));
   refuseLargeBatch(sizes, limits.responseBytesMax);
   call.held?.take(sizes.reduce((sum, size) => sum + size, 0));
   const outcomes: (Uint8Array | ItemStatus)[] = [];
-  for (let start = 0; start < asked.length; start += limits.batchItemsCountMax) {
-    const plan = await findBlobs(reading.store, asked.slice(start, start + limits.batchItemsCountMax));
+  for (let start = 0; start < requested.length; start += limits.batchItemsCountMax) {
+    const plan = await findBlobs(reading.store, requested.slice(start, start + limits.batchItemsCountMax));
     outcomes.push(...(await readPlanned(reading, plan, call)));
   }
   return {

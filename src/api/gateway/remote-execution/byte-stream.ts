@@ -12,7 +12,7 @@ import { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
-import { openPart } from '../../rpc/blobs/download.js';
+import { openRange } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
 import type { GatewayReading } from '../gateway-deps.js';
@@ -52,9 +52,9 @@ export function byteStreamService(
 
 export interface BlobResource {
   readonly digestFunction: DigestFunction_Value;
-  /** Of the blob as it is stored. */
+  /** The digest of the uncompressed blob. */
   readonly digest: Digest;
-  /** Its bytes are moved compressed by Zstandard. */
+  /** Whether the transfer uses Zstandard. */
   readonly isCompressed: boolean;
 }
 
@@ -64,15 +64,21 @@ const patterns = {
   write: new RegExp(`^(?:.*/)?uploads/[^/]+/${blob}(?:/.*)?$`),
 };
 
-/** `invalid_argument` for anything else than the name of a blob, or of its upload. */
+/**
+ * Parses a ByteStream resource name, whose instance name may contain slashes. Throws `invalid_argument` if it is
+ * malformed.
+ */
 function parseResourceName(name: string, use: keyof typeof patterns): BlobResource {
   const found = name.length <= limits.resourceNameCharactersMax ? patterns[use].exec(name)?.groups : undefined;
   if (found === undefined) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(name.slice(0, 200))} is no name of a blob to ${use}`);
+    throw new CairnError(
+      'invalid_argument',
+      `${JSON.stringify(name.slice(0, 200))} is not a valid resource name to ${use}`,
+    );
   }
   const size = Number(found.size);
   if (size > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
   }
   return {
     digestFunction: found.blake3 === undefined ? DigestFunction_Value.SHA256 : DigestFunction_Value.BLAKE3,
@@ -101,8 +107,8 @@ export async function openResource(
     throw new CairnError('out_of_range', 'read_offset and read_limit must not be negative');
   const rest = BigInt(digest.size) - readOffset;
   const length = readLimit === 0n || readLimit > rest ? undefined : readLimit;
-  const part = await openPart(storeFor(deps, digestFunction), { digest, range: { start: readOffset, length } });
-  return { isCompressed, ...part };
+  const opened = await openRange(storeFor(deps, digestFunction), { digest, range: { start: readOffset, length } });
+  return { isCompressed, ...opened };
 }
 
 /** Parses the first message of an upload. `first` is undefined if the stream was empty. */
@@ -120,7 +126,7 @@ export function sentDigest({ digest, isCompressed }: BlobResource): Digest {
   return isCompressed ? compressedBound(digest) : digest;
 }
 
-interface WriteAnswer {
+interface WriteOutcome {
   readonly committedSize: bigint;
 }
 
@@ -129,7 +135,7 @@ export async function writeResource(
   resource: BlobResource,
   data: ChunkSource,
   signal: AbortSignal,
-): Promise<WriteAnswer> {
+): Promise<WriteOutcome> {
   const { digest, isCompressed } = resource;
   const blob = isCompressed ? decompressed(data, digest) : data;
   try {
@@ -146,7 +152,7 @@ export async function storeUnlessPresent(
   { digestFunction, digest, isCompressed }: BlobResource,
   bytes: BlobSource,
   signal: AbortSignal,
-): Promise<WriteAnswer> {
+): Promise<WriteOutcome> {
   const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { intent: 'keep' });
   if (present?.size !== digest.size) await orFinalRefusal(store.write(bytes, { expect: digest, signal }));

@@ -21,10 +21,10 @@ import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import type { MessageCost } from '../../rpc/call/message-limits.js';
-import { answerWithPart, messagesOf } from '../../rpc/fast-path/download.js';
+import { messagesOf, sendRange } from '../../rpc/fast-path/download.js';
 import { lookupsPerStep } from '../../rpc/fast-path/field-list.js';
 import type { LaneMethod, Serve } from '../../rpc/fast-path/method.js';
-import { laneMethod, laneUnary } from '../../rpc/fast-path/method.js';
+import { fastPathMethod, unaryMethod } from '../../rpc/fast-path/method.js';
 import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload.js';
 import type { GatewayReading } from '../gateway-deps.js';
@@ -59,15 +59,15 @@ function isWhole({ finishWrite, data }: WriteRequest, { isCompressed, digest }: 
   return finishWrite && !isCompressed && data.length === digest.size;
 }
 
-function answerToWrite(answer: MessageInitShape<typeof WriteResponseSchema>): Uint8Array[] {
-  return [envelopeOf(toBinary(WriteResponseSchema, create(WriteResponseSchema, answer)))];
+function encodeWriteResponse(response: MessageInitShape<typeof WriteResponseSchema>): Uint8Array[] {
+  return [envelopeOf(toBinary(WriteResponseSchema, create(WriteResponseSchema, response)))];
 }
 
 export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMethod[] {
   const read: Serve = async (call, messages) => {
     const request = await messages.only('server-streaming', readReadRequest);
     const opened = await openResource(deps, request);
-    if (!opened.isCompressed) return answerWithPart(call, opened, readDataTag);
+    if (!opened.isCompressed) return sendRange(call, opened, readDataTag);
     const blocks = blobBlocks(opened.handle, opened.range, call.signal, call.memory);
     for await (const piece of compressed(blocks)) await call.send(messagesOf(piece, readDataTag));
     call.throwIfAborted();
@@ -78,43 +78,43 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMetho
     const resource = uploadedResource(first);
     if (isWhole(first!, resource)) {
       // Copy the data, because the message's memory is reused.
-      return answerToWrite(await storeUnlessPresent(deps, resource, first!.data.slice(), call.signal));
+      return encodeWriteResponse(await storeUnlessPresent(deps, resource, first!.data.slice(), call.signal));
     }
     const sent = sentDigest(resource);
     const batches = new BatchBuffers(sent.size, call.memory);
     try {
       const begun = { ...writeRequests, first: first!.data.slice() };
       const chunks = new UploadChunks(messages, sent, batches, begun);
-      return answerToWrite(await writeResource(deps, resource, chunks.source, call.signal));
+      return encodeWriteResponse(await writeResource(deps, resource, chunks.source, call.signal));
     } finally {
       batches.close();
     }
   };
   const findMissing: Serve = async (call, messages) => {
-    const question = await messages.only('unary', readFindMissing);
+    const request = await messages.only('unary', readFindMissing);
     try {
-      if (!(question instanceof RemoteDigestList)) {
-        const answer = await findMissingBlobs(deps, lookups, question, call.signal);
-        return [envelopeOf(toBinary(FindMissingBlobsResponseSchema, create(FindMissingBlobsResponseSchema, answer)))];
+      if (!(request instanceof RemoteDigestList)) {
+        const response = await findMissingBlobs(deps, lookups, request, call.signal);
+        return [envelopeOf(toBinary(FindMissingBlobsResponseSchema, create(FindMissingBlobsResponseSchema, response)))];
       }
-      const asked = { ...lookups, store: storeFor(deps, question.digestFunction) };
-      const missing = await missingIndexes(asked, question, call.signal);
-      return [await question.encode(missing, nothing, () => lookups.lookups.take(lookupsPerStep))];
+      const requested = { ...lookups, store: storeFor(deps, request.digestFunction) };
+      const missing = await missingIndexes(requested, request, call.signal);
+      return [await request.encode(missing, nothing, () => lookups.lookups.take(lookupsPerStep))];
     } finally {
       messages.release();
     }
   };
-  const tellResult: Serve = async (call, messages) => {
+  const getResult: Serve = async (call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
     return [envelopeOf((await getActionResult(deps, request, call)).bytes)];
   };
   const storage = ContentAddressableStorage.method;
   return [
-    laneMethod(ByteStream.method.read, read),
-    laneMethod(ByteStream.method.write, write),
-    laneMethod(ActionCache.method.getActionResult, tellResult),
-    laneMethod(storage.findMissingBlobs, findMissing),
-    laneUnary(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
-    laneUnary(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),
+    fastPathMethod(ByteStream.method.read, read),
+    fastPathMethod(ByteStream.method.write, write),
+    fastPathMethod(ActionCache.method.getActionResult, getResult),
+    fastPathMethod(storage.findMissingBlobs, findMissing),
+    unaryMethod(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
+    unaryMethod(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),
   ];
 }

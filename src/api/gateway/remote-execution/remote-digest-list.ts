@@ -4,7 +4,7 @@
 import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import type { AskedDigests } from '../../rpc/blobs/missing-digests.js';
+import type { RequestedDigests } from '../../rpc/blobs/missing-digests.js';
 import { continues, FieldList, numberIn } from '../../rpc/fast-path/field-list.js';
 import { fromRemoteDigest } from './remote-digest.js';
 
@@ -19,7 +19,7 @@ const hexEnd = hexStart + hexBytes;
 const valueOfDigit = new Uint8Array(256).fill(255);
 for (const [value, digit] of [...'0123456789abcdef'].entries()) valueOfDigit[digit.charCodeAt(0)] = value;
 
-export class RemoteDigestList extends FieldList implements AskedDigests {
+export class RemoteDigestList extends FieldList implements RequestedDigests {
   digestFunction: DigestFunction_Value = 0;
   readonly #sizes: number[] = [];
 

@@ -28,7 +28,7 @@ export function fromRemoteDigest(message: Pick<DigestMessage, 'hash' | 'sizeByte
     throw new CairnError('invalid_argument', `invalid hash ${JSON.stringify(hash)}: expected 64 lower-case hex digits`);
   }
   if (sizeBytes > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
   }
   return toDigest(parseHash(hash), sizeBytes);
 }

@@ -80,10 +80,10 @@ export async function* decompressed(pieces: AsyncIterable<Uint8Array>, blob: Dig
       }
       stream.end();
     });
-    for await (const part of output) {
-      bytes += part.length;
+    for await (const decoded of output) {
+      bytes += decoded.length;
       refuseExcess(blob, bytes);
-      yield part;
+      yield decoded;
     }
   }
 }

@@ -21,7 +21,7 @@ import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 
 /** The artifact headers, by the names under which they are stored. */
-const keptHeaders = {
+const artifactHeaders = {
   duration: 'x-artifact-duration',
   tag: 'x-artifact-tag',
   dirtyHash: 'x-artifact-dirty-hash',
@@ -91,7 +91,7 @@ function describeError(code: ErrorCode, message: string): unknown {
 
 function detailsOf(exchange: Exchange): Reference['details'] {
   const details: Record<string, string> = {};
-  for (const [name, header] of Object.entries(keptHeaders)) {
+  for (const [name, header] of Object.entries(artifactHeaders)) {
     const value = exchange.header(header);
     if (value !== undefined) details[name] = value;
   }
@@ -99,7 +99,7 @@ function detailsOf(exchange: Exchange): Reference['details'] {
 }
 
 function headersOf(details: Reference['details']): ResponseHeaders {
-  const kept = Object.entries(keptHeaders).filter(([name]) => details[name] !== undefined);
+  const kept = Object.entries(artifactHeaders).filter(([name]) => details[name] !== undefined);
   return Object.fromEntries(kept.map(([name, header]) => [header, details[name]!]));
 }
 

@@ -22,11 +22,11 @@ export function batchCall({ logger }: Pick<RpcDeps, 'logger'>, context: HandlerC
   return {
     signal: context.signal,
     errors: { logger, method, callId, outOfRange: Code.OutOfRange },
-    json: answersInJson(context),
+    json: respondsInJson(context),
     held,
   };
 }
 
-export function answersInJson({ requestHeader }: HandlerContext): boolean {
+export function respondsInJson({ requestHeader }: HandlerContext): boolean {
   return requestHeader.get('content-type')?.includes('json') ?? false;
 }

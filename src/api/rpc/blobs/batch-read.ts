@@ -48,11 +48,11 @@ export async function batchRead(
 ): Promise<{ items: ReadItem[] }> {
   refuseTooMany(digests.length, limits.batchItemsCountMax, 'digests');
   const plan = await planBatch(deps, digests.map(parse), call);
-  return batchReadAnswer(digests, await readPlanned(deps, plan, call));
+  return batchReadResponse(digests, await readPlanned(deps, plan, call));
 }
 
 /** Builds the response, which repeats every digest. */
-export function batchReadAnswer(
+export function batchReadResponse(
   digests: readonly DigestMessage[],
   outcomes: readonly (Uint8Array | ItemStatus)[],
 ): { items: ReadItem[] } {
@@ -71,10 +71,10 @@ export function batchReadAnswer(
  */
 export async function planBatch(
   { store }: Pick<BatchReadDeps, 'store'>,
-  asked: readonly Planned[],
+  requested: readonly Planned[],
   { json, held }: BatchCall,
 ): Promise<Planned[]> {
-  const plan = fitIntoAnswer(await findBlobs(store, asked), json);
+  const plan = fitIntoResponse(await findBlobs(store, requested), json);
   held?.take(plan.reduce((sum, item) => (item instanceof CairnError ? sum : sum + item.size), 0));
   return plan;
 }
@@ -84,7 +84,7 @@ export function readPlanned(
   { store, lookups }: BatchReadDeps,
   plan: readonly Planned[],
   call: BatchCall,
-  rooms: readonly Uint8Array[] = [],
+  targets: readonly Uint8Array[] = [],
 ): Promise<(Uint8Array | ItemStatus)[]> {
   return concurrently(plan, limits.batchConcurrencyMax, call.signal, async (item, index) => {
     try {
@@ -92,7 +92,7 @@ export function readPlanned(
       // Reads from the page cache are synchronous, so yield to other calls here.
       const turn = lookups.take(lookupsPerRead + Math.ceil(item.size / bytesPerLookup));
       if (turn !== undefined) await turn;
-      return await readWhole(store, item, rooms[index]);
+      return await readWhole(store, item, targets[index]);
     } catch (error) {
       return itemFailure(error, call.errors);
     }
@@ -100,11 +100,11 @@ export function readPlanned(
 }
 
 /** Replaces the digests of missing blobs with errors. */
-export async function findBlobs(store: BatchReadDeps['store'], asked: readonly Planned[]): Promise<Planned[]> {
-  const wellFormed = asked.filter((item): item is Digest => !(item instanceof CairnError));
+export async function findBlobs(store: BatchReadDeps['store'], requested: readonly Planned[]): Promise<Planned[]> {
+  const wellFormed = requested.filter((item): item is Digest => !(item instanceof CairnError));
   const stats = await store.stat(wellFormed.map(({ hash }) => hash));
   const sizes = new Map(wellFormed.map((digest, index) => [digest, stats[index]?.size]));
-  return asked.map((item) => (item instanceof CairnError || sizes.get(item) === item.size ? item : notFound(item)));
+  return requested.map((item) => (item instanceof CairnError || sizes.get(item) === item.size ? item : notFound(item)));
 }
 
 function parse(message: DigestMessage): Planned {
@@ -117,7 +117,7 @@ function parse(message: DigestMessage): Planned {
 }
 
 /** Selects items in order, and reserves space for every other item to carry the longest error message. */
-function fitIntoAnswer(items: readonly Planned[], json: boolean): Planned[] {
+function fitIntoResponse(items: readonly Planned[], json: boolean): Planned[] {
   const itemBytes = json ? jsonItemBytes : binaryItemBytes;
   const encodedBytes = (length: number) => (json ? 4 * Math.ceil(length / 3) : length);
   let freeBytes = limits.responseBytesMax - items.length * (itemBytes + limits.itemMessageCharactersMax);
@@ -133,13 +133,13 @@ function fitIntoAnswer(items: readonly Planned[], json: boolean): Planned[] {
 async function readWhole(
   store: BatchReadDeps['store'],
   { hash, size }: Digest,
-  room?: Uint8Array,
+  target?: Uint8Array,
 ): Promise<Uint8Array> {
   const handle = await store.open(hash);
   if (handle === undefined) throw notFound({ hash, size });
   try {
-    if (room === undefined && size <= limits.readBytesMax) return await handle.read({ start: 0, end: size });
-    const whole = room ?? new Uint8Array(size);
+    if (target === undefined && size <= limits.readBytesMax) return await handle.read({ start: 0, end: size });
+    const whole = target ?? new Uint8Array(size);
     for (let start = 0; start < size; start += limits.readBytesMax) {
       const end = Math.min(start + limits.readBytesMax, size);
       await readInto(whole.subarray(start, end), handle, { start, end });

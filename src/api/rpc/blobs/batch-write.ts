@@ -76,23 +76,23 @@ export async function writeBatch(
   options: WriteManyOptions & { readonly signal: AbortSignal },
 ): Promise<BatchOutcome> {
   const named = blobs.filter((blob) => !(blob instanceof CairnError)) as NamedBlob[];
-  const answers = await store.writeMany(named, options);
-  const canceled = options.signal.aborted && answers.find((answer) => answer instanceof CairnError);
+  const results = await store.writeMany(named, options);
+  const canceled = options.signal.aborted && results.find((result) => result instanceof CairnError);
   if (canceled) throw canceled;
-  const wasThere = presenceBefore(answers);
+  const wasThere = presenceBefore(results);
   let next = 0;
   const outcomes = blobs.map((blob) => {
     if (blob instanceof CairnError) return blob;
-    const answer = answers[next++]!;
-    return answer instanceof CairnError ? answer : answer.existed && wasThere(answer.digest);
+    const result = results[next++]!;
+    return result instanceof CairnError ? result : result.existed && wasThere(result.digest);
   });
-  return { outcomes, copies: fewestCopies(answers) };
+  return { outcomes, copies: fewestCopies(results) };
 }
 
-function fewestCopies(answers: Awaited<ReturnType<BlobStore['writeMany']>>): number {
+function fewestCopies(results: Awaited<ReturnType<BlobStore['writeMany']>>): number {
   let fewest: number | undefined;
-  for (const answer of answers) {
-    if (!(answer instanceof CairnError)) fewest = Math.min(fewest ?? Number.POSITIVE_INFINITY, answer.copies ?? 0);
+  for (const result of results) {
+    if (!(result instanceof CairnError)) fewest = Math.min(fewest ?? Number.POSITIVE_INFINITY, result.copies ?? 0);
   }
   return fewest ?? 0;
 }
@@ -123,12 +123,12 @@ export function checkedBlob(blob: NamedBlob): NamedBlob | CairnError {
 }
 
 /** Distinguishes blobs that existed before the call from duplicates within the batch. */
-function presenceBefore(answers: Awaited<ReturnType<BlobStore['writeMany']>>): (digest: Digest) => boolean {
-  const existed = (answer: (typeof answers)[number]) => !(answer instanceof CairnError) && answer.existed;
-  if (!answers.some(existed) || answers.every(existed)) return () => true;
+function presenceBefore(results: Awaited<ReturnType<BlobStore['writeMany']>>): (digest: Digest) => boolean {
+  const existed = (result: (typeof results)[number]) => !(result instanceof CairnError) && result.existed;
+  if (!results.some(existed) || results.every(existed)) return () => true;
   const brought = new Set<string>();
-  for (const answer of answers) {
-    if (!(answer instanceof CairnError) && !answer.existed) brought.add(digestKey(answer.digest));
+  for (const result of results) {
+    if (!(result instanceof CairnError) && !result.existed) brought.add(digestKey(result.digest));
   }
   return (digest) => !brought.has(digestKey(digest));
 }

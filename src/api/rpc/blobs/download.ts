@@ -17,7 +17,7 @@ export async function* download(
   request: DownloadRequest,
   { signal }: Pick<HandlerContext, 'signal'>,
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {
-  const { handle, range } = await openPart(deps.store, partOf(request));
+  const { handle, range } = await openRange(deps.store, requestedRangeOf(request));
   for await (const block of blobBlocks(handle, range, signal, deps)) {
     for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
       yield { data: block.subarray(start, start + limits.downloadMessageBytesMax) };
@@ -25,19 +25,19 @@ export async function* download(
   }
 }
 
-export interface BlobPart {
+export interface RequestedRange {
   readonly digest: Digest;
   /** Absent for the whole blob. */
   readonly range?: Pick<BlobRange, 'start'> & { readonly length?: bigint | undefined };
 }
 
-export interface OpenedPart {
+export interface OpenedRange {
   readonly handle: BlobHandle;
   readonly range: ByteRange;
 }
 
 /** Throws `invalid_argument` for a missing or malformed digest. */
-export function partOf({ metadata }: DownloadRequest): BlobPart {
+export function requestedRangeOf({ metadata }: DownloadRequest): RequestedRange {
   return { digest: fromDigestMessage(metadata?.digest), ...(metadata?.range && { range: metadata.range }) };
 }
 
@@ -45,7 +45,10 @@ export function partOf({ metadata }: DownloadRequest): BlobPart {
  * Opens the blob and resolves the range. The caller must close the handle. Throws `not_found` if no blob has that hash
  * and size, and `out_of_range` if the range exceeds it.
  */
-export async function openPart(store: Pick<BlobStore, 'open'>, { digest, range }: BlobPart): Promise<OpenedPart> {
+export async function openRange(
+  store: Pick<BlobStore, 'open'>,
+  { digest, range }: RequestedRange,
+): Promise<OpenedRange> {
   const handle = await store.open(digest.hash);
   try {
     if (handle?.digest.size !== digest.size) {

@@ -23,7 +23,7 @@ export interface LookupDeps {
 }
 
 /** The digests of a request, decoded lazily. */
-export interface AskedDigests {
+export interface RequestedDigests {
   readonly count: number;
   /** Throws `invalid_argument` for a malformed digest. */
   at(index: number): Digest;
@@ -54,13 +54,13 @@ export async function findMissing(
 /** Like `missingIndexes`, but returns the digests. */
 export async function missingDigests(
   deps: MissingDigestsDeps,
-  asked: readonly DigestMessage[],
+  requested: readonly DigestMessage[],
   signal: AbortSignal,
   options?: MissingOptions,
 ): Promise<DigestMessage[]> {
-  const digests = { count: asked.length, at: (index: number) => fromDigestMessage(asked[index]) };
+  const digests = { count: requested.length, at: (index: number) => fromDigestMessage(requested[index]) };
   const missing = await missingIndexes(deps, digests, signal, options);
-  return missing.map((index) => asked[index]!);
+  return missing.map((index) => requested[index]!);
 }
 
 /**
@@ -70,22 +70,22 @@ export async function missingDigests(
  */
 export async function missingIndexes(
   { store, negotiateConcurrency, lookups }: LookupDeps,
-  asked: AskedDigests,
+  requested: RequestedDigests,
   signal: AbortSignal,
   { asParts, copiesMin }: MissingOptions = {},
 ): Promise<number[]> {
-  const reliance: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep' };
-  refuseTooMany(asked.count, limits.digestsPerRequestCountMax, 'digests');
+  const statOptions: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep' };
+  refuseTooMany(requested.count, limits.digestsPerRequestCountMax, 'digests');
   // Concurrent slices share the budget of one event loop iteration.
   const sliceCount = Math.ceil(limits.lookupSliceCountMax / negotiateConcurrency);
   const starts: number[] = [];
-  for (let start = 0; start < asked.count; start += sliceCount) starts.push(start);
+  for (let start = 0; start < requested.count; start += sliceCount) starts.push(start);
   const found = await concurrently(starts, negotiateConcurrency, signal, async (start) => {
-    const end = Math.min(asked.count, start + sliceCount);
+    const end = Math.min(requested.count, start + sliceCount);
     await lookups.take(end - start);
-    return missingInSlice(store, asked, start, end, reliance);
+    return missingInSlice(store, requested, start, end, statOptions);
   });
-  const seen = new SeenDigests(asked);
+  const seen = new SeenDigests(requested);
   const missing: number[] = [];
   for (const slice of found) {
     await lookups.take(slice.length);
@@ -97,15 +97,15 @@ export async function missingIndexes(
 /** Returns indexes, not digests, which V8's garbage collector would keep copying while other slices are looked up. */
 async function missingInSlice(
   store: LookupDeps['store'],
-  asked: AskedDigests,
+  requested: RequestedDigests,
   start: number,
   end: number,
-  reliance: StatOptions,
+  statOptions: StatOptions,
 ): Promise<number[]> {
   const digests: Digest[] = [];
-  for (let index = start; index < end; index++) digests.push(asked.at(index));
+  for (let index = start; index < end; index++) digests.push(requested.at(index));
   const hashes = digests.map(({ hash }) => hash);
-  const stats = await store.stat(hashes, reliance);
+  const stats = await store.stat(hashes, statOptions);
   const missing: number[] = [];
   for (let i = 0; i < digests.length; i++) if (stats[i]?.size !== digests[i]!.size) missing.push(start + i);
   return missing;
@@ -119,11 +119,11 @@ class SeenDigests {
   readonly #first = new Map<number, number>();
   readonly #others = new Set<string>();
 
-  constructor(private readonly asked: AskedDigests) {}
+  constructor(private readonly requested: RequestedDigests) {}
 
   /** Returns false if an equal digest was added before. */
   add(index: number): boolean {
-    const digest = this.asked.at(index);
+    const digest = this.requested.at(index);
     const { hash } = digest;
     // 52 bits, which fit a number exactly.
     const key =
@@ -134,7 +134,7 @@ class SeenDigests {
       this.#first.set(key, index);
       return true;
     }
-    const other = this.asked.at(first);
+    const other = this.requested.at(first);
     if (hashesEqual(other.hash, hash) && other.size === digest.size) return false;
     const countBefore = this.#others.size;
     return this.#others.add(digestKey(digest)).size > countBefore;

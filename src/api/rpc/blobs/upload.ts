@@ -32,11 +32,11 @@ export async function upload(
   const { value: first } = await messages.next();
   const digest = declaredDigest(first);
   const chunks = new ChunkMessages(messages, digest);
-  return writeUpload(deps, digest, chunks, { signal, ...wishesOf(first) });
+  return writeUpload(deps, digest, chunks, { signal, ...writeOptionsOf(first) });
 }
 
 /** Extracts the write options from the first message. */
-export function wishesOf(first: UploadRequest | undefined): Pick<WriteOptions, 'collectable' | 'copiesMin'> {
+export function writeOptionsOf(first: UploadRequest | undefined): Pick<WriteOptions, 'collectable' | 'copiesMin'> {
   return { collectable: first?.asPart || undefined, copiesMin: first?.copiesMin || undefined };
 }
 
@@ -71,7 +71,7 @@ export function declaredDigest(first: UploadRequest | undefined): Digest {
   const { digest: message, range } = first.payload.value;
   const digest = fromDigestMessage(message);
   if (digest.size > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
   }
   const whole =
     range === undefined || (range.start === 0n && (range.length ?? message?.sizeBytes) === message?.sizeBytes);
@@ -79,8 +79,8 @@ export function declaredDigest(first: UploadRequest | undefined): Digest {
   return digest;
 }
 
-async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, reliance: StatOptions): Promise<void> {
-  const [present] = await store.stat([hash], reliance);
+async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, statOptions: StatOptions): Promise<void> {
+  const [present] = await store.stat([hash], statOptions);
   if (present === undefined) return;
   if (present.size !== size) {
     throw new CairnError('digest_mismatch', `${formatHash(hash)} has ${present.size} bytes, not ${size}`);

@@ -5,7 +5,7 @@ import type { CallState } from './call-state.js';
 import type { RpcDeps } from './rpc-deps.js';
 
 /** Call it when the response is closed. `isComplete` is whether the response was ended normally. */
-export type RecordCall = (answered: boolean, bytesIn: number, bytesOut: number) => void;
+export type RecordCall = (isComplete: boolean, bytesIn: number, bytesOut: number) => void;
 
 /** Starts timing the call. */
 export function callRecorder(
@@ -14,8 +14,8 @@ export function callRecorder(
   { peer, protocol }: Pick<CallRecord, 'peer' | 'protocol'>,
 ): RecordCall {
   const started = deps.clock.monotonic();
-  return (answered, bytesIn, bytesOut) => {
-    const code = call.code ?? (answered ? 'unknown' : 'canceled');
+  return (isComplete, bytesIn, bytesOut) => {
+    const code = call.code ?? (isComplete ? 'unknown' : 'canceled');
     const milliseconds = deps.clock.monotonic() - started;
     const { id, account, method } = call;
     deps.onCall({ id, peer, account, protocol, method, code, bytesIn, bytesOut, milliseconds });

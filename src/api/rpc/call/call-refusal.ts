@@ -22,16 +22,16 @@ const callType = /^application\/(grpc|connect|proto|json)\b/i;
 /** Undefined if the request does not look like an RPC. */
 export function callRefusal(path: string, contentType: string | undefined, error: unknown): CallRefusal | undefined {
   if (contentType === undefined || !methodPath.test(path) || !callType.test(contentType)) return undefined;
-  const told =
+  const wireError =
     errorCode(error) === 'not_found'
       ? new ConnectError(shortened(`unknown method ${path.slice(1)}`), Code.Unimplemented)
       : asConnectError(error);
   const protocol = streamingProtocol(contentType);
   if (protocol === undefined) {
-    const body = Buffer.from(errorToJsonBytes(told, undefined));
+    const body = Buffer.from(errorToJsonBytes(wireError, undefined));
     return { status: httpStatus(errorCode(error)), contentType: 'application/json', body, trailers: {} };
   }
-  const { bytes = new Uint8Array(0), trailers = {} } = protocol.end(told);
+  const { bytes = new Uint8Array(0), trailers = {} } = protocol.end(wireError);
   const body = Buffer.from(bytes);
   const isText = binaryTypeOf(contentType) !== undefined;
   return { status: 200, contentType, body: isText ? Buffer.from(body.toString('base64')) : body, trailers };

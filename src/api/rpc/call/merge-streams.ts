@@ -6,12 +6,12 @@ import { type Deferred, deferred } from '../../../base/async/deferred.js';
  * Yields items in order of arrival until `main` ends or either fails. Each source is read again only after its last
  * item is consumed.
  */
-export async function* besides<T, U>(main: AsyncIterator<T>, other: AsyncIterator<U>): AsyncGenerator<T | U> {
+export async function* mergeStreams<T, U>(main: AsyncIterator<T>, other: AsyncIterator<U>): AsyncGenerator<T | U> {
   type Source = AsyncIterator<T | U>;
   /** At most one entry per source. */
   const ready: { readonly from: Source; readonly step: Promise<IteratorResult<T | U>> }[] = [];
   let wake: Deferred<void> | undefined;
-  const ask = (from: Source) => {
+  const readNext = (from: Source) => {
     const step = from.next();
     const isReady = () => {
       ready.push({ from, step });
@@ -19,8 +19,8 @@ export async function* besides<T, U>(main: AsyncIterator<T>, other: AsyncIterato
     };
     step.then(isReady, isReady);
   };
-  ask(main);
-  ask(other);
+  readNext(main);
+  readNext(other);
   for (;;) {
     const first = ready.shift();
     if (first === undefined) {
@@ -31,7 +31,7 @@ export async function* besides<T, U>(main: AsyncIterator<T>, other: AsyncIterato
     const { done, value } = await first.step;
     if (!done) {
       yield value;
-      ask(first.from);
+      readNext(first.from);
     } else if (first.from === main) return;
   }
 }

@@ -67,7 +67,7 @@ export function messageTooLong(
   bytes?: number,
 ): ConnectError {
   const length = bytes === undefined ? 'more' : bytes;
-  return new ConnectError(`a message of this method has at most ${bytesMax} bytes; this one has ${length}`, code);
+  return new ConnectError(`a message of this method must not exceed ${bytesMax} bytes; this one has ${length}`, code);
 }
 
 /** Tracks the cost of a call's current message. All methods throw ConnectErrors. */
@@ -131,7 +131,7 @@ export class MessageCost {
       throw malformedMessage(error);
     }
     if (count > fieldsCountMax) {
-      throw new ConnectError(`a message of this method has at most ${fieldsCountMax} fields; this one has more`, code);
+      throw new ConnectError(`a message of this method must not exceed ${fieldsCountMax} fields`, code);
     }
     this.add(count * limits.decodedFieldBytes);
   }

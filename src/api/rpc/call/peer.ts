@@ -1,4 +1,4 @@
-// Who is at the two ends of a call's connection, as far as its socket tells.
+// The two endpoints of a call's connection.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
@@ -7,7 +7,7 @@ import ipaddr from 'ipaddr.js';
 import type { SocketAddressSchema } from '../../../gen/zako/v1/net/net_pb.js';
 import type { NodeRequest } from '../../common/request-listener.js';
 
-/** An address as people write it: an IPv4 or IPv6 literal and a port. */
+/** An IPv4 or IPv6 literal and a port. */
 export interface SocketEndpoint {
   readonly ip: string;
   readonly port: number;
@@ -16,12 +16,12 @@ export interface SocketEndpoint {
 /** The Node request of a call; undefined when a call did not come over a socket. */
 export const nodeRequestKey = createContextKey<NodeRequest | undefined>(undefined, { description: 'Node request' });
 
-/** Stands for the HTTP/2 connection that a request came on. */
+/** Identifies the HTTP/2 connection of a request. */
 export function sessionOf(request: NodeRequest | undefined): object | undefined {
   return request !== undefined && 'http2' in request ? request.socket : undefined;
 }
 
-/** Whether the caller's connection comes from this machine. A proxy on this machine looks the same. */
+/** Whether the client connects from loopback. A local proxy also does. */
 export function isLocalPeer(context: Pick<HandlerContext, 'values'>): boolean {
   const remoteAddress = context.values.get(nodeRequestKey)?.socket.remoteAddress;
   return remoteAddress !== undefined && ipaddr.process(remoteAddress).range() === 'loopback';
@@ -34,7 +34,7 @@ export function localEndpoint(context: Pick<HandlerContext, 'values'>): SocketEn
   return { ip: socket.localAddress, port: socket.localPort };
 }
 
-/** The wire's form: IPv4 as a number, also when it was mapped into IPv6. The address must be an IP literal. */
+/** Encodes IPv4 addresses, including IPv4-mapped ones, as numbers. The address must be an IP literal. */
 export function toSocketAddress({ ip, port }: SocketEndpoint): MessageInitShape<typeof SocketAddressSchema> {
   const address = ipaddr.process(ip);
   const bytes = Uint8Array.from(address.toByteArray());

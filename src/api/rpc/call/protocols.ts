@@ -16,12 +16,12 @@ import type { CallRecord } from '../../common/call-log.js';
 import { withPlainMessage } from './grpc-message.js';
 
 /** The end of a response: a final envelope, or HTTP trailers. */
-export interface AnswerEnd {
+export interface ResponseEnd {
   readonly bytes?: Uint8Array;
   readonly trailers?: Readonly<Record<string, string>>;
 }
 
-export interface LaneProtocol {
+export interface StreamingProtocol {
   readonly name: CallRecord['protocol'];
   /** The content type of responses, whichever alias the request used. */
   readonly contentType: string;
@@ -32,12 +32,12 @@ export interface LaneProtocol {
   readonly parseTimeout: typeof parseGrpcTimeout;
   /** The flag of the end-of-stream envelope. Such envelopes are ignored in requests. */
   readonly endFlag: number;
-  end(error: ConnectError | undefined): AnswerEnd;
+  end(error: ConnectError | undefined): ResponseEnd;
 }
 
-const grpcOk: AnswerEnd = { trailers: { 'grpc-status': '0' } };
-const grpcWebOk: AnswerEnd = { bytes: envelopeOf(Buffer.from('grpc-status: 0\r\n'), trailerFlag) };
-const connectOk: AnswerEnd = { bytes: envelopeOf(Buffer.from('{}'), endStreamFlag) };
+const grpcOk: ResponseEnd = { trailers: { 'grpc-status': '0' } };
+const grpcWebOk: ResponseEnd = { bytes: envelopeOf(Buffer.from('grpc-status: 0\r\n'), trailerFlag) };
+const connectOk: ResponseEnd = { bytes: envelopeOf(Buffer.from('{}'), endStreamFlag) };
 
 const grpcHeaders = {
   encodingHeader: 'grpc-encoding',
@@ -46,7 +46,7 @@ const grpcHeaders = {
   parseTimeout: parseGrpcTimeout,
 };
 
-const grpc: LaneProtocol = {
+const grpc: StreamingProtocol = {
   ...grpcHeaders,
   name: 'grpc',
   contentType: 'application/grpc+proto',
@@ -56,7 +56,7 @@ const grpc: LaneProtocol = {
     error === undefined ? grpcOk : { trailers: Object.fromEntries(withPlainMessage(errorTrailers(error))) },
 };
 
-const grpcWeb: LaneProtocol = {
+const grpcWeb: StreamingProtocol = {
   ...grpcHeaders,
   name: 'grpc-web',
   contentType: 'application/grpc-web+proto',
@@ -66,7 +66,7 @@ const grpcWeb: LaneProtocol = {
     error === undefined ? grpcWebOk : { bytes: envelopeOf(trailerSerialize(errorTrailers(error)), trailerFlag) },
 };
 
-const connect: LaneProtocol = {
+const connect: StreamingProtocol = {
   name: 'connect',
   contentType: 'application/connect+proto',
   needsHttp2: false,
@@ -86,7 +86,7 @@ function errorTrailers(error: ConnectError): Headers {
   return setTrailerStatus(new Headers(), error);
 }
 
-const byContentType = new Map<string, LaneProtocol>([
+const byContentType = new Map<string, StreamingProtocol>([
   ['application/grpc', grpc],
   ['application/grpc+proto', grpc],
   ['application/grpc-web', grpcWeb],
@@ -95,12 +95,12 @@ const byContentType = new Map<string, LaneProtocol>([
 ]);
 
 /** Undefined for content types that only the general handler serves. */
-export function laneProtocol(contentType: string | undefined): LaneProtocol | undefined {
+export function fastPathProtocol(contentType: string | undefined): StreamingProtocol | undefined {
   return contentType === undefined ? undefined : byContentType.get(contentType);
 }
 
 /** Accepts any message format. Undefined for unary Connect, which uses HTTP errors. */
-export function streamingProtocol(contentType: string): LaneProtocol | undefined {
+export function streamingProtocol(contentType: string): StreamingProtocol | undefined {
   if (/^application\/grpc-web\b/i.test(contentType)) return grpcWeb;
   if (/^application\/grpc\b/i.test(contentType)) return grpc;
   return /^application\/connect\+/i.test(contentType) ? connect : undefined;

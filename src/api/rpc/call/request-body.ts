@@ -6,7 +6,7 @@ import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import { endRequest, linger, lingerOver } from '../../common/linger.js';
 import type { NodeRequest } from '../../common/request-listener.js';
-import { callerStalled, cutOff } from '../../flow/cut-off.js';
+import { callerStalled, requestInterrupted } from '../../flow/cut-off.js';
 
 /** Makes `lingerOver` treat the call as refused. The real status is always 200 in most RPC protocols. */
 const refusedStatus = 400;
@@ -62,7 +62,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
       step = await this.#iterator.next();
     } catch (error) {
       this.#ended = true;
-      throw cutOff(error);
+      throw requestInterrupted(error);
     }
     if (step.done) this.#ended = true;
     else this.bytes += step.value.length;

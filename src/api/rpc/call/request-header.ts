@@ -7,14 +7,14 @@ import { binaryTypeOf } from './web-text.js';
 const utf8Json = /^(application\/(?:[a-z-]+\+)?json)\s*;\s*charset="?utf-?8"?\s*;?$/i;
 
 /** Changes the headers in place. Returns whether the bodies are base64 text. */
-export function mendHeader(header: Headers): { readonly isText: boolean } {
+export function normalizeHeaders(header: Headers): { readonly isText: boolean } {
   for (const name of deadlineHeaders) {
     const bounded = boundedDeadline(name, header.get(name));
     if (bounded !== null) header.set(name, bounded);
   }
   const contentType = header.get('content-type') ?? '';
   const binaryType = binaryTypeOf(contentType);
-  const mended = binaryType ?? utf8Json.exec(contentType)?.[1];
-  if (mended !== undefined) header.set('content-type', mended);
+  const normalized = binaryType ?? utf8Json.exec(contentType)?.[1];
+  if (normalized !== undefined) header.set('content-type', normalized);
   return { isText: binaryType !== undefined };
 }

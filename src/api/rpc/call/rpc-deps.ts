@@ -1,4 +1,4 @@
-// What the RPC face is made of. Everything is injected; defaults live in `server/config.ts`.
+// The dependencies that every RPC uses, whatever its service. Defaults are in `server/config/config.ts`.
 
 import type { ByteBudget } from '../../../base/async/byte-budget.js';
 import type { Clock } from '../../../base/clock.js';
@@ -9,7 +9,7 @@ import type { Caller } from '../../auth/credentials.js';
 import type { Principal } from '../../auth/principal.js';
 import type { CallRecord } from '../../common/call-log.js';
 
-/** Admits a call before anything of its body is read, or fails. `session` is the HTTP/2 session that the call came on. */
+/** Admits a call before its body is read, or throws. `session` identifies its HTTP/2 connection. */
 export type Admission = (
   method: string,
   header: Pick<Headers, 'get'>,

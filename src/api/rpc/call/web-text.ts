@@ -10,7 +10,7 @@ export function binaryTypeOf(contentType: string): string | undefined {
   return textType.test(contentType) ? 'application/grpc-web+proto' : undefined;
 }
 
-export const textAnswerType = 'application/grpc-web-text+proto';
+export const textResponseType = 'application/grpc-web-text+proto';
 
 /** Throws `invalid_argument` for invalid base64. */
 export async function* decodeText(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

@@ -106,7 +106,7 @@ async function checked(
 ): Promise<Uint8Array> {
   const flags = envelope[0]!;
   const isCompressed = (flags & compressedFlag) !== 0;
-  // Connect refuses it.
+  // Leave it to Connect to refuse.
   if (isCompressed && !isGzip) return envelope;
   const sent = envelope.subarray(envelopeHeadBytes);
   const message = isCompressed ? await cost.gunzip(sent) : sent;

@@ -15,11 +15,11 @@ import { toStatusMessage } from '../call/node-messages.js';
 import { firstAborted, untilAborted } from '../call/until-aborted.js';
 import { untilDraining } from '../call/until-draining.js';
 import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-messages.js';
-import { placeBehind, sendEvent, sendMark } from './event-source.js';
+import { positionAfter, sendEvent, sendMark } from './event-source.js';
 import { messageStream } from './message-stream.js';
-import { type PlacedEventsDeps, placedEvents } from './placed-events.js';
+import { type EventProgressDeps, eventsWithProgress } from './placed-events.js';
 
-export interface EventDeps extends PlacedEventsDeps {
+export interface EventDeps extends EventProgressDeps {
   readonly member: Pick<ClusterMember, 'known'>;
   readonly files: Pick<FileService, 'info'>;
   readonly tasks: Pick<Tasks, 'find' | 'onChange'>;
@@ -36,8 +36,8 @@ export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventSe
     watchEvents: ({ afterEventId, kinds }, { signal }) =>
       untilDraining(serving, signal, async function* (ends) {
         const wanted = kindsIn(kinds);
-        for await (const told of placedEvents(deps, await placeBehind(deps, afterEventId), ends)) {
-          if (!('event' in told) || isOfKind(told.event, wanted)) yield told;
+        for await (const reported of eventsWithProgress(deps, await positionAfter(deps, afterEventId), ends)) {
+          if (!('event' in reported) || isOfKind(reported.event, wanted)) yield reported;
         }
       }),
     messageStream: (requests, { signal }) =>
@@ -73,13 +73,13 @@ export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventSe
 }
 
 /** Broadcasts the events that the caller sends, and streams all other events to the caller. */
-async function* syncEvents(deps: PlacedEventsDeps, requests: AsyncIterable<SyncEventsRequest>, signal: AbortSignal) {
+async function* syncEvents(deps: EventProgressDeps, requests: AsyncIterable<SyncEventsRequest>, signal: AbortSignal) {
   const incoming = untilAborted(requests, signal);
   const first = await incoming.next();
   if (first.done) return;
   const { nodeId, afterEventId, event: firstEvent } = first.value;
-  if (nodeId === '') throw new CairnError('invalid_argument', 'the first message says who calls, in node_id');
-  const place = await placeBehind(deps, afterEventId);
+  if (nodeId === '') throw new CairnError('invalid_argument', 'the first message must set node_id');
+  const position = await positionAfter(deps, afterEventId);
   const mark = uniqueName(deps.random);
 
   const failed = new AbortController();
@@ -90,8 +90,8 @@ async function* syncEvents(deps: PlacedEventsDeps, requests: AsyncIterable<SyncE
     await sendMark(deps, mark);
   })().catch((error: unknown) => failed.abort(error));
   try {
-    for await (const told of placedEvents(deps, place, AbortSignal.any([signal, failed.signal]), mark)) {
-      if (!('event' in told) || told.event.nodeId !== nodeId) yield told;
+    for await (const reported of eventsWithProgress(deps, position, AbortSignal.any([signal, failed.signal]), mark)) {
+      if (!('event' in reported) || reported.event.nodeId !== nodeId) yield reported;
     }
   } catch (error) {
     throw failed.signal.aborted ? failed.signal.reason : error;
@@ -107,7 +107,7 @@ function checkCount(ids: readonly string[]): void {
 }
 
 async function* watchTask({ tasks }: EventDeps, taskId: string, signal: AbortSignal) {
-  let told = '';
+  let reported = '';
   for (;;) {
     // Subscribe before reading the task, so that no change is missed.
     const change = new AbortController();
@@ -116,8 +116,8 @@ async function* watchTask({ tasks }: EventDeps, taskId: string, signal: AbortSig
       const task = tasks.find(taskId);
       if (task === undefined) throw new CairnError('not_found', `there is no task ${JSON.stringify(taskId)}`);
       const now = JSON.stringify(task);
-      if (now !== told) yield { task: toTaskMessage(task) };
-      told = now;
+      if (now !== reported) yield { task: toTaskMessage(task) };
+      reported = now;
       if (task.phase === 'completed') return;
       await firstAborted([signal, change.signal]);
       refuseWhenCanceled(signal);

@@ -31,7 +31,7 @@ const sentKey = 'cluster/event';
 const watched = { start: textKey('cluster/'), end: prefixRange(fileKeys.byId('')).end };
 
 /** The position after which a stream of events starts. */
-export interface EventPlace {
+export interface EventPosition {
   readonly revision: number;
   readonly index: number;
 }
@@ -41,7 +41,7 @@ export interface EventPlace {
  * precedes all events of its revision. Throws `invalid_argument` for a malformed id. Fails on a node that is
  * partitioned from the metadata, so that the client tries another.
  */
-export async function placeBehind({ kv }: EventSourceDeps, eventId: string): Promise<EventPlace> {
+export async function positionAfter({ kv }: EventSourceDeps, eventId: string): Promise<EventPosition> {
   const [, revision, index = -1] = /^(\d{1,15})(?:\.(\d{1,9}))?$/.exec(eventId) ?? [];
   if (revision === undefined && eventId !== '')
     throw new CairnError('invalid_argument', `invalid event id ${JSON.stringify(eventId)}`);
@@ -57,14 +57,14 @@ export async function placeBehind({ kv }: EventSourceDeps, eventId: string): Pro
  */
 export async function* eventsFrom(
   deps: EventSourceDeps,
-  place: EventPlace,
+  position: EventPosition,
   signal: AbortSignal,
   mark?: string,
 ): AsyncGenerator<Event> {
-  const options = { from: place.revision, signal, endsWhenCutOff: true };
+  const options = { from: position.revision, signal, endsWhenCutOff: true };
   for await (const { revision, events } of deps.kv.watch(watched, options)) {
     for (const [index, change] of events.entries()) {
-      if (revision === place.revision && index <= place.index) continue;
+      if (revision === position.revision && index <= position.index) continue;
       const event = eventOf(deps, change);
       if (event === undefined) continue;
       if (event.payload?.case === undefined && mark !== undefined && event.nodeId === mark) return;
@@ -93,7 +93,10 @@ export async function sendEvent(deps: EventSourceDeps, event: Event): Promise<vo
 async function send({ kv }: EventSourceDeps, event: Event): Promise<void> {
   const value = toBinary(EventSchema, event);
   if (value.length > limits.eventBytesMax) {
-    throw new CairnError('too_large', `an event has at most ${limits.eventBytesMax} bytes, not ${value.length}`);
+    throw new CairnError(
+      'too_large',
+      `an event must not exceed ${limits.eventBytesMax} bytes; this one has ${value.length}`,
+    );
   }
   await kv.txn({ success: [{ kind: 'put', key: textKey(sentKey), value }] });
 }
@@ -116,14 +119,14 @@ function eventOf(deps: EventSourceDeps, change: KvEvent): MessageInitShape<typeo
 function payloadOf({ nodes }: EventSourceDeps, key: string, change: KvEvent): Payload | undefined {
   const item = change.kind === 'put' ? change.item : undefined;
   const type = item === undefined ? ChangeType.DELETED : item.version === 1 ? ChangeType.CREATED : ChangeType.UPDATED;
-  const behind = (prefix: string) => (key.startsWith(prefix) ? key.slice(prefix.length) : undefined);
+  const after = (prefix: string) => (key.startsWith(prefix) ? key.slice(prefix.length) : undefined);
 
-  const fileId = behind(filePrefix);
+  const fileId = after(filePrefix);
   if (fileId !== undefined) {
     const row = item && decodeFileRow(item.value);
     return { case: 'file', value: { type, file: row ? toFileMessage(fileInfo(row, row.latest)) : { fileId } } };
   }
-  const nodeId = behind(nodesPrefix);
+  const nodeId = after(nodesPrefix);
   if (nodeId !== undefined) {
     if (item === undefined) return { case: 'node', value: { type, node: { nodeId } } };
     const { isDraining, ...row } = decodeNodeRow(nodeId, item.value);
@@ -131,14 +134,14 @@ function payloadOf({ nodes }: EventSourceDeps, key: string, change: KvEvent): Pa
     const shown = nodes.find(nodeId)?.state === 'maintenance' ? 'maintenance' : state;
     return { case: 'node', value: { type, node: toNodeMessage({ ...row, state: shown, heartbeat: undefined }) } };
   }
-  const maintained = nodes.find(behind(maintenancePrefix) ?? '');
+  const maintained = nodes.find(after(maintenancePrefix) ?? '');
   if (maintained !== undefined) {
     const state = item === undefined ? maintained.state : 'maintenance';
     const node = toNodeMessage({ ...maintained, state, heartbeat: undefined });
     return { case: 'node', value: { type: ChangeType.UPDATED, node } };
   }
   if (item === undefined) return undefined;
-  if (behind(tasksPrefix) !== undefined) return { case: 'task', value: toTaskMessage(decodeTask(item.value)) };
+  if (after(tasksPrefix) !== undefined) return { case: 'task', value: toTaskMessage(decodeTask(item.value)) };
   if (key === placementKey) return { case: 'placement', value: { epoch: BigInt(item.revision) } };
   return undefined;
 }

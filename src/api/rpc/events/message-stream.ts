@@ -8,54 +8,54 @@ import type {
   MessageStreamRequest,
   MessageStreamResponseSchema,
 } from '../../../gen/cairn/v1/event_service_pb.js';
-import { besides } from '../call/merge-streams.js';
+import { mergeStreams } from '../call/merge-streams.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { isOfKind, kindsIn } from './event-messages.js';
-import { type EventPlace, placeBehind } from './event-source.js';
-import { type PlacedEventsDeps, placedEvents } from './placed-events.js';
+import { type EventPosition, positionAfter } from './event-source.js';
+import { type EventProgressDeps, eventsWithProgress } from './placed-events.js';
 
-type Answer = MessageInitShape<typeof MessageStreamResponseSchema>;
-type Payload = NonNullable<Answer['payload']>;
+type ResponseMessage = MessageInitShape<typeof MessageStreamResponseSchema>;
+type Payload = NonNullable<ResponseMessage['payload']>;
 
 export async function* messageStream(
-  deps: PlacedEventsDeps,
+  deps: EventProgressDeps,
   requests: AsyncIterable<MessageStreamRequest>,
   signal: AbortSignal,
-): AsyncGenerator<Answer> {
+): AsyncGenerator<ResponseMessage> {
   const ending = new AbortController();
   const subscription = new Subscription(deps, AbortSignal.any([signal, ending.signal]));
   let count = 0;
-  const message = (payload: Payload, replyTo = ''): Answer => {
+  const message = (payload: Payload, replyTo = ''): ResponseMessage => {
     return { messageId: `${++count}`, timestampMs: BigInt(deps.clock.now()), replyTo, payload };
   };
-  async function* answers() {
+  async function* responses() {
     for await (const request of untilAborted(requests, signal)) {
-      yield message(await subscription.answer(request.payload).catch(failure), request.messageId);
+      yield message(await subscription.respond(request.payload).catch(failure), request.messageId);
     }
   }
   async function* events() {
     for (;;) yield message(await subscription.next().catch(failure));
   }
   try {
-    yield* besides(answers(), events());
+    yield* mergeStreams(responses(), events());
   } finally {
     ending.abort();
   }
 }
 
 class Subscription {
-  readonly #deps: PlacedEventsDeps;
+  readonly #deps: EventProgressDeps;
   readonly #signal: AbortSignal;
   #kinds: ReadonlySet<EventKind> = new Set();
-  #events: ReturnType<typeof placedEvents> | undefined;
-  #start = deferred<EventPlace>();
+  #events: ReturnType<typeof eventsWithProgress> | undefined;
+  #start = deferred<EventPosition>();
 
-  constructor(deps: PlacedEventsDeps, signal: AbortSignal) {
+  constructor(deps: EventProgressDeps, signal: AbortSignal) {
     this.#deps = deps;
     this.#signal = signal;
   }
 
-  async answer({ case: kind, value }: MessageStreamRequest['payload']): Promise<Payload> {
+  async respond({ case: kind, value }: MessageStreamRequest['payload']): Promise<Payload> {
     if (kind === undefined) throw new CairnError('invalid_argument', 'the message has no known payload');
     if (kind === 'ping') return { case: 'pong', value: {} };
     const kinds = kindsIn(value.kinds);
@@ -66,9 +66,9 @@ class Subscription {
       if (!isFirst && value.afterEventId !== '') {
         throw new CairnError('failed_precondition', 'after_event_id is allowed only in the first subscription');
       }
-      const place = isFirst ? await placeBehind(this.#deps, value.afterEventId) : undefined;
+      const position = isFirst ? await positionAfter(this.#deps, value.afterEventId) : undefined;
       this.#kinds = new Set([...this.#kinds, ...kinds]);
-      if (place !== undefined) this.#start.resolve(place);
+      if (position !== undefined) this.#start.resolve(position);
     }
     return this.#state();
   }
@@ -79,12 +79,12 @@ class Subscription {
    */
   async next(): Promise<Payload> {
     for (;;) {
-      this.#events ??= placedEvents(this.#deps, await this.#start.promise, this.#signal);
+      this.#events ??= eventsWithProgress(this.#deps, await this.#start.promise, this.#signal);
       try {
-        const { value: told } = await this.#events.next();
-        if (told === undefined) continue;
-        if ('afterEventId' in told) return this.#state(told.afterEventId);
-        if (isOfKind(told.event, [...this.#kinds])) return { case: 'event', value: told.event };
+        const { value: item } = await this.#events.next();
+        if (item === undefined) continue;
+        if ('afterEventId' in item) return this.#state(item.afterEventId);
+        if (isOfKind(item.event, [...this.#kinds])) return { case: 'event', value: item.event };
       } catch (error) {
         this.#events = undefined;
         this.#kinds = new Set();

@@ -6,26 +6,26 @@ import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
-import { type EventPlace, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
+import { type EventPosition, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
 
-export interface PlacedEventsDeps extends EventSourceDeps {
+export interface EventProgressDeps extends EventSourceDeps {
   readonly clock: Clock;
   readonly random: Random;
 }
 
 /** An event, or the id after which a disconnected client should resume. */
-export type PlacedEvent = { readonly event: Event } | { readonly afterEventId: string };
+export type EventOrProgress = { readonly event: Event } | { readonly afterEventId: string };
 
 /**
  * Wraps `eventsFrom`. The first item is the starting position, which confirms to the client that the watch has begun.
  */
-export async function* placedEvents(
-  deps: PlacedEventsDeps,
-  place: EventPlace,
+export async function* eventsWithProgress(
+  deps: EventProgressDeps,
+  position: EventPosition,
   signal: AbortSignal,
   mark?: string,
-): AsyncGenerator<PlacedEvent> {
-  yield { afterEventId: place.index < 0 ? `${place.revision}` : `${place.revision}.${place.index}` };
+): AsyncGenerator<EventOrProgress> {
+  yield { afterEventId: position.index < 0 ? `${position.revision}` : `${position.revision}.${position.index}` };
   let cancel = () => {};
   // The delay is jittered: one watcher writes a marker first, and the others restart their timers when they see it.
   const markLater = () => {
@@ -38,7 +38,7 @@ export async function* placedEvents(
   };
   markLater();
   try {
-    for await (const event of eventsFrom(deps, place, signal, mark)) {
+    for await (const event of eventsFrom(deps, position, signal, mark)) {
       if (event.payload.case !== undefined) {
         yield { event };
       } else if (event.nodeId === '') {

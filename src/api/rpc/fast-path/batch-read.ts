@@ -12,72 +12,72 @@ import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
 import {
   type BatchReadDeps,
   batchRead,
-  batchReadAnswer,
+  batchReadResponse,
   planBatch,
   type ReadItem,
   readPlanned,
 } from '../blobs/batch-read.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
-import type { LaneCall } from './call.js';
+import type { FastPathCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readRequest = messageReader(BatchReadRequestSchema);
 
-export async function laneBatchRead(
+export async function serveBatchRead(
   deps: BatchReadDeps,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('unary', (bytes, cost) => DigestList.parse(bytes) ?? readRequest(bytes, cost));
   try {
     if (request instanceof DigestList) return [await readBlobs(deps, request, call)];
-    return [encodeAnswer(await batchRead(deps, request, call.batch))];
+    return [encodeResponse(await batchRead(deps, request, call.batch))];
   } finally {
     messages.release();
   }
 }
 
-async function readBlobs(deps: BatchReadDeps, list: DigestList, call: LaneCall): Promise<Uint8Array> {
+async function readBlobs(deps: BatchReadDeps, list: DigestList, call: FastPathCall): Promise<Uint8Array> {
   refuseTooMany(list.count, limits.batchItemsCountMax, 'digests');
-  const asked = Array.from({ length: list.count }, (_, index) => list.at(index));
-  const plan = await planBatch(deps, asked, call.batch);
+  const requested = Array.from({ length: list.count }, (_, index) => list.at(index));
+  const plan = await planBatch(deps, requested, call.batch);
   const areAllThere = plan.every((item) => !(item instanceof CairnError));
-  const laidOut = areAllThere ? layOutBatchRead(asked) : undefined;
-  const outcomes = await readPlanned(deps, plan, call.batch, laidOut?.rooms);
+  const laidOut = areAllThere ? layOutBatchRead(requested) : undefined;
+  const outcomes = await readPlanned(deps, plan, call.batch, laidOut?.targets);
   if (laidOut !== undefined && outcomes.every((outcome) => outcome instanceof Uint8Array)) return laidOut.envelope;
-  const digests = asked.map((digest) => create(DigestSchema, toDigestMessage(digest)));
-  return encodeAnswer(batchReadAnswer(digests, outcomes));
+  const digests = requested.map((digest) => create(DigestSchema, toDigestMessage(digest)));
+  return encodeResponse(batchReadResponse(digests, outcomes));
 }
 
-function encodeAnswer(answer: { readonly items: ReadItem[] }): Uint8Array {
-  return envelopeOf(toBinary(BatchReadResponseSchema, create(BatchReadResponseSchema, answer)));
+function encodeResponse(response: { readonly items: ReadItem[] }): Uint8Array {
+  return envelopeOf(toBinary(BatchReadResponseSchema, create(BatchReadResponseSchema, response)));
 }
 
 interface BatchReadEnvelope {
-  /** The answer in its envelope. It is complete once every room holds the bytes of its blob. */
+  /** The response envelope. It is complete once every target is filled. */
   readonly envelope: Uint8Array;
-  /** The place for the bytes of each blob within the envelope. */
-  readonly rooms: readonly Uint8Array[];
+  /** For each blob, the view of the envelope that its bytes belong in. */
+  readonly targets: readonly Uint8Array[];
 }
 
 function layOutBatchRead(digests: readonly Digest[]): BatchReadEnvelope {
   let bytes = 0;
   for (const digest of digests) bytes += fieldLength(itemLength(digest));
   const writer = new EnvelopeWriter(bytes);
-  const rooms = digests.map((digest) => {
+  const targets = digests.map((digest) => {
     writer.tag(tags.bytes1, itemLength(digest));
     writer.digest(digest);
-    // The field of an empty blob is left out.
+    // An empty blob has no data field.
     if (digest.size > 0) writer.tag(tags.bytes2, digest.size);
-    const room = writer.envelope.subarray(writer.at, writer.at + digest.size);
+    const target = writer.envelope.subarray(writer.at, writer.at + digest.size);
     writer.at += digest.size;
     // The status: an empty message, which means success.
     writer.tag(tags.bytes3, 0);
-    return room;
+    return target;
   });
-  return { envelope: writer.finish(), rooms };
+  return { envelope: writer.finish(), targets };
 }
 
 function itemLength(digest: Digest): number {

@@ -16,16 +16,16 @@ import {
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { batchStepCount, type DecodedBatch, decodeBatchWrite, encodeBatchWritten } from './batch-write-wire.js';
-import type { LaneCall } from './call.js';
+import type { FastPathCall } from './call.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'lookups'>;
 
 const readRequest = messageReader(BatchWriteRequestSchema);
 
-export async function laneBatchWrite(
+export async function serveBatchWrite(
   deps: Deps,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const { lookups } = deps;
@@ -37,7 +37,7 @@ export async function laneBatchWrite(
   );
   try {
     if ('blobs' in request) return [await writeBlobs(deps, request, call, betweenSteps)];
-    return [encodeAnswer(await batchWrite(deps, request, call.batch))];
+    return [encodeResponse(await batchWrite(deps, request, call.batch))];
   } finally {
     messages.release();
   }
@@ -46,7 +46,7 @@ export async function laneBatchWrite(
 async function writeBlobs(
   { store, keptUntil }: Deps,
   { blobs, collectable }: DecodedBatch,
-  call: LaneCall,
+  call: FastPathCall,
   betweenSteps: () => Promise<void> | undefined,
 ): Promise<Uint8Array> {
   const until = BigInt(keptUntil?.() ?? 0);
@@ -59,13 +59,13 @@ async function writeBlobs(
     return encodeBatchWritten(blobs, outcomes, encodeMessage({ items: [], keptUntilMs: until, copies }), betweenSteps);
   }
   const digests = blobs.map(({ digest }) => create(DigestSchema, toDigestMessage(digest)));
-  return encodeAnswer({ items: batchWritten(digests, outcomes, call.errors), keptUntilMs: until, copies });
+  return encodeResponse({ items: batchWritten(digests, outcomes, call.errors), keptUntilMs: until, copies });
 }
 
-function encodeAnswer(answer: BatchWritten): Uint8Array {
-  return envelopeOf(encodeMessage(answer));
+function encodeResponse(response: BatchWritten): Uint8Array {
+  return envelopeOf(encodeMessage(response));
 }
 
-function encodeMessage(answer: BatchWritten): Uint8Array {
-  return toBinary(BatchWriteResponseSchema, create(BatchWriteResponseSchema, answer));
+function encodeMessage(response: BatchWritten): Uint8Array {
+  return toBinary(BatchWriteResponseSchema, create(BatchWriteResponseSchema, response));
 }

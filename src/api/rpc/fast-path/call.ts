@@ -14,20 +14,20 @@ import { type CallSignal, refusalOf } from '../call/call-ending.js';
 import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from '../call/message-limits.js';
-import type { AnswerEnd, LaneProtocol } from '../call/protocols.js';
+import type { ResponseEnd, StreamingProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
-import type { LaneExchange } from './exchange.js';
+import type { FastPathExchange } from './exchange.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 
-export class LaneCall implements CallSignal {
+export class FastPathCall implements CallSignal {
   readonly envelopes: RequestEnvelopes;
   /** Whether the call was aborted before its response ended, and why. */
   aborted = false;
   reason: unknown;
   readonly #deps: RpcDeps;
-  readonly #spares: BufferPool;
-  readonly #exchange: LaneExchange;
-  readonly #protocol: LaneProtocol;
+  readonly #pool: BufferPool;
+  readonly #exchange: FastPathExchange;
+  readonly #protocol: StreamingProtocol;
   readonly #state: CallState;
   /** Called when the whole response has been sent, so that its memory can be reused. */
   whenSent: (() => void) | undefined;
@@ -48,14 +48,14 @@ export class LaneCall implements CallSignal {
 
   constructor(
     deps: RpcDeps,
-    spares: BufferPool,
-    exchange: LaneExchange,
-    protocol: LaneProtocol,
+    pool: BufferPool,
+    exchange: FastPathExchange,
+    protocol: StreamingProtocol,
     { name: method, messageLimits }: { readonly name: string; readonly messageLimits?: MessageLimitTable },
     closed: () => void,
   ) {
     this.#deps = deps;
-    this.#spares = spares;
+    this.#pool = pool;
     this.#exchange = exchange;
     this.#protocol = protocol;
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
@@ -177,7 +177,7 @@ export class LaneCall implements CallSignal {
 
   /** Returns a pooled buffer for a whole small response. It goes back to the pool when the response has been sent. */
   lendMemory(length: number): Uint8Array {
-    this.#lent ??= this.#spares.take(length);
+    this.#lent ??= this.#pool.take(length);
     return this.#lent;
   }
 
@@ -192,7 +192,7 @@ export class LaneCall implements CallSignal {
     this.#end([], this.#protocol.end(refusalOf(this.#deps, this.#state, error, this)));
   }
 
-  #end(pieces: readonly Uint8Array[], last: AnswerEnd): void {
+  #end(pieces: readonly Uint8Array[], last: ResponseEnd): void {
     this.#hasEnded = true;
     if (this.#exchange.isGone) {
       this.#exchange.destroy();
@@ -211,7 +211,7 @@ export class LaneCall implements CallSignal {
     if (last.bytes !== undefined) this.#count([last.bytes]);
     this.#exchange.end(pieces, last, () => {
       // Only now is the buffer safe to reuse: the bytes of an aborted response may still be queued.
-      if (this.#lent !== undefined) this.#spares.give(this.#lent);
+      if (this.#lent !== undefined) this.#pool.give(this.#lent);
       this.whenSent?.();
       this.#isSent = true;
       this.envelopes.discard(this.#deps.clock);

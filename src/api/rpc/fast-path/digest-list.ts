@@ -4,7 +4,7 @@
 
 import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { endsWithFlag } from '../../../base/envelope.js';
-import type { AskedDigests } from '../blobs/missing-digests.js';
+import type { RequestedDigests } from '../blobs/missing-digests.js';
 import { continues, FieldList, numberIn, stepCount } from './field-list.js';
 
 const listTag = 0x0a;
@@ -13,7 +13,7 @@ const hashTag = 0x12;
 /** The length of the hash field, the only field of a digest of size zero. */
 const hashFieldBytes = 2 + hashLength;
 
-export class DigestList extends FieldList implements AskedDigests {
+export class DigestList extends FieldList implements RequestedDigests {
   readonly #sizes: number[] = [];
   hasFlag = false;
 

@@ -11,11 +11,11 @@ import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { ReadAhead } from '../../flow/read-ahead.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
-import { type OpenedPart, openPart, partOf } from '../blobs/download.js';
+import { type OpenedRange, openRange, requestedRangeOf } from '../blobs/download.js';
 import { openSlice } from '../blobs/read-slice.js';
 import type { MessageCost } from '../call/message-limits.js';
 import { readInto } from '../call/read-into.js';
-import type { LaneCall } from './call.js';
+import type { FastPathCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
@@ -28,20 +28,20 @@ const metadataTag = 0x0a;
 
 const readRequest = messageReader(DownloadRequestSchema);
 
-export async function laneDownload(
+export async function serveDownload(
   { store }: Pick<BlobDeps, 'store'>,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
-  const question = await messages.only('server-streaming', readQuestion);
-  if (!('hash' in question)) return answerWithPart(call, await openPart(store, partOf(question)));
-  return answerNow(store, call, question) ?? answerWithPart(call, await openPart(store, { digest: question }));
+  const request = await messages.only('server-streaming', parseRequest);
+  if (!('hash' in request)) return sendRange(call, await openRange(store, requestedRangeOf(request)));
+  return respondSynchronously(store, call, request) ?? sendRange(call, await openRange(store, { digest: request }));
 }
 
 /** Returns the whole response if the store can read the blob synchronously. */
-function answerNow(
+function respondSynchronously(
   store: Pick<BlobStore, 'readNow'>,
-  call: LaneCall,
+  call: FastPathCall,
   { hash, size }: Digest,
 ): Uint8Array[] | undefined {
   if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
@@ -52,9 +52,9 @@ function answerNow(
 }
 
 /** Sends a range of a blob, and returns the last pieces for the caller to send. `tag` is the tag of the data field. */
-export async function answerWithPart(
-  call: LaneCall,
-  { handle, range }: OpenedPart,
+export async function sendRange(
+  call: FastPathCall,
+  { handle, range }: OpenedRange,
   tag = dataTag,
 ): Promise<readonly Uint8Array[]> {
   const bytes = range.end - range.start;
@@ -73,7 +73,12 @@ export async function answerWithPart(
 }
 
 /** Puts the head and the data in one buffer: copying costs less than sending two pieces. */
-async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange, tag: number): Promise<Uint8Array[]> {
+async function oneEnvelope(
+  call: FastPathCall,
+  handle: BlobHandle,
+  range: ByteRange,
+  tag: number,
+): Promise<Uint8Array[]> {
   const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
   const bytes = range.end - range.start;
   const start = writeHead(envelope, bytes, tag);
@@ -82,7 +87,7 @@ async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange,
 }
 
 /** Only decodes. Validation happens later, once it is certain that no second message follows. */
-function readQuestion(message: Uint8Array, cost: MessageCost): Digest | DownloadRequest {
+function parseRequest(message: Uint8Array, cost: MessageCost): Digest | DownloadRequest {
   return wholeBlob(message) ?? readRequest(message, cost);
 }
 
@@ -97,7 +102,7 @@ function wholeBlob(message: Uint8Array): Digest | undefined {
 }
 
 async function sendBlob(
-  call: LaneCall,
+  call: FastPathCall,
   handle: BlobHandle,
   range: ByteRange,
   tag: number,
@@ -153,10 +158,9 @@ function writeHead(target: Uint8Array, dataBytes: number, tag: number): number {
 
 const readSliceRequest = messageReader(ReadSliceRequestSchema);
 
-/** Sends the whole answer but its end. */
-export async function laneReadSlice(
+export async function serveReadSlice(
   deps: BlobDeps,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('server-streaming', readSliceRequest);

@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Connection } from '../../auth/connection.js';
-import type { AnswerEnd } from '../call/protocols.js';
+import type { ResponseEnd } from '../call/protocols.js';
 
 export interface ExchangeListener {
   data(piece: Uint8Array): void;
@@ -12,7 +12,7 @@ export interface ExchangeListener {
   closed(): void;
 }
 
-export interface LaneExchange {
+export interface FastPathExchange {
   readonly headers: IncomingHttpHeaders;
   /** Identifies the HTTP/2 connection. */
   readonly session: object | undefined;
@@ -29,7 +29,7 @@ export interface LaneExchange {
   /** `sent` is called when the pieces' memory can be reused. */
   write(pieces: readonly Uint8Array[], sent: () => void): void;
   /** Sends the pieces and ends the response. `sent` is called when everything has been sent. */
-  end(pieces: readonly Uint8Array[], last: AnswerEnd, sent: () => void): void;
+  end(pieces: readonly Uint8Array[], last: ResponseEnd, sent: () => void): void;
   /** Terminates a request that is still arriving after its response. */
   giveUp(): void;
   /** Aborts the response; the client sees it truncated. */

@@ -14,11 +14,11 @@ import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
 import { boundedDeadline } from '../call/deadline.js';
-import { type LaneProtocol, laneProtocol } from '../call/protocols.js';
+import { fastPathProtocol, type StreamingProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
-import { LaneCall } from './call.js';
+import { FastPathCall } from './call.js';
 import { messageHeadBytesMax } from './download.js';
-import type { LaneExchange } from './exchange.js';
+import type { FastPathExchange } from './exchange.js';
 import { Http1Exchange } from './http1-exchange.js';
 import { Http2Exchange } from './http2-exchange.js';
 import { MessageMemory } from './message-memory.js';
@@ -26,11 +26,11 @@ import type { LaneMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
 /** Undefined if the protocol is unsupported, or if the client accepts a compressed response for a text method. */
-function protocolOf({ isText, isUnary }: LaneMethod, headers: IncomingHttpHeaders): LaneProtocol | undefined {
+function protocolOf({ isText, isUnary }: LaneMethod, headers: IncomingHttpHeaders): StreamingProtocol | undefined {
   // Without `grpc-accept-encoding`, the response uses the request's encoding.
   const taken = headers['grpc-accept-encoding'] || headers['grpc-encoding'];
   if (isText && taken !== undefined && /\bgzip\b/.test(String(taken))) return undefined;
-  const protocol = laneProtocol(headers['content-type']);
+  const protocol = fastPathProtocol(headers['content-type']);
   return isUnary && protocol?.name === 'connect' ? undefined : protocol;
 }
 
@@ -45,12 +45,10 @@ export class FastPath {
   readonly #deps: RpcDeps;
   /** By path. */
   readonly #methods: ReadonlyMap<string, LaneMethod>;
-  readonly #calls = new Map<LaneCall, LaneMethod>();
+  readonly #calls = new Map<FastPathCall, LaneMethod>();
   #isChecking = false;
   readonly #memory = new MessageMemory();
-  readonly #spares = new BufferPool(
-    (messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax,
-  );
+  readonly #pool = new BufferPool((messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax);
 
   constructor(deps: RpcDeps, methods: readonly LaneMethod[]) {
     this.#deps = deps;
@@ -67,7 +65,7 @@ export class FastPath {
     const method = this.#methods.get(headers[':path'] ?? '');
     const protocol = method && protocolOf(method, headers);
     if (protocol === undefined || !isPlainPost(headers[':method'], headers, headers[':authority'])) return undefined;
-    return (extraHeaders) => this.#answer(method!, protocol, new Http2Exchange(stream, extraHeaders));
+    return (extraHeaders) => this.#serve(method!, protocol, new Http2Exchange(stream, extraHeaders));
   }
 
   /** Returns a function that serves the HTTP/1.1 request, or undefined to decline it. */
@@ -77,12 +75,12 @@ export class FastPath {
     const protocol = protocolOf(method, request.headers);
     if (protocol === undefined || protocol.needsHttp2 || !isPlainPost(request.method, request.headers))
       return undefined;
-    return () => this.#answer(method, protocol, new Http1Exchange(request, response));
+    return () => this.#serve(method, protocol, new Http1Exchange(request, response));
   }
 
-  #answer(method: LaneMethod, protocol: LaneProtocol, exchange: LaneExchange): void {
+  #serve(method: LaneMethod, protocol: StreamingProtocol, exchange: FastPathExchange): void {
     let cancelDeadline: (() => void) | undefined;
-    const call: LaneCall = new LaneCall(this.#deps, this.#spares, exchange, protocol, method, () => {
+    const call: FastPathCall = new FastPathCall(this.#deps, this.#pool, exchange, protocol, method, () => {
       this.#calls.delete(call);
       cancelDeadline?.();
     });
@@ -110,7 +108,7 @@ export class FastPath {
     });
   }
 
-  #setDeadline(call: LaneCall, milliseconds: number): (() => void) | undefined {
+  #setDeadline(call: FastPathCall, milliseconds: number): (() => void) | undefined {
     const end = () => call.abort(new ConnectError('the operation timed out', Code.DeadlineExceeded));
     if (milliseconds > 0) return this.#deps.clock.after(milliseconds, end);
     end();
@@ -118,9 +116,9 @@ export class FastPath {
   }
 
   async #run(
-    call: LaneCall,
-    exchange: LaneExchange,
-    protocol: LaneProtocol,
+    call: FastPathCall,
+    exchange: FastPathExchange,
+    protocol: StreamingProtocol,
     timeoutError: ConnectError | undefined,
     { name, serve, needsHttp2 }: LaneMethod,
   ): Promise<void> {
@@ -150,13 +148,13 @@ export class FastPath {
   }
 }
 
-function header({ headers }: LaneExchange, name: string): string | null {
+function header({ headers }: FastPathExchange, name: string): string | null {
   const value = headers[name];
   return typeof value === 'string' ? value : null;
 }
 
 /** Whether the request's messages use gzip. Throws `unimplemented` for other compressions. */
-function isCompressed(exchange: LaneExchange, protocol: LaneProtocol): boolean {
+function isCompressed(exchange: FastPathExchange, protocol: StreamingProtocol): boolean {
   const encoding = header(exchange, protocol.encodingHeader);
   if (encoding === null) return false;
   const { request, error } = compressionNegotiate(acceptedCompression, encoding, null, protocol.acceptEncodingHeader);

@@ -2,10 +2,10 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { type Connection, connectionOf } from '../../auth/connection.js';
-import type { AnswerEnd } from '../call/protocols.js';
-import type { ExchangeListener, LaneExchange } from './exchange.js';
+import type { ResponseEnd } from '../call/protocols.js';
+import type { ExchangeListener, FastPathExchange } from './exchange.js';
 
-export class Http1Exchange implements LaneExchange {
+export class Http1Exchange implements FastPathExchange {
   readonly session = undefined;
   readonly connection: Connection;
   readonly headers: IncomingHttpHeaders;
@@ -52,7 +52,7 @@ export class Http1Exchange implements LaneExchange {
     this.#sink.uncork();
   }
 
-  end(pieces: readonly Uint8Array[], { bytes }: AnswerEnd, sent: () => void): void {
+  end(pieces: readonly Uint8Array[], { bytes }: ResponseEnd, sent: () => void): void {
     this.#sink.once('finish', sent).cork();
     for (const piece of pieces) this.#sink.write(piece);
     // Uncorks.

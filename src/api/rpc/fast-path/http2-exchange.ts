@@ -4,15 +4,15 @@ import { HeaderBlock } from '../../../lib/http2/header-block.js';
 import { errorCodes } from '../../../lib/http2/protocol.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { type Connection, connectionOf } from '../../auth/connection.js';
-import type { AnswerEnd } from '../call/protocols.js';
-import type { ExchangeListener, LaneExchange } from './exchange.js';
+import type { ResponseEnd } from '../call/protocols.js';
+import type { ExchangeListener, FastPathExchange } from './exchange.js';
 
 /** Encoded response headers, by content type. */
 const heads = new Map<string, HeaderBlock>();
 /** Encoded trailers. Only the success trailers are ever reused. */
 const encodedTrailers = new WeakMap<object, HeaderBlock>();
 
-export class Http2Exchange implements LaneExchange {
+export class Http2Exchange implements FastPathExchange {
   readonly connection: Connection;
   readonly #stream: ServerStream;
   readonly #extraHeaders: Readonly<Record<string, string>>;
@@ -70,7 +70,7 @@ export class Http2Exchange implements LaneExchange {
       this.#stream.write(piece, index < pieces.length - 1 ? undefined : sent);
   }
 
-  end(pieces: readonly Uint8Array[], { bytes, trailers }: AnswerEnd, sent: () => void): void {
+  end(pieces: readonly Uint8Array[], { bytes, trailers }: ResponseEnd, sent: () => void): void {
     for (const piece of pieces) this.#stream.write(piece);
     if (bytes !== undefined) this.#stream.write(bytes);
     this.#stream.end(trailers && blockOf(trailers), sent);
@@ -96,7 +96,7 @@ function headOf(contentType: string, extraHeaders: Readonly<Record<string, strin
   return head;
 }
 
-function blockOf(trailers: NonNullable<AnswerEnd['trailers']>): HeaderBlock {
+function blockOf(trailers: NonNullable<ResponseEnd['trailers']>): HeaderBlock {
   let block = encodedTrailers.get(trailers);
   if (block === undefined) {
     block = new HeaderBlock(trailers);

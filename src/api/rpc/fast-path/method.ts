@@ -12,12 +12,12 @@ import {
 import { envelopeOf } from '../../../base/envelope.js';
 import type { BatchCall } from '../blobs/batch-call.js';
 import type { MessageLimitTable } from '../call/message-limits.js';
-import type { LaneCall } from './call.js';
+import type { FastPathCall } from './call.js';
 import type { RequestMessages } from './request-messages.js';
 import { messageReader } from './request-messages.js';
 
 /** Sends the response except for its last pieces, which it returns. */
-export type Serve = (call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
+export type Serve = (call: FastPathCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
 
 export interface LaneMethod {
   /** `package.Service/Method`. */
@@ -33,22 +33,23 @@ export interface LaneMethod {
   readonly messageLimits?: MessageLimitTable;
 }
 
-export function laneMethod({ parent, name, methodKind }: DescMethod, serve: Serve): LaneMethod {
+export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: Serve): LaneMethod {
   const needsHttp2 = methodKind === 'bidi_streaming';
   return { name: `${parent.typeName}/${name}`, serve, needsHttp2, isUnary: methodKind === 'unary' };
 }
 
 /** A unary method that calls the general handler's implementation directly, without Connect's overhead. */
-export function laneUnary<Input extends DescMessage, Output extends DescMessage>(
+export function unaryMethod<Input extends DescMessage, Output extends DescMessage>(
   method: DescMethodUnary<Input, Output>,
-  answer: (request: MessageShape<Input>, call: BatchCall) => Promise<MessageInitShape<Output>>,
+  implementation: (request: MessageShape<Input>, call: BatchCall) => Promise<MessageInitShape<Output>>,
 ): LaneMethod {
   const { input, output } = method;
   const read = messageReader(input);
-  return laneMethod(method, async (call, messages) => {
-    // Copied, since a decoded message refers to its bytes: it may be kept, or sent to another thread with all of their memory.
+  return fastPathMethod(method, async (call, messages) => {
+    // Copy the bytes: the decoded message refers to them, and may be kept or cloned to another thread with its whole
+    // buffer.
     const request = await messages.only('unary', (bytes, cost) => read(new Uint8Array(bytes), cost));
     messages.release();
-    return [envelopeOf(toBinary(output, create(output, await answer(request, call.batch))))];
+    return [envelopeOf(toBinary(output, create(output, await implementation(request, call.batch))))];
   });
 }

@@ -10,7 +10,7 @@ import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { missingDigests, missingIndexes } from '../blobs/missing-digests.js';
 import type { MessageCost } from '../call/message-limits.js';
-import type { LaneCall } from './call.js';
+import type { FastPathCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { lookupsPerStep } from './field-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -18,7 +18,7 @@ import { messageReader, type RequestMessages } from './request-messages.js';
 type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
 
 /** A parsed request, and the encoder of its response. */
-interface Question {
+interface ParsedRequest {
   readonly digests: DigestList | readonly DigestMessage[];
   /** Count collectable blobs as present. Like `copiesMin`, only FindMissing has this option. */
   readonly asParts: boolean;
@@ -27,9 +27,9 @@ interface Question {
 }
 
 interface Method {
-  readonly encode: Question['encode'];
+  readonly encode: ParsedRequest['encode'];
   /** Decodes a request that `DigestList` cannot parse. */
-  read(bytes: Uint8Array, cost: MessageCost): Omit<Question, 'encode'>;
+  read(bytes: Uint8Array, cost: MessageCost): Omit<ParsedRequest, 'encode'>;
 }
 
 const readNegotiation = messageReader(NegotiateBlobsRequestSchema);
@@ -45,45 +45,49 @@ const finding: Method = {
     toBinary(FindMissingResponseSchema, create(FindMissingResponseSchema, { missing, keptUntilMs })),
 };
 
-export async function laneNegotiate(
+export async function serveNegotiate(
   deps: Deps,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   for (;;) {
-    const question = await messages.next((bytes, cost) => readQuestion(deps, negotiation, bytes, cost));
-    if (question === undefined) return [];
-    await call.send([await answerTo(deps, question, call.signal)]);
+    const request = await messages.next((bytes, cost) => parseRequest(deps, negotiation, bytes, cost));
+    if (request === undefined) return [];
+    await call.send([await responseTo(deps, request, call.signal)]);
     messages.release();
     call.throwIfAborted();
   }
 }
 
-export async function laneFindMissing(
+export async function serveFindMissing(
   deps: Deps,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
-  const question = await messages.only('unary', (bytes, cost) => readQuestion(deps, finding, bytes, cost));
+  const request = await messages.only('unary', (bytes, cost) => parseRequest(deps, finding, bytes, cost));
   try {
-    return [await answerTo(deps, question, call.signal)];
+    return [await responseTo(deps, request, call.signal)];
   } finally {
     messages.release();
   }
 }
 
-async function readQuestion(
+async function parseRequest(
   { lookups }: Deps,
   { encode, read }: Method,
   bytes: Uint8Array,
   cost: MessageCost,
-): Promise<Question> {
+): Promise<ParsedRequest> {
   const digests = await DigestList.parseInSteps(bytes, () => lookups.take(lookupsPerStep));
   if (digests === undefined) return { encode, ...read(bytes, cost) };
   return { digests, asParts: digests.hasFlag && encode === finding.encode, encode };
 }
 
-async function answerTo(deps: Deps, { digests, encode, ...how }: Question, signal: AbortSignal): Promise<Uint8Array> {
+async function responseTo(
+  deps: Deps,
+  { digests, encode, ...how }: ParsedRequest,
+  signal: AbortSignal,
+): Promise<Uint8Array> {
   const keptUntil = BigInt(deps.keptUntil?.() ?? 0);
   if (digests instanceof DigestList) {
     const missing = await missingIndexes(deps, digests, signal, how);

@@ -7,35 +7,35 @@ import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { metaCalls } from '../services/meta-service.js';
-import { laneBatchRead } from './batch-read.js';
-import { laneBatchWrite } from './batch-write.js';
-import { laneDownload, laneReadSlice } from './download.js';
+import { serveBatchRead } from './batch-read.js';
+import { serveBatchWrite } from './batch-write.js';
+import { serveDownload, serveReadSlice } from './download.js';
 import type { LaneMethod } from './method.js';
-import { laneMethod, laneUnary } from './method.js';
-import { laneFindMissing, laneNegotiate } from './negotiate.js';
-import { laneUpload } from './upload.js';
+import { fastPathMethod, unaryMethod } from './method.js';
+import { serveFindMissing, serveNegotiate } from './negotiate.js';
+import { serveUpload } from './upload.js';
 
 /** Only the main thread passes `kv`. */
 export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined }): LaneMethod[] {
   const { getKey, rangeKeys, commitTxn } = MetaService.method;
   const { findMissing, batchRead, batchWrite, readSlice } = BlobService.method;
   const blobMethods = [
-    laneMethod(Transport.method.download, (call, messages) => laneDownload(deps, call, messages)),
-    laneMethod(Transport.method.upload, (call, messages) => laneUpload(deps, call, messages)),
-    laneMethod(ContentAddressableStorage.method.negotiateBlobs, (call, messages) =>
-      laneNegotiate(deps, call, messages),
+    fastPathMethod(Transport.method.download, (call, messages) => serveDownload(deps, call, messages)),
+    fastPathMethod(Transport.method.upload, (call, messages) => serveUpload(deps, call, messages)),
+    fastPathMethod(ContentAddressableStorage.method.negotiateBlobs, (call, messages) =>
+      serveNegotiate(deps, call, messages),
     ),
-    laneMethod(findMissing, (call, messages) => laneFindMissing(deps, call, messages)),
-    laneMethod(batchRead, (call, messages) => laneBatchRead(deps, call, messages)),
-    laneMethod(batchWrite, (call, messages) => laneBatchWrite(deps, call, messages)),
-    laneMethod(readSlice, (call, messages) => laneReadSlice(deps, call, messages)),
+    fastPathMethod(findMissing, (call, messages) => serveFindMissing(deps, call, messages)),
+    fastPathMethod(batchRead, (call, messages) => serveBatchRead(deps, call, messages)),
+    fastPathMethod(batchWrite, (call, messages) => serveBatchWrite(deps, call, messages)),
+    fastPathMethod(readSlice, (call, messages) => serveReadSlice(deps, call, messages)),
   ];
   if (deps.kv === undefined) return blobMethods;
   const calls = metaCalls(deps.kv);
   const metaMethods = [
-    laneUnary(getKey, calls.getKey),
-    laneUnary(rangeKeys, (request) => calls.rangeKeys(request, false)),
-    laneUnary(commitTxn, (request) => calls.commitTxn(request, false)),
+    unaryMethod(getKey, calls.getKey),
+    unaryMethod(rangeKeys, (request) => calls.rangeKeys(request, false)),
+    unaryMethod(commitTxn, (request) => calls.commitTxn(request, false)),
   ];
   return [...blobMethods, ...metaMethods.map((method) => ({ ...method, isText: true }))];
 }

@@ -4,10 +4,10 @@
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import { linger } from '../../common/linger.js';
-import { cutOff } from '../../flow/cut-off.js';
+import { requestInterrupted } from '../../flow/cut-off.js';
 import { EnvelopeReader, incompleteEnvelope } from '../call/envelope-reader.js';
 import type { MessageLimits } from '../call/message-limits.js';
-import type { LaneExchange } from './exchange.js';
+import type { FastPathExchange } from './exchange.js';
 
 export class RequestEnvelopes {
   receivedBytes = 0;
@@ -16,13 +16,13 @@ export class RequestEnvelopes {
   /** Called when bytes arrive, or the request ends or fails. Must not throw. */
   onChange: () => void = () => {};
   readonly reader: EnvelopeReader;
-  readonly #exchange: LaneExchange;
+  readonly #exchange: FastPathExchange;
   #failure: { readonly reason: unknown } | undefined;
   #discarding = false;
   #isPaused = false;
   #cancelLinger = () => {};
 
-  constructor(exchange: LaneExchange, ofMethod: MessageLimits) {
+  constructor(exchange: FastPathExchange, ofMethod: MessageLimits) {
     this.#exchange = exchange;
     this.reader = new EnvelopeReader(ofMethod);
   }
@@ -51,7 +51,7 @@ export class RequestEnvelopes {
   /** Called when the exchange closes. Fails an incomplete request. */
   close(): void {
     this.#cancelLinger();
-    if (!this.hasEnded) this.fail(cutOff());
+    if (!this.hasEnded) this.fail(requestInterrupted());
   }
 
   /** Makes every later read fail. The first reason wins. */

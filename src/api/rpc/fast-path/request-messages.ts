@@ -6,7 +6,7 @@ import { compressedFlag } from '@connectrpc/connect/protocol';
 import { limits } from '../../../base/limits.js';
 import { RunList } from '../../flow/run-list.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
-import type { LaneProtocol } from '../call/protocols.js';
+import type { StreamingProtocol } from '../call/protocols.js';
 import type { MessageMemory } from './message-memory.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 
@@ -21,7 +21,7 @@ type Step<T> = T | undefined | typeof waits | typeof nothing;
 
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
-  readonly #protocol: LaneProtocol;
+  readonly #protocol: StreamingProtocol;
   readonly #isGzip: boolean;
   readonly #memory: MessageMemory;
   /** Charged with each message until the next one begins, or until `release`. */
@@ -35,7 +35,7 @@ export class RequestMessages {
 
   constructor(
     envelopes: RequestEnvelopes,
-    protocol: LaneProtocol,
+    protocol: StreamingProtocol,
     isGzip: boolean,
     { memory, cost }: { readonly memory: MessageMemory; readonly cost: MessageCost },
   ) {
@@ -52,8 +52,8 @@ export class RequestMessages {
    */
   next<T>(read: Read<T>): Promise<T | undefined> | T | undefined {
     const step = this.#step(read);
-    const isAnswer = step !== waits && step !== nothing && !(step instanceof Promise);
-    return isAnswer ? step : this.#later(step, read);
+    const isReady = step !== waits && step !== nothing && !(step instanceof Promise);
+    return isReady ? step : this.#later(step, read);
   }
 
   async #later<T>(first: Step<T> | Promise<Step<T>>, read: Read<T>): Promise<T | undefined> {
@@ -73,7 +73,7 @@ export class RequestMessages {
       this.#cost.release();
       this.#isInside = true;
     }
-    if (!this.gather()) return waits;
+    if (!this.collect()) return waits;
     this.#isInside = false;
     const decoded = this.decode(read);
     return decoded instanceof Promise ? decoded.then((message) => message ?? nothing) : (decoded ?? nothing);
@@ -123,7 +123,7 @@ export class RequestMessages {
   }
 
   /** Collects the available bytes of the current message. Returns whether it is complete. */
-  gather(): boolean {
+  collect(): boolean {
     const { envelopes } = this;
     while (envelopes.reader.remaining > 0) {
       const run = envelopes.nextRun(envelopes.reader.remaining);

@@ -7,9 +7,16 @@ import { envelopeOf } from '../../../base/envelope.js';
 import { UploadRequestSchema, UploadResponseSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../../flow/batched-source.js';
-import { chunkOf, declaredDigest, refuseExcess, type UploadDeps, wishesOf, writeUpload } from '../blobs/upload.js';
+import {
+  chunkOf,
+  declaredDigest,
+  refuseExcess,
+  type UploadDeps,
+  writeOptionsOf,
+  writeUpload,
+} from '../blobs/upload.js';
 import type { MessageCost } from '../call/message-limits.js';
-import type { LaneCall } from './call.js';
+import type { FastPathCall } from './call.js';
 import { ChunkPrefix, type MessagePrefix } from './chunk-prefix.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
@@ -19,9 +26,9 @@ const readMessage = messageReader(UploadRequestSchema);
  */
 const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(message.slice(), cost);
 
-export async function laneUpload(
+export async function serveUpload(
   deps: UploadDeps,
-  call: LaneCall,
+  call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const first = await messages.next(readRequest);
@@ -29,22 +36,22 @@ export async function laneUpload(
   const batches = new BatchBuffers(digest.size, call.memory);
   try {
     const chunks = new UploadChunks(messages, digest, batches);
-    const answer = await writeUpload(deps, digest, chunks.source, {
+    const response = await writeUpload(deps, digest, chunks.source, {
       signal: call.signal,
-      ...wishesOf(first),
+      ...writeOptionsOf(first),
     });
-    return [envelopeOf(toBinary(UploadResponseSchema, create(UploadResponseSchema, answer)))];
+    return [envelopeOf(toBinary(UploadResponseSchema, create(UploadResponseSchema, response)))];
   } finally {
     batches.close();
   }
 }
 
-/** How the messages of an upload hold its chunks. */
+/** How the messages of an upload method encode their chunks. */
 export interface ChunkMessageForm {
   newPrefix(): MessagePrefix;
-  /** The chunk in a message that has to be decoded as a whole. */
+  /** Extracts the chunk from a message that must be decoded whole. */
   readChunk(message: Uint8Array, cost: MessageCost): Uint8Array;
-  /** Bytes that came before the first of these messages. */
+  /** Data from the first message, which the caller has already decoded. */
   readonly first?: Uint8Array | undefined;
 }
 
@@ -53,11 +60,15 @@ const uploadRequests: ChunkMessageForm = {
   readChunk: (message, cost) => chunkOf(readMessage(message, cost)),
 };
 
-/** What the next byte belongs to. */
-type Place = 'head' | 'prefix' | 'chunk' | 'message' | 'decompressing';
+/** The parser's state: what the next byte belongs to. */
+type ParserState = 'head' | 'prefix' | 'chunk' | 'message' | 'decompressing';
 
+/**
+ * Copies the chunks of an upload into batches for the store as they arrive. A plain chunk message is never reassembled: its
+ * bytes are copied directly from the received runs. Any other message is decoded whole. Only decompression is asynchronous.
+ */
 export class UploadChunks implements BatchFeed {
-  /** What the store reads. */
+  /** The source that the store reads. */
   readonly source: BatchedSource;
   hasEnded = false;
   readonly #messages: RequestMessages;
@@ -65,12 +76,12 @@ export class UploadChunks implements BatchFeed {
   readonly #batches: BatchBuffers;
   readonly #form: ChunkMessageForm;
   readonly #prefix: MessagePrefix;
-  #place: Place = 'head';
+  #state: ParserState = 'head';
   /** Bytes of all chunks whose messages have begun. */
   #announcedBytes = 0;
-  /** The part of a decoded message's chunk that is not in a batch yet. */
+  /** The remainder of a decoded chunk that is not in a batch yet. */
   #decoded: Uint8Array | undefined;
-  /** What was wrong with a decompressed message. */
+  /** The error from a compressed message, if any. */
   #refusal: { readonly reason: unknown } | undefined;
 
   constructor(messages: RequestMessages, digest: Digest, batches: BatchBuffers, form = uploadRequests) {
@@ -84,8 +95,8 @@ export class UploadChunks implements BatchFeed {
     messages.envelopes.onChange = () => this.source.advance();
   }
 
-  /** The bytes come by themselves. */
-  asked(): void {}
+  /** The request is already flowing. */
+  onRead(): void {}
 
   resume(): void {
     this.#messages.envelopes.resume();
@@ -102,7 +113,7 @@ export class UploadChunks implements BatchFeed {
     while (!this.hasEnded && !this.#batches.isFull && this.#step());
   }
 
-  /** One step through the messages; false when it needs more bytes. */
+  /** Advances the parser. Returns false if it needs more bytes. */
   #step(): boolean {
     const { envelopes } = this.#messages;
     const { reader } = envelopes;
@@ -110,48 +121,48 @@ export class UploadChunks implements BatchFeed {
       this.#decoded = this.#batches.add(this.#decoded);
       return true;
     }
-    switch (this.#place) {
+    switch (this.#state) {
       case 'head': {
         const head = envelopes.nextHead();
         if (head === undefined) return false;
         this.hasEnded = !head;
         this.#prefix.reset();
-        this.#place = reader.flags === 0 && reader.remaining > 0 ? 'prefix' : this.#beginMessage();
+        this.#state = reader.flags === 0 && reader.remaining > 0 ? 'prefix' : this.#beginMessage();
         return true;
       }
       case 'prefix': {
         const run = envelopes.nextRun(1);
         if (run === undefined) return false;
         const isChunk = this.#prefix.take(run[0]!, reader.remaining);
-        if (isChunk === true) this.#place = this.#beginChunk(reader.remaining);
-        else if (isChunk === false) this.#place = this.#beginMessage();
+        if (isChunk === true) this.#state = this.#beginChunk(reader.remaining);
+        else if (isChunk === false) this.#state = this.#beginMessage();
         return true;
       }
       case 'chunk': {
         if (reader.remaining === 0) {
-          this.#place = 'head';
+          this.#state = 'head';
           return true;
         }
-        const run = envelopes.nextRun(this.#batches.room);
+        const run = envelopes.nextRun(this.#batches.freeBytes);
         if (run === undefined) return false;
         this.#batches.add(run);
         return true;
       }
       case 'message': {
-        if (!this.#messages.gather()) return false;
+        if (!this.#messages.collect()) return false;
         const decoded = this.#messages.decode(this.#form.readChunk);
         if (decoded instanceof Promise) {
-          this.#place = 'decompressing';
+          this.#state = 'decompressing';
           decoded.then(
-            (chunk) => this.#goOn(() => chunk && this.#takeDecoded(chunk)),
+            (chunk) => this.#resumeAfter(() => chunk && this.#takeDecoded(chunk)),
             (error: unknown) =>
-              this.#goOn(() => {
+              this.#resumeAfter(() => {
                 throw error;
               }),
           );
           return false;
         }
-        this.#place = 'head';
+        this.#state = 'head';
         if (decoded !== undefined) this.#takeDecoded(decoded);
         return true;
       }
@@ -160,8 +171,8 @@ export class UploadChunks implements BatchFeed {
     }
   }
 
-  #goOn(take: () => void): void {
-    this.#place = 'head';
+  #resumeAfter(take: () => void): void {
+    this.#state = 'head';
     try {
       take();
     } catch (reason) {
@@ -170,12 +181,12 @@ export class UploadChunks implements BatchFeed {
     this.source.advance();
   }
 
-  #beginMessage(): Place {
+  #beginMessage(): ParserState {
     this.#messages.begin(this.#prefix.bytes);
     return 'message';
   }
 
-  #beginChunk(bytes: number): Place {
+  #beginChunk(bytes: number): ParserState {
     this.#count(bytes);
     return 'chunk';
   }

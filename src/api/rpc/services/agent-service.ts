@@ -15,7 +15,7 @@ import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { concurrently } from '../call/concurrently.js';
 import { untilDone } from '../call/until-done.js';
-import { type HoldPartsDeps, holdParts } from './hold-blobs.js';
+import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
 
 export interface FillProgress {
   /** Blobs examined. */
@@ -45,16 +45,16 @@ export interface AgentDeps {
     options: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
   ): Promise<WriteResult>;
   /** Begins a hold on behalf of the calling node. */
-  readonly beginHold: HoldPartsDeps['beginHold'];
+  readonly beginHold: HoldBlobsDeps['beginHold'];
   /** This node's side of two-phase delete. Throws `failed_precondition` without replication. */
   swept(): DeleteParticipant;
   /** Throws `failed_precondition` without replication. */
   keyRecords(): NodeKeyRecords;
 }
 
-const noNote = new Uint8Array(0);
+const noRecord = new Uint8Array(0);
 
-export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeof AgentService> {
+export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeof AgentService> {
   const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, keyRecords } = deps;
   return {
     async describe() {
@@ -78,9 +78,9 @@ export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeo
     },
     async verify(request, { signal }) {
       const hashes = checkedHashes(request.hashes);
-      const goOn = () => refuseWhenCanceled(signal);
+      const throwIfAborted = () => refuseWhenCanceled(signal);
       const conditions = await concurrently(hashes, limits.verifyConcurrencyMax, signal, (hash) =>
-        store.verify(hash, goOn),
+        store.verify(hash, throwIfAborted),
       );
       return {
         damaged: hashes.filter((_, index) => conditions[index] === 'damaged'),
@@ -112,7 +112,7 @@ export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeo
       const { digest, existed } = await taking;
       yield { digest: toDigestMessage(digest), existed };
     },
-    shareHold: (_request, { signal }) => holdParts(deps, signal),
+    shareHold: (_request, { signal }) => holdBlobs(deps, signal),
     async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {
       const cause = unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds };
       return { staying: await swept().condemn(sweep, checkedHashes(hashes), cause) };
@@ -124,7 +124,7 @@ export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeo
     },
     async readNotes({ keys }) {
       const found = await keyRecords().readNotes(checkedHashes(keys));
-      return { contents: found.map((note) => note ?? noNote) };
+      return { contents: found.map((record) => record ?? noRecord) };
     },
     async mergeNotes(request) {
       const keys = checkedHashes(request.notes.map(({ key }) => key));

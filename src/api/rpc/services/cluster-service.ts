@@ -72,7 +72,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
     getNode: async ({ nodeId }) => ({ node: toNodeMessage(await knownNode(deps, nodeId)) }),
     listNodes: (request) => listNodes(deps, request),
     async updateNodeStatus({ nodeId, status }) {
-      await order(nodes, nodeId, fromStatusMessage(status));
+      await setNodeState(nodes, nodeId, fromStatusMessage(status));
       return { node: toNodeMessage(await knownNode(deps, nodeId)) };
     },
     heartbeat: (request) => heartbeat(deps, request),
@@ -164,7 +164,7 @@ async function listNodes({ member }: ClusterDeps, request: ListNodesRequest) {
   };
 }
 
-async function order(nodes: Nodes, nodeId: string, state: NodeState | undefined): Promise<void> {
+async function setNodeState(nodes: Nodes, nodeId: string, state: NodeState | undefined): Promise<void> {
   if (state !== 'online' && state !== 'maintenance' && state !== 'draining') {
     throw new CairnError('invalid_argument', 'status must be MAINTENANCE, DRAINING or ONLINE');
   }
@@ -193,7 +193,7 @@ async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServic
 /** Ends when the server drains, so that it does not delay the shutdown. */
 async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps, signal: AbortSignal) {
   /** The last state sent for each node, by id. */
-  let told: ReadonlyMap<string, string> | undefined;
+  let reported: ReadonlyMap<string, string> | undefined;
   while (serving.status !== 'draining') {
     // Subscribe before reading the nodes, so that no change is missed.
     const change = new AbortController();
@@ -201,12 +201,12 @@ async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps
     try {
       const known = await member.known();
       const now = new Map(known.map(({ heartbeat: _, ...node }) => [node.nodeId, JSON.stringify(node)]));
-      const changed = known.filter(({ nodeId }) => told?.get(nodeId) !== now.get(nodeId));
-      const removedNodeIds = [...(told?.keys() ?? [])].filter((nodeId) => !now.has(nodeId));
-      if (told === undefined || changed.length > 0 || removedNodeIds.length > 0) {
+      const changed = known.filter(({ nodeId }) => reported?.get(nodeId) !== now.get(nodeId));
+      const removedNodeIds = [...(reported?.keys() ?? [])].filter((nodeId) => !now.has(nodeId));
+      if (reported === undefined || changed.length > 0 || removedNodeIds.length > 0) {
         yield { nodes: changed.map(toNodeMessage), removedNodeIds };
       }
-      told = now;
+      reported = now;
       // Suspicion is not stored in the metadata, so it must be polled.
       const cancel = clock.after(limits.heartbeatMilliseconds, () => change.abort());
       await firstAborted([signal, serving.changed, change.signal]);

@@ -27,14 +27,14 @@ export function healthService({ serving, serviceNames }: HealthDeps): ServiceImp
     },
 
     async *watch({ service }, { signal }) {
-      const answer = () => (names.has(service) ? current() : { status: Status.SERVICE_UNKNOWN });
-      let told: Status | undefined;
+      const currentStatus = () => (names.has(service) ? current() : { status: Status.SERVICE_UNKNOWN });
+      let reported: Status | undefined;
       for (;;) {
         // Take `changed` before reading the status, so that no change is missed.
         const { changed, status } = serving;
-        const now = answer();
-        if (now.status !== told) yield now;
-        told = now.status;
+        const now = currentStatus();
+        if (now.status !== reported) yield now;
+        reported = now.status;
         if (status === 'draining') return;
         await firstAborted([signal, changed]);
         if (signal.aborted) throw new CairnError('canceled', 'the call was canceled', { cause: signal.reason });

@@ -6,7 +6,7 @@ import type { ServingState } from '../../common/serving-state.js';
 import { firstAborted } from '../call/until-aborted.js';
 import { untilDone } from '../call/until-done.js';
 
-export interface HoldPartsDeps {
+export interface HoldBlobsDeps {
   /**
    * Holds the collectable blobs that are found or stored from now on, or all of them, until the returned function is
    * called.
@@ -17,8 +17,8 @@ export interface HoldPartsDeps {
 }
 
 /** Yields when the hold has begun, and then once a second as a keep-alive. */
-export async function* holdParts(
-  { beginHold, serving, clock }: HoldPartsDeps,
+export async function* holdBlobs(
+  { beginHold, serving, clock }: HoldBlobsDeps,
   signal: AbortSignal,
   ofAll = false,
 ): AsyncGenerator<Record<string, never>> {

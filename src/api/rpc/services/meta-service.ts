@@ -11,7 +11,7 @@ import type {
 } from '../../../gen/cairn/v1/meta_service_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { ServingState } from '../../common/serving-state.js';
-import { answersInJson } from '../blobs/batch-call.js';
+import { respondsInJson } from '../blobs/batch-call.js';
 import { untilDraining } from '../call/until-draining.js';
 import {
   fromMetaCompare,
@@ -64,13 +64,13 @@ export function metaService(deps: MetaServiceDeps): ServiceImpl<typeof MetaServi
   const calls = metaCalls(kv);
   return {
     getKey: calls.getKey,
-    rangeKeys: (request, context) => calls.rangeKeys(request, answersInJson(context)),
-    commitTxn: (request, context) => calls.commitTxn(request, answersInJson(context)),
+    rangeKeys: (request, context) => calls.rangeKeys(request, respondsInJson(context)),
+    commitTxn: (request, context) => calls.commitTxn(request, respondsInJson(context)),
     async countKeys(request) {
       return { count: BigInt(await kv.count(fromMetaRange(request.range), readOptions(request))) };
     },
     watchKeys: (request, context) =>
-      untilDraining(serving, context.signal, (ends) => watchKeys(deps, request, answersInJson(context), ends)),
+      untilDraining(serving, context.signal, (ends) => watchKeys(deps, request, respondsInJson(context), ends)),
     async compactHistory({ revision }) {
       await kv.compact(Number(revision));
       return {};

@@ -40,7 +40,7 @@ export function pinCalls(deps: Deps): Pick<ServiceImpl<typeof RetentionService>,
 
 async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: HandlerContext): Promise<Pin> {
   const blob = toHash(hash);
-  const look = async () => {
+  const verify = async () => {
     // This also checks that the blob still exists.
     const kind = await pinnedKind(deps.store, blob);
     const [found] = await deps.store.stat([blob], { intent: 'hold' });
@@ -48,7 +48,7 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: Han
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
     if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);
   };
-  return deps.pins.add({ name, blob, kind: await pinnedKind(deps.store, blob) }, look);
+  return deps.pins.add({ name, blob, kind: await pinnedKind(deps.store, blob) }, verify);
 }
 
 async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsRequest) {
@@ -56,7 +56,7 @@ async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsR
   const name = of === '' ? undefined : of;
   const limit = shortPageCount(pageSize);
   // Fetch one extra entry to detect whether another page follows.
-  const after = pageToken === '' ? undefined : placeOf(decodePageToken(list, pageToken));
+  const after = pageToken === '' ? undefined : positionOf(decodePageToken(list, pageToken));
   const [found, total] = await Promise.all([pins.list({ name, after, limit: limit + 1 }), pins.count(name)]);
   if (name !== undefined && total === 0) throw noPin(name);
   const page = found.slice(0, limit);
@@ -72,7 +72,7 @@ function tokenOf({ name, blob }: Pin): Uint8Array {
   return Buffer.concat([blob, Buffer.from(name)]);
 }
 
-function placeOf(token: Uint8Array): Pick<Pin, 'name' | 'blob'> {
+function positionOf(token: Uint8Array): Pick<Pin, 'name' | 'blob'> {
   return { blob: toHash(token.slice(0, hashLength)), name: Buffer.from(token.slice(hashLength)).toString() };
 }
 

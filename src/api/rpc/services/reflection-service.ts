@@ -15,7 +15,7 @@ export function reflectionService(catalog: DescriptorCatalog): ServiceImpl<typeo
   return {
     async *serverReflectionInfo(requests, { signal }) {
       for await (const request of untilAborted(requests, signal)) {
-        yield { validHost: request.host, originalRequest: request, messageResponse: answer(catalog, request) };
+        yield { validHost: request.host, originalRequest: request, messageResponse: respond(catalog, request) };
       }
     },
   };
@@ -25,39 +25,42 @@ export function reflectionServiceAlpha(catalog: DescriptorCatalog): ServiceImpl<
   return {
     async *serverReflectionInfo(requests, { signal }) {
       for await (const request of untilAborted(requests, signal)) {
-        yield { validHost: request.host, originalRequest: request, messageResponse: answer(catalog, request) };
+        yield { validHost: request.host, originalRequest: request, messageResponse: respond(catalog, request) };
       }
     },
   };
 }
 
-type Question = (ServerReflectionRequest | ServerReflectionRequestAlpha)['messageRequest'];
+type ReflectionRequest = (ServerReflectionRequest | ServerReflectionRequestAlpha)['messageRequest'];
 
-function answer(catalog: DescriptorCatalog, { messageRequest: question }: { readonly messageRequest: Question }) {
-  switch (question.case) {
+function respond(
+  catalog: DescriptorCatalog,
+  { messageRequest: request }: { readonly messageRequest: ReflectionRequest },
+) {
+  switch (request.case) {
     case 'listServices':
       return {
         case: 'listServicesResponse' as const,
         value: { service: catalog.serviceNames.map((name) => ({ name })) },
       };
     case 'fileByFilename':
-      return fileAnswer(catalog.fileNamed(question.value), `file ${question.value}`);
+      return fileResponse(catalog.fileNamed(request.value), `file ${request.value}`);
     case 'fileContainingSymbol':
-      return fileAnswer(catalog.fileContaining(question.value), `symbol ${question.value}`);
+      return fileResponse(catalog.fileContaining(request.value), `symbol ${request.value}`);
     case 'fileContainingExtension':
-      return refusal(Code.NotFound, `no extension of ${question.value.containingType} is known`);
+      return refusal(Code.NotFound, `no extension of ${request.value.containingType} is known`);
     case 'allExtensionNumbersOfType':
-      if (!catalog.hasMessage(question.value)) return refusal(Code.NotFound, `type ${question.value} is not known`);
+      if (!catalog.hasMessage(request.value)) return refusal(Code.NotFound, `type ${request.value} is not known`);
       return {
         case: 'allExtensionNumbersResponse' as const,
-        value: { baseTypeName: question.value, extensionNumber: [] },
+        value: { baseTypeName: request.value, extensionNumber: [] },
       };
     case undefined:
       return refusal(Code.InvalidArgument, 'the request is empty');
   }
 }
 
-function fileAnswer(file: DescFile | undefined, what: string) {
+function fileResponse(file: DescFile | undefined, what: string) {
   if (file === undefined) return refusal(Code.NotFound, `${what} is not known`);
   return { case: 'fileDescriptorResponse' as const, value: { fileDescriptorProto: fileWithImports(file) } };
 }

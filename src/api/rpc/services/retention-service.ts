@@ -18,10 +18,10 @@ import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { findMissing, type MissingDigestsDeps } from '../blobs/missing-digests.js';
 import { principalKey } from '../call/call-state.js';
 import { untilDone } from '../call/until-done.js';
-import { type HoldPartsDeps, holdParts } from './hold-blobs.js';
+import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
 import { pinCalls } from './pin-calls.js';
 
-export interface RetentionDeps extends Pick<HoldPartsDeps, 'beginHold'> {
+export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'> {
   readonly pins: Pins;
   /** Lists key records in key order, starting after `after`. An empty result marks the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
@@ -35,7 +35,7 @@ export interface RetentionDeps extends Pick<HoldPartsDeps, 'beginHold'> {
   referrersOf(blob: BlobHash): Promise<string | undefined>;
 }
 
-export interface RetentionServiceDeps extends RetentionDeps, HoldPartsDeps, TreeCheckDeps, MissingDigestsDeps {
+export interface RetentionServiceDeps extends RetentionDeps, HoldBlobsDeps, TreeCheckDeps, MissingDigestsDeps {
   /** See `BlobDeps`. */
   readonly keptUntil?: (() => number) | undefined;
 }
@@ -46,7 +46,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     async *holdParts({ all }, { signal, values }) {
       // A hold on all blobs blocks garbage collection entirely.
       if (all) authorize(values.get(principalKey), 'admin');
-      yield* holdParts(deps, signal, all);
+      yield* holdBlobs(deps, signal, all);
     },
     extendLease: (request, { signal }) => findMissing(deps, request, signal),
     async *collectParts({ trustMetadata, evictUnclassified }, { signal }) {
@@ -93,8 +93,8 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       return {};
     },
     async listNotes({ after }) {
-      const behind = after.length === 0 ? undefined : toHash(after);
-      const found = await deps.listNotes(behind, limits.keyRecordsInResponseCountMax);
+      const start = after.length === 0 ? undefined : toHash(after);
+      const found = await deps.listNotes(start, limits.keyRecordsInResponseCountMax);
       // A damaged record is sent with an empty value, which the client skips.
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },

@@ -63,15 +63,15 @@ async function* publish(deps: StreamServiceDeps, requests: AsyncIterable<Publish
   const { streamKey, publisherId } = first.value;
   const publisher = publisherId === '' ? undefined : publisherId;
   const writer = await deps.streams.publish(streamKey, { ...openOptions(first.value), publisher });
-  const answer = (end: number) => ({ streamId: writer.id, endOffset: BigInt(end) });
+  const response = (end: number) => ({ streamId: writer.id, endOffset: BigInt(end) });
   async function* records() {
     yield fromMessages(deps, first.value!.records);
     for await (const request of incoming) yield fromMessages(deps, request.records);
   }
   const taking = writer.takeAll(records());
   try {
-    yield answer(writer.end);
-    for await (const end of writer.ends()) yield answer(end);
+    yield response(writer.end);
+    for await (const end of writer.ends()) yield response(end);
   } finally {
     writer.close();
     await incoming.return?.();
@@ -88,13 +88,13 @@ async function* subscribe(
   if (streamId !== '' && streamId !== stream.id) {
     throw new CairnError('not_found', `key ${JSON.stringify(streamKey)} now belongs to another stream`);
   }
-  const parts = fromOffset === undefined ? await streams.partsFromNow(stream) : [{ start: Number(fromOffset) }];
-  const { start } = parts.at(-1)!;
+  const ranges = fromOffset === undefined ? await streams.partsFromNow(stream) : [{ start: Number(fromOffset) }];
+  const { start } = ranges.at(-1)!;
   // Send the metadata records and the resume offset in one message, so that a disconnected client never has only the
   // offset.
   const latest: PlacedRecord[] = [];
-  for (const part of parts.slice(0, -1)) {
-    for await (const records of streams.records(stream, part, signal)) latest.push(...records);
+  for (const range of ranges.slice(0, -1)) {
+    for await (const records of streams.records(stream, range, signal)) latest.push(...records);
   }
   yield { streamId: stream.id, nextOffset: BigInt(start), records: latest.map(toMessage) };
   for await (const records of streams.records(stream, { start }, signal)) {

@@ -18,7 +18,7 @@ import {
 import type { VirtualFsItemSchema } from '../../../gen/zako/v1/fs/fs_pb.js';
 import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
-import { answersInJson } from '../blobs/batch-call.js';
+import { respondsInJson } from '../blobs/batch-call.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
@@ -47,7 +47,7 @@ async function listTree({ store }: TreeServiceDeps, request: ListTreeRequest, co
   const count = pageCount(request.pageSize);
   const after = positionOf(list, request.pageToken);
   const reader = await TreeReader.open(callNodes(store, context.signal), root);
-  const json = answersInJson(context);
+  const json = respondsInJson(context);
   const page = await takePage(reader.items({ path, after }), count, (item) => itemMessageBytes(item, json));
   return {
     items: page.entries.map(toItemMessage),
@@ -61,7 +61,7 @@ async function listChanges({ store }: TreeServiceDeps, request: DiffTreesRequest
   const list = listName('DiffTrees', hashHex(before), hashHex(after));
   const count = pageCount(request.pageSize);
   const from = positionOf(list, request.pageToken);
-  const json = answersInJson(context);
+  const json = respondsInJson(context);
   const bytesOf = (item: TreeItem | undefined) => (item === undefined ? 0 : itemMessageBytes(item, json));
   const nodes = callNodes(store, context.signal);
   // The diff of a tree with itself is empty, but the tree must exist.
@@ -85,35 +85,35 @@ async function checkTree(
   const root = toHash(tree);
   const intent = asParts ? undefined : 'keep';
   const missing = new Map<string, Digest>();
-  const look = async () => {
+  const verify = async () => {
     for await (const digest of missingTreeBlobs(store, root, { signal, intent })) {
       missing.set(digestKey(digest), digest);
       if (missing.size === limits.treeMissingCountMax) break;
     }
     return missing.size === 0;
   };
-  const complete = await (completeTrees === undefined ? look() : completeTrees.isComplete(root, look, { intent }));
+  const complete = await (completeTrees === undefined ? verify() : completeTrees.isComplete(root, verify, { intent }));
   return { complete, missing: [...missing.values()].map(toDigestMessage) };
 }
 
 interface Page<T> {
   readonly entries: readonly T[];
-  readonly goesOn: boolean;
+  readonly hasMore: boolean;
 }
 
 /** Reserved for the rest of a response: counts, and a page token with the longest path. */
-const answerRestBytes = 8 * 1024;
+const responseOverheadBytes = 8 * 1024;
 
 /** Takes up to `count` entries that fit one response, but at least one if there is any. */
 async function takePage<T>(entries: AsyncIterable<T>, count: number, bytesOf: (entry: T) => number): Promise<Page<T>> {
   const taken: T[] = [];
-  let freeBytes = limits.responseBytesMax - answerRestBytes;
+  let freeBytes = limits.responseBytesMax - responseOverheadBytes;
   for await (const entry of entries) {
     freeBytes -= bytesOf(entry);
-    if (taken.length === count || (freeBytes < 0 && taken.length > 0)) return { entries: taken, goesOn: true };
+    if (taken.length === count || (freeBytes < 0 && taken.length > 0)) return { entries: taken, hasMore: true };
     taken.push(entry);
   }
-  return { entries: taken, goesOn: false };
+  return { entries: taken, hasMore: false };
 }
 
 /** A name unique to one listing, so that page tokens of other listings are refused. */
@@ -126,9 +126,9 @@ function positionOf(list: string, pageToken: string): string | undefined {
   return pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
 }
 
-function nextToken<T>(list: string, { entries, goesOn }: Page<T>, pathOf: (last: T) => string): string {
+function nextToken<T>(list: string, { entries, hasMore }: Page<T>, pathOf: (last: T) => string): string {
   const last = entries.at(-1);
-  return goesOn && last !== undefined ? encodePageToken(list, Buffer.from(pathOf(last))) : '';
+  return hasMore && last !== undefined ? encodePageToken(list, Buffer.from(pathOf(last))) : '';
 }
 
 function toItemMessage(item: TreeItem): MessageInitShape<typeof VirtualFsItemSchema> {
@@ -149,11 +149,11 @@ function toItemMessage(item: TreeItem): MessageInitShape<typeof VirtualFsItemSch
   }
 }
 
-/** Most bytes of an entry in a list besides its texts: tags, lengths, names of fields, digest, flags, time. */
+/** The maximum overhead of an item besides its strings: tags, lengths, field names, digest, flags, time. */
 const binaryItemBytes = 72;
 const jsonItemBytes = 256;
 
-/** Most bytes that the entry takes in an answer. */
+/** An upper bound on the encoded size of an item. */
 function itemMessageBytes(item: TreeItem, json: boolean): number {
   const texts = item.kind === 'symlink' ? [item.path, item.target] : [item.path];
   const bytes = json ? jsonItemBytes : binaryItemBytes;

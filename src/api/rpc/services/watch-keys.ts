@@ -5,7 +5,7 @@ import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import type { WatchKeysRequest } from '../../../gen/cairn/v1/meta_service_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
-import { besides } from '../call/merge-streams.js';
+import { mergeStreams } from '../call/merge-streams.js';
 import { eventRuns, fromMetaRange, toMetaEvent } from './meta-messages.js';
 
 export interface WatchKeysDeps {
@@ -30,13 +30,13 @@ export async function* watchKeys(
   const until = AbortSignal.any([signal, ending.signal]);
   const changes = kv.watch(range, { from, signal: until, endsWhenCutOff: true, tellsProgress: true });
   let seen = from - 1;
-  let told = seen;
+  let reported = seen;
   try {
-    if (request.withProgress) yield { revision: BigInt(told) };
-    for await (const batch of besides(changes[Symbol.asyncIterator](), pauses(clock, until))) {
+    if (request.withProgress) yield { revision: BigInt(reported) };
+    for await (const batch of mergeStreams(changes[Symbol.asyncIterator](), pauses(clock, until))) {
       if (batch === undefined) {
-        if (request.withProgress && seen > told) yield { revision: BigInt(seen) };
-        told = seen;
+        if (request.withProgress && seen > reported) yield { revision: BigInt(seen) };
+        reported = seen;
         continue;
       }
       seen = batch.revision;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { boundedDeadline } from '../../../../src/api/rpc/call/deadline.js';
-import { mendHeader } from '../../../../src/api/rpc/call/request-header.js';
+import { normalizeHeaders } from '../../../../src/api/rpc/call/request-header.js';
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { ask } from '../../../support/http-client.js';
 import { serve } from '../../../support/served.js';
@@ -25,7 +25,7 @@ it.each([
   { type: 'application/grpc-web-text', want: 'application/grpc-web+proto', isText: true },
 ])('reads the type $type', ({ type, want, isText }) => {
   const header = new Headers({ 'content-type': type });
-  expect(mendHeader(header)).toEqual({ isText });
+  expect(normalizeHeaders(header)).toEqual({ isText });
   expect(header.get('content-type')).toBe(want);
 });
 

@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
-import { placeBehind, sendEvent } from '../../../../src/api/rpc/events/event-source.js';
-import { placedEvents } from '../../../../src/api/rpc/events/placed-events.js';
+import { positionAfter, sendEvent } from '../../../../src/api/rpc/events/event-source.js';
+import { eventsWithProgress } from '../../../../src/api/rpc/events/placed-events.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
@@ -13,7 +13,8 @@ it('tell how far they are, so that a caller who is cut off after a long silence 
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];
   const deps = { kv, clock, random: seededRandom(1), nodes: { find: () => undefined } };
   const never = new AbortController().signal;
-  const watch = async (afterEventId: string) => placedEvents(deps, await placeBehind(deps, afterEventId), never);
+  const watch = async (afterEventId: string) =>
+    eventsWithProgress(deps, await positionAfter(deps, afterEventId), never);
   const silent = await watch('');
   const places = [(await silent.next()).value];
   for (let minutes = 0; minutes < 2; minutes++) {

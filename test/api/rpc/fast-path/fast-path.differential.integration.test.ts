@@ -67,7 +67,7 @@ interface Side {
   forgetFailures(): void;
 }
 
-async function startSide(withLane: boolean, kind: 'optional' | 'required' | 'accounts'): Promise<Side> {
+async function startSide(withFastPath: boolean, kind: 'optional' | 'required' | 'accounts'): Promise<Side> {
   const store = new FailingStore();
   for (const { bytes } of [...known.stored, known.damaged]) await store.write(bytes);
   const test = await testAccounts();
@@ -79,7 +79,13 @@ async function startSide(withLane: boolean, kind: 'optional' | 'required' | 'acc
       success: [{ kind: 'put', key: textKey(key), value: new Uint8Array(key === 'file/large' ? 300_000 : 3) }],
     });
   }
-  const server = await startRpcServer({ withLane, transportTokens, store, kv, authorizer: test.accounts.authorizer });
+  const server = await startRpcServer({
+    withFastPath,
+    transportTokens,
+    store,
+    kv,
+    authorizer: test.accounts.authorizer,
+  });
   // With the default of 10 MB a session that holds unsent uploads refuses the headers of early answers.
   const session = connect(server.baseUrl, { maxSessionMemory: 1024 });
   const spentToken = server.deps.tokens.issue();

@@ -141,10 +141,10 @@ describe('the lane', () => {
       await expect.poll(() => lookAgain?.() ?? server.calls).toMatchObject([{ code: 'deadline_exceeded' }]);
     });
 
-    describe.each([true, false])('a request (on the lane: %s)', (withLane) => {
+    describe.each([true, false])('a request (on the lane: %s)', (withFastPath) => {
       async function begin(path: string, sent: Uint8Array) {
         const clock = new ManualClock();
-        const server = await startRpcServer({ clock, withLane });
+        const server = await startRpcServer({ clock, withFastPath });
         const session = connect(server.baseUrl);
         cleanUps.push(() => server.stop());
         cleanUps.push(() => session.destroy());
@@ -185,12 +185,12 @@ describe('the lane', () => {
       });
     });
 
-    it.each([true, false])('a large answer: it is no longer counted (on the lane: %s)', async (withLane) => {
+    it.each([true, false])('a large answer: it is no longer counted (on the lane: %s)', async (withFastPath) => {
       const store = new MemoryStore();
       const blob = freshBlob(1_000_000);
       await store.write(blob.bytes);
       const messageBudget = new ByteBudget(10_000_000);
-      const server = await startRpcServer({ store, clock, messageBudget, withLane });
+      const server = await startRpcServer({ store, clock, messageBudget, withFastPath });
       const session = connect(server.baseUrl);
       cleanUps.push(() => server.stop());
       cleanUps.push(() => session.destroy());
@@ -268,15 +268,15 @@ describe('the lane', () => {
 });
 
 describe.each([
-  { name: 'the lane', withLane: true },
-  { name: 'the stock handler', withLane: false },
-])('messages of $name', ({ withLane }) => {
+  { name: 'the lane', withFastPath: true },
+  { name: 'the stock handler', withFastPath: false },
+])('messages of $name', ({ withFastPath }) => {
   const budgetBytes = 600_000;
 
   async function start() {
     const store = new MemoryStore();
     const messageBudget = new ByteBudget(budgetBytes);
-    const server = await startRpcServer({ store, messageBudget, withLane });
+    const server = await startRpcServer({ store, messageBudget, withFastPath });
     const session = connect(server.baseUrl);
     cleanUps.push(() => server.stop());
     cleanUps.push(() => session.destroy());

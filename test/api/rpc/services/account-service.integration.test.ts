@@ -25,18 +25,22 @@ async function* questions(digest: TestBlob['message']) {
   yield { blobDigests: [digest] };
 }
 
-async function serveAccounts(withLane: boolean) {
+async function serveAccounts(withFastPath: boolean) {
   const test = await testAccounts({ registrationRole: 'reader' });
   const { accounts, signIn, clock } = test;
-  const server = await startRpcServer({ withLane, authorizer: accounts.authorizer, accounts: { accounts, signIn } });
+  const server = await startRpcServer({
+    withFastPath,
+    authorizer: accounts.authorizer,
+    accounts: { accounts, signIn },
+  });
   return { test, server, clock };
 }
 
-describe.each([true, false])('with the lane: %s', (withLane) => {
+describe.each([true, false])('with the lane: %s', (withFastPath) => {
   let test: TestAccounts;
   let server: RpcServer;
   beforeAll(async () => {
-    ({ test, server } = await serveAccounts(withLane));
+    ({ test, server } = await serveAccounts(withFastPath));
     await test.add('root', 'admin');
     await test.add('wren', 'writer');
     await test.add('rob', 'reader');

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { ServingState } from '../../../../src/api/common/serving-state.js';
-import { holdParts } from '../../../../src/api/rpc/services/hold-blobs.js';
+import { holdBlobs } from '../../../../src/api/rpc/services/hold-blobs.js';
 import { systemClock } from '../../../../src/base/clock.js';
 
 function begin() {
@@ -10,7 +10,7 @@ function begin() {
   const beginHold = async () => () => {
     hold.hasEnded = true;
   };
-  const call = holdParts({ serving, clock: systemClock, beginHold }, client.signal);
+  const call = holdBlobs({ serving, clock: systemClock, beginHold }, client.signal);
   const end = async () => {
     for await (const _ of call);
   };
