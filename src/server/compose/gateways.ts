@@ -1,4 +1,4 @@
-// Puts together what build tools are answered with: blobs under their SHA-256, and references.
+// Builds the gateways for build tools, and the SHA-256 index and references that they use.
 
 import type { GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
@@ -15,7 +15,7 @@ import { References, type ReferencesDeps } from '../../names/reference/reference
 import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
 import type { ServerConfig } from '../config/config.js';
 
-/** The capability of a node whose GC keeps the parts that keys reference. */
+/** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
 export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retention'> {
@@ -25,7 +25,7 @@ export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retenti
   readonly kv: KvStore;
   readonly nodes: { list(): readonly { readonly capabilities: readonly string[] }[] };
   readonly keyRecords: KeyRecordStore;
-  /** As clients use it. */
+  /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
 }
@@ -36,18 +36,18 @@ export interface Gateways {
   fastPathMethods(rpc: GatewayRpcDeps): LaneMethod[];
 }
 
-/** `failed_precondition` for gateways that could not keep what they are given. */
+/** Throws `failed_precondition` if gateways are enabled on a store without key records. */
 export function refuseGateways({ gateways, store }: ServerConfig): void {
   if (gateways.length === 0) return;
   if (store !== undefined) {
     throw new CairnError(
       'failed_precondition',
-      'gateways keep notes beside the blobs: the store that was given has none',
+      'gateways need key records, which a custom store does not provide',
     );
   }
 }
 
-/** What any thread can do for build tools. */
+/** The gateway dependencies that are also available in workers. */
 export function gatewayReading({
   store,
   keyRecords,
@@ -59,7 +59,7 @@ export function gatewayReading({
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
   const { config, random, keyRecords, isShared, store, retention, clock, countLookup } = deps;
-  // A cache evicts values like any standalone blob, and 0.2.0 would collect parts that only keys reference.
+  // A cache evicts values like any standalone blob, and 0.2.0 would collect blobs that only keys reference.
   const valuesAreCollectable = () =>
     config.cache === undefined && deps.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const gatewayDeps: GatewayDeps = {

@@ -1,5 +1,5 @@
-// Puts together what answers: RPCs, their fastPath, plain HTTP and LMOF for clients, and the calls of other nodes. All faces share one
-// budget of memory, and end together.
+// Builds the main thread's protocol handlers: RPC with its fast path, HTTP and LMOF for clients, and RPC for other nodes. They share
+// the memory budgets and one shutdown signal.
 
 import { setMaxListeners } from 'node:events';
 import type { Accounts } from '../../api/auth/accounts.js';
@@ -44,12 +44,12 @@ import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import type { Gateways } from './gateways.js';
 import type { FilesComposition } from './names.js';
-import { agentParts, composeNodeCalls } from './node-calls.js';
+import { agentDepsOf, composeNodeCalls } from './node-calls.js';
 import { readersElsewhere } from './remote-readers.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
 
-export interface FacesDeps {
+export interface HandlersDeps {
   readonly config: ServerConfig;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -70,19 +70,19 @@ export interface FacesDeps {
   readonly retentionCalls: RetentionCalls;
   readonly files: FilesComposition;
   readonly gateways: Gateways | undefined;
-  /** Closes what is opened here. */
+  /** Receives the cleanup of what is opened here. */
   readonly closers: Closers;
 }
 
 export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
   readonly http: HttpHandler;
-  /** Ends calls that are still under way when a drain is over. */
+  /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
-  /** Answers whatever comes in on one address. */
+  /** The handlers for one listening address. */
   listenersFor(address: ListenAddress): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
-export function composeFaces(deps: FacesDeps): Faces {
+export function composeFaces(deps: HandlersDeps): Faces {
   const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, backend, accounts, closers } = deps;
   const { disk, replication } = backend;
   const { store } = deps.retention;
@@ -90,7 +90,7 @@ export function composeFaces(deps: FacesDeps): Faces {
   const { authorizer } = accounts;
 
   const shutdown = new AbortController();
-  // Every call under way listens to this signal.
+  // Every call in flight listens to this signal.
   setMaxListeners(0, shutdown.signal);
   const calls = {
     anonymous: new AnonymousRequests(),
@@ -118,7 +118,7 @@ export function composeFaces(deps: FacesDeps): Faces {
     ...{ ...calls, files, cluster: cluster.cluster, authorizer, clock, logger },
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
-  const rpcDeps: RpcDeps & ServiceDeps = { ...rpcPartsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
+  const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
   const services = rpcServices(rpcDeps, deps.gateways?.services(rpcDeps));
   const methods = [...ownMethods(rpcDeps), ...(deps.gateways?.fastPathMethods(rpcDeps) ?? [])];
   const fastPath = config.lane ? new FastPath(rpcDeps, methods) : undefined;
@@ -130,11 +130,11 @@ export function composeFaces(deps: FacesDeps): Faces {
   const nodeCalls = composeNodeCalls({
     ...{ config, clients: rpcDeps, store: backend.nodeStore, outboards: ownOutboards, http },
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyTurn, clock })),
-    agent: disk && agentParts({ config, store: disk, clock, copies: replication, beginHold }),
+    agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold }),
   });
 
   const cors = createCors(config.corsOrigins);
-  const guardFor = guardsFor(config);
+  const originCheckFor = guardsFor(config);
   return {
     http,
     shutdown,
@@ -142,8 +142,10 @@ export function composeFaces(deps: FacesDeps): Faces {
     verifyNode,
     listenersFor: ({ face, host }) => ({
       ...createDispatcher({
-        ...{ originCheck: guardFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
-        ...(face === 'http' ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined } : { rpc, fastPath, nodeCalls }),
+        ...{ originCheck: originCheckFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
+        ...(face === 'http'
+          ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined }
+          : { rpc, fastPath, nodeCalls }),
       }),
       lmof: face === 'all' ? lmof : undefined,
       budget,
@@ -152,8 +154,8 @@ export function composeFaces(deps: FacesDeps): Faces {
   };
 }
 
-/** What only RPCs need. */
-function rpcPartsOf(deps: FacesDeps) {
+/** The dependencies that only RPCs use. */
+function rpcDepsOf(deps: HandlersDeps) {
   const { config, logger, clock, random, serving, tokens, budget, accounts, metadata } = deps;
   const { disk, replication } = deps.backend;
   const { cluster, files, treeNames, numberedFiles, streams } = deps.files;

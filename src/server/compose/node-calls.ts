@@ -1,5 +1,4 @@
-// Puts together what answers the other nodes of the cluster: the services and the fastPath that clients use, over this node's own
-// store alone, and AgentService.
+// Builds the handlers for calls from other nodes: AgentService, and the clients' services and fast path on the local replica.
 
 import type { RequestListener } from '../../api/common/request-listener.js';
 import type { HttpHandler } from '../../api/http/http-handler.js';
@@ -18,15 +17,15 @@ import { version } from '../version.js';
 
 interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
-  /** Undefined for a node by itself. */
-  readonly copies: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> | undefined;
+  /** Undefined without replication. */
+  readonly replication: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> | undefined;
 }
 
 export interface NodeCallsDeps {
   readonly config: Pick<ServerConfig, 'lane'>;
-  /** What clients are answered with. */
+  /** The dependencies for calls from clients. */
   readonly clients: RpcDeps & ServiceDeps;
-  /** This node's own. Nobody asks here what needs its blobs: the calling node has done so. */
+  /** The local replica. It does not check references before a delete; the calling node has done that. */
   readonly store: BlobStore;
   readonly outboards: ServiceDeps['outboards'];
   readonly admit: RpcDeps['admit'];
@@ -34,19 +33,19 @@ export interface NodeCallsDeps {
   readonly http: Pick<HttpHandler, 'refuse'>;
 }
 
-export function agentParts({ config, store, clock, beginHold, copies }: LocalReplicaDeps): AgentDeps {
-  const known = () => {
-    if (copies === undefined) throw new CairnError('failed_precondition', 'this node keeps no copies for others');
-    return copies;
+export function agentDepsOf({ config, store, clock, beginHold, replication }: LocalReplicaDeps): AgentDeps {
+  const replicated = () => {
+    if (replication === undefined) throw new CairnError('failed_precondition', 'this node does not hold replicas for other nodes');
+    return replication;
   };
   return {
     ...{ nodeId: config.nodeId, version, store, clock, beginHold },
     freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
-    fill: async (...group) => known().fill(...group),
-    writesSettled: async (...which) => copies?.writesSettled(...which),
-    take: async (...blob) => known().take(...blob),
-    swept: () => known().swept(),
-    keyRecords: () => known().keyRecords(),
+    fill: async (...group) => replicated().fill(...group),
+    writesSettled: async (...which) => replication?.writesSettled(...which),
+    take: async (...blob) => replicated().take(...blob),
+    swept: () => replicated().swept(),
+    keyRecords: () => replicated().keyRecords(),
   };
 }
 
@@ -68,7 +67,7 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     completeTrees: undefined,
   };
   const fastPath = config.lane ? new FastPath(rpcDeps, ownMethods(rpcDeps)) : undefined;
-  const notFound = new CairnError('not_found', 'nodes are answered by RPC alone');
+  const notFound = new CairnError('not_found', 'calls from nodes must use RPC');
   const refuse: RequestListener = (request, response) => http.refuse(request, response, notFound);
   return { fastPath, handler: rpcHandler(rpcDeps, rpcServices(rpcDeps), refuse, fastPath) };
 }

@@ -24,7 +24,7 @@ describe('the target of a request', () => {
   });
 });
 
-describe('a server that is taken for a proxy', () => {
+describe('a server that the client takes for a proxy', () => {
   let served: Served;
   beforeAll(async () => {
     served = await serve(new WatchedStore());
@@ -33,14 +33,14 @@ describe('a server that is taken for a proxy', () => {
 
   const status = (path: string, host: string) =>
     new Promise((resolve, reject) => {
-      const asked = request(served.url, { path, headers: { host }, agent: false }, (answer) => {
-        answer.resume();
-        resolve(answer.statusCode);
+      const asked = request(served.url, { path, headers: { host }, agent: false }, (response) => {
+        response.resume();
+        resolve(response.statusCode);
       });
       asked.on('error', reject).end();
     });
 
-  it('answers for itself, and goes by the host in the URL', async () => {
+  it('serves the request itself, and checks the host in the URL', async () => {
     const own = `127.0.0.1:${served.port}`;
     expect(await status(`http://${own}/healthz`, own)).toBe(200);
     expect(await status(`http://${own}/healthz`, 'evil.example')).toBe(200);

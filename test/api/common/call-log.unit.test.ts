@@ -26,7 +26,7 @@ it.each([
   ['a call that does not', { milliseconds: 999 }, 0],
   ['a transfer that is as fast as it may be', { milliseconds: 5000, bytesOut: 4 << 20 }, 0],
   ['a transfer that is slower', { milliseconds: 5002, bytesOut: 4 << 20 }, 1],
-  ['somebody who waits for news', { milliseconds: 9000, method: 'cairn.v1.EventService/WatchEvents' }, 0],
+  ['a long-lived watch', { milliseconds: 9000, method: 'cairn.v1.EventService/WatchEvents' }, 0],
   ['a live stream', { milliseconds: 9000, method: 'GET /streams/{key...}' }, 0],
 ])('slowCallLogger: %s', (_, changes, count) => {
   const logged: object[] = [];
@@ -34,7 +34,7 @@ it.each([
   expect(logged).toHaveLength(count);
 });
 
-it('observeAll tells everybody', () => {
+it('observeAll calls every observer', () => {
   const seen: string[] = [];
   observeAll([({ id }) => seen.push(`a${id}`), ({ id }) => seen.push(`b${id}`)])(call);
   expect(seen).toEqual(['a1', 'b1']);

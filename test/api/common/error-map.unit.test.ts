@@ -44,7 +44,7 @@ describe('toConnectError', () => {
     expect(logged).toMatchObject([{ err: fault, code, method: 'a.B/C', call: 'x1' }]);
   });
 
-  it('leaves places on the disk to the log', () => {
+  it('keeps file system paths out of client messages', () => {
     const { logged, context } = contextWithLog();
     const fault = new CairnError('storage', 'reading /srv/cairn/log/1.log: EIO');
     expect(toConnectError(fault, context).rawMessage).not.toContain('/srv');
@@ -52,7 +52,7 @@ describe('toConnectError', () => {
   });
 
   it.each([new Error('secret'), 'secret', new CairnError('internal', 'secret')])(
-    'keeps the words of an unknown error off the wire: %s',
+    'hides the message of an unknown error: %s',
     (unknown) => {
       const { logged, context } = contextWithLog();
       const error = toConnectError(unknown, context);
@@ -62,7 +62,7 @@ describe('toConnectError', () => {
     },
   );
 
-  it('reports a range outside a blob as the service wants it', () => {
+  it('reports a range outside a blob with the service\'s own code', () => {
     const { context } = contextWithLog(Code.InvalidArgument);
     expect(toConnectError(new CairnError('out_of_range', ''), context).code).toBe(Code.InvalidArgument);
   });
@@ -74,12 +74,12 @@ describe('toConnectError', () => {
     { code: 'too_large', want: 'too_large' },
     { code: 'conflict', want: 'conflict' },
     { code: 'digest_mismatch', want: 'digest_mismatch' },
-  ])('$code travels beside a status that does not say it', ({ code, want }) => {
+  ])('$code is sent in a header if the status is less specific', ({ code, want }) => {
     const { context } = contextWithLog();
     expect(toConnectError(new CairnError(code, ''), context).metadata.get('cairn-error')).toBe(want);
   });
 
-  it('leaves errors of the transport as they are', () => {
+  it('passes transport errors through', () => {
     const { logged, context } = contextWithLog();
     const error = new ConnectError('too big', Code.ResourceExhausted);
     expect(toConnectError(error, context)).toBe(error);
@@ -101,12 +101,12 @@ describe('toLumeoError', () => {
     { code: 'no_space', number: 4003, name: 'STORAGE_ERROR' },
     { code: 'unauthenticated', number: 5001, name: 'AUTHENTICATION_FAILED' },
     { code: 'permission_denied', number: 5002, name: 'PERMISSION_DENIED' },
-  ])('$code is $number $name, in its own words', ({ code, number, name }) => {
+  ])('$code is $number $name, with its own message', ({ code, number, name }) => {
     const error = toLumeoError(new CairnError(code, 'why'), now);
     expect(error).toEqual({ code: number, message: 'why', error: name, details: { timestamp } });
   });
 
-  it('is 4002 where a group has no leader, and there alone', () => {
+  it('is 4002 only for a Raft group without a leader', () => {
     const subject = { kind: 'leader', id: '' } as const;
     const error = toLumeoError(new CairnError('unavailable', 'why', { subject }), now);
     expect(error).toEqual({ code: 4002, message: 'why', error: 'RAFT_ERROR', details: { timestamp } });
@@ -127,13 +127,13 @@ describe('toLumeoError', () => {
     });
   });
 
-  it('names the parameter that is wrong', () => {
+  it('names the invalid parameter', () => {
     const subject = { kind: 'parameter', id: 'page' } as const;
     const error = toLumeoError(new CairnError('invalid_argument', 'below 1', { subject }), now);
     expect(error).toMatchObject({ code: 1001, message: 'below 1', details: { parameter: 'page' } });
   });
 
-  it('keeps the words of an unknown error off the wire', () => {
+  it('hides the message of an unknown error', () => {
     const error = toLumeoError(new Error('secret'), now);
     expect(error).toEqual({ code: 4001, message: internalMessage, error: 'INTERNAL_ERROR', details: { timestamp } });
   });

@@ -19,12 +19,12 @@ function begin() {
   return { request, sender: listener!, granted: () => granted };
 }
 
-it('joins the short pieces of a body that nobody reads', async () => {
+it('coalesces the short pieces of an unread body', async () => {
   const { request, sender, granted } = begin();
   const sent = Buffer.from(Array.from({ length: 50_000 }, (_, i) => i));
   for (let at = 0; at < sent.length; at++) {
     sender.data(sent.subarray(at, at + 1));
-    // Somebody looks, and then does nothing for long.
+    // A reader peeks, and then stays idle.
     if (at === 10) request.read(0);
     if (at % 10_000 === 0) await new Promise(setImmediate);
   }

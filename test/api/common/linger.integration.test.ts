@@ -9,10 +9,10 @@ import { ManualClock } from '../../support/manual-clock.js';
 const { lingerSilentMilliseconds: silent, lingerMillisecondsMax, lingerBytesMax } = limits;
 
 it.each([
-  { name: 'nothing comes', bytesPerLook: 0, want: silent },
-  { name: 'it has gone on for long', bytesPerLook: 1, want: lingerMillisecondsMax },
-  { name: 'too much has come', bytesPerLook: lingerBytesMax / 2, want: 3 * silent },
-])('gives up a sender when $name', ({ bytesPerLook, want }) => {
+  { name: 'nothing arrives', bytesPerCheck: 0, want: silent },
+  { name: 'the time limit is reached', bytesPerCheck: 1, want: lingerMillisecondsMax },
+  { name: 'the byte limit is reached', bytesPerCheck: lingerBytesMax / 2, want: 3 * silent },
+])('gives up on a sender when $name', ({ bytesPerCheck, want }) => {
   const clock = new ManualClock();
   let received = 0;
   let endedAt: number | undefined;
@@ -25,13 +25,13 @@ it.each([
   );
   const start = clock.monotonic();
   while (endedAt === undefined) {
-    received += bytesPerLook;
+    received += bytesPerCheck;
     clock.advance(silent);
   }
   expect(endedAt - start).toBe(want);
 });
 
-it('hears out a slow sender whose body nobody has read, and then the next request', async () => {
+it('discards the unread body of a slow sender, and serves the next request', async () => {
   const clock = new ManualClock();
   const server = createServer((request, response) => {
     response.once('finish', () => lingerOver(request, response.statusCode, clock));
@@ -44,11 +44,11 @@ it('hears out a slow sender whose body nobody has read, and then the next reques
   socket.on('data', (piece) => {
     heard += piece;
   });
-  const answers = () => heard.split('HTTP/1.1 400').length - 1;
+  const responses = () => heard.split('HTTP/1.1 400').length - 1;
   const accepted = once(server, 'connection');
   socket.write('PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\n');
   const [inside] = await accepted;
-  await expect.poll(answers).toBe(1);
+  await expect.poll(responses).toBe(1);
   for (let i = 0; i < 4; i++) {
     const before = inside.bytesRead;
     socket.write('x');
@@ -56,7 +56,7 @@ it('hears out a slow sender whose body nobody has read, and then the next reques
     clock.advance(silent);
   }
   socket.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
-  await expect.poll(answers).toBe(2);
+  await expect.poll(responses).toBe(2);
   expect(clock.waiting).toBe(0);
   socket.destroy();
   server.close();

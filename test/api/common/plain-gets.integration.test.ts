@@ -1,4 +1,4 @@
-// Whatever a client sends, it gets the same with and without the short way for GETs of blobs.
+// Differential test: a client gets the same responses with and without the fast path for blob GETs.
 
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,21 +28,21 @@ const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;
 const line = `GET ${path} HTTP/1.1\r\n`;
 const get = `${line}host: localhost\r\n\r\n`;
 const rangeOf = (range: string) => `${line}host: localhost\r\nrange: ${range}\r\n\r\n`;
-/** Refused, and the last of its connection. */
+/** A refused request that closes the connection. */
 const last = 'GET /blobs/none HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n';
 
 let serving: { status: ServingStatus };
 let calls: Call[];
 let store: ReadyStore;
-/** The first has the short way. */
+/** The first has the fast path. */
 let ports: ProtocolListener[];
 let numbers: number[];
-let shortAnswers: number;
+let fastPathCount: number;
 
 async function open(corsOrigins: readonly string[] = [], authorizer = openGate): Promise<void> {
   store = await ReadyStore.of(blob);
   serving = { status: 'serving' };
-  [calls, shortAnswers] = [[], 0];
+  [calls, fastPathCount] = [[], 0];
   const http = httpHandler({
     store,
     outboards: new Outboards(store),
@@ -55,7 +55,7 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openGate):
     nextCallId: () => 'call',
     onCall: (call) => calls.push(call),
   });
-  const front = createDispatcher({
+  const dispatcher = createDispatcher({
     ...{
       originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins }),
       cors: createCors(corsOrigins),
@@ -64,18 +64,18 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openGate):
     },
     ...{ rpc: undefined, fastPath: undefined, nodeCalls: undefined, servesHttp: true },
   });
-  const gets: typeof front.gets = {
-    admits: (headers) => front.gets!.admits(headers),
+  const gets: typeof dispatcher.gets = {
+    admits: (headers) => dispatcher.gets!.admits(headers),
     serve(get, socket) {
-      const answering = front.gets!.serve(get, socket);
-      const count = (isAnswered: boolean) => {
-        if (isAnswered) shortAnswers++;
-        return isAnswered;
+      const result = dispatcher.gets!.serve(get, socket);
+      const count = (isServed: boolean) => {
+        if (isServed) fastPathCount++;
+        return isServed;
       };
-      return typeof answering === 'boolean' ? count(answering) : answering.then(count);
+      return typeof result === 'boolean' ? count(result) : result.then(count);
     },
   };
-  ports = [gets, undefined].map((some) => createProtocolListener({ ...front, ...portParts(), gets: some }));
+  ports = [gets, undefined].map((some) => createProtocolListener({ ...dispatcher, ...portParts(), gets: some }));
   const bound = await Promise.all(ports.map((port) => port.listen({ host: '127.0.0.1', port: 0 })));
   numbers = bound.map(({ port }) => port);
 }
@@ -107,8 +107,11 @@ function dial(port: number): { socket: Socket; heard: Heard } {
   return { socket, heard };
 }
 
-/** All that comes back for pieces that arrive one by one, without what differs from second to second. A whole request gets its answer. */
-async function answersTo(port: number, pieces: readonly string[]): Promise<string[]> {
+/**
+ * Sends the pieces one by one, and returns all response lines without dates and boundaries. Waits for a response to
+ * each whole request.
+ */
+async function responsesTo(port: number, pieces: readonly string[]): Promise<string[]> {
   const { socket, heard } = dial(port);
   for (const piece of pieces) {
     const before = heard.text.length;
@@ -126,42 +129,42 @@ async function answersTo(port: number, pieces: readonly string[]): Promise<strin
     .sort();
 }
 
-describe('the answer is the same', () => {
-  it.each<{ name: string; pieces: string[]; short?: number; corsOrigins?: string[] }>([
-    { name: 'to a plain request', pieces: [get], short: 1 },
-    { name: 'to one after the other', pieces: [get, get, get], short: 3 },
+describe('the response is the same', () => {
+  it.each<{ name: string; pieces: string[]; fast?: number; corsOrigins?: string[] }>([
+    { name: 'to a plain request', pieces: [get], fast: 1 },
+    { name: 'to consecutive requests', pieces: [get, get, get], fast: 3 },
     {
-      name: 'to a client that says much about itself',
+      name: 'to a request with many headers',
       pieces: [`${line}Host: LOCALHOST:80\r\nUser-Agent: curl/8\r\nAccept: */*\r\nConnection: Keep-Alive\r\n\r\n`],
-      short: 1,
+      fast: 1,
     },
-    { name: 'when its headers change', pieces: [get, `${line}host: localhost\r\na: b\r\n\r\n`], short: 2 },
-    { name: 'for ranges', pieces: [rangeOf('bytes=1-5'), rangeOf('bytes=100-9999'), get], short: 3 },
+    { name: 'when its headers change', pieces: [get, `${line}host: localhost\r\na: b\r\n\r\n`], fast: 2 },
+    { name: 'for ranges', pieces: [rangeOf('bytes=1-5'), rangeOf('bytes=100-9999'), get], fast: 3 },
     { name: 'for a range beyond the blob', pieces: [rangeOf('bytes=1-10000')] },
     { name: 'for a range that ends before it begins', pieces: [rangeOf('bytes=5-4')] },
-    { name: 'for no bytes behind the blob', pieces: [rangeOf('bytes=10000-10001')] },
-    { name: 'for the end of a blob', pieces: [rangeOf('bytes=-5')] },
+    { name: 'for a range that starts at the end', pieces: [rangeOf('bytes=10000-10001')] },
+    { name: 'for a suffix range', pieces: [rangeOf('bytes=-5')] },
     { name: 'for several ranges', pieces: [rangeOf('bytes=1-2,5-6')] },
-    { name: 'for two headers with ranges', pieces: [rangeOf('bytes=1-5\r\nrange: bytes=1-6')] },
-    { name: 'for a range of what may have changed', pieces: [rangeOf('bytes=1-5\r\nif-range: "other"')] },
-    { name: 'for a range behind a bare return', pieces: [rangeOf('x\rrange: bytes=1-5')] },
+    { name: 'for two Range headers', pieces: [rangeOf('bytes=1-5\r\nrange: bytes=1-6')] },
+    { name: 'for a range with If-Range', pieces: [rangeOf('bytes=1-5\r\nif-range: "other"')] },
+    { name: 'for a range after a bare CR', pieces: [rangeOf('x\rrange: bytes=1-5')] },
     {
       name: 'for a range inside another header',
       pieces: [`${line}host: localhost\r\na: b\rrange: bytes=1-5\r\n\n\r\n`],
     },
     {
-      name: 'for a range that ends a bare return',
+      name: 'for a range between a bare CR and LF',
       pieces: [`${line}a: b\rrange: bytes=1-5\r\n\nhost: localhost\r\n\r\n`],
     },
-    { name: 'for a range behind the end of the head', pieces: [`${get}range: bytes=1-5\r\n`] },
+    { name: 'for a range after the end of the head', pieces: [`${get}range: bytes=1-5\r\n`] },
     { name: 'for a range of an absent blob', pieces: [rangeOf('bytes=1-5').replace(/[0-9a-f]{64}/, '0'.repeat(64))] },
     { name: 'to a request in pieces', pieces: [get.slice(0, 50), get.slice(50, 95), get.slice(95)] },
     { name: 'to a request whose headers come later', pieces: [line, 'host: example.com\r\n\r\n'] },
-    { name: 'to two requests at once', pieces: [get + get, get] },
+    { name: 'to pipelined requests', pieces: [get + get, get] },
     { name: 'to HEAD', pieces: [get.replace('GET', 'HEAD')] },
     { name: 'for an absent blob', pieces: [get.replace(/[0-9a-f]{64}/, '0'.repeat(64)), get] },
-    { name: 'in another spelling', pieces: [get.replace(path, path.toUpperCase())] },
-    { name: 'to an old client', pieces: [`GET ${path} HTTP/1.0\r\n\r\n`] },
+    { name: 'to an upper-case path', pieces: [get.replace(path, path.toUpperCase())] },
+    { name: 'to HTTP/1.0', pieces: [`GET ${path} HTTP/1.0\r\n\r\n`] },
     { name: 'to the last request of a connection', pieces: [`${line}host: localhost\r\nconnection: close\r\n\r\n`] },
     { name: 'to a request with a body', pieces: [`${line}host: localhost\r\ncontent-length: 3\r\n\r\nwhy`] },
     { name: 'to a body in chunks', pieces: [`${line}host: localhost\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n`] },
@@ -169,25 +172,25 @@ describe('the answer is the same', () => {
     { name: 'to a request without headers', pieces: [`${line}\r\n`] },
     { name: 'to a request with two hosts', pieces: [`${line}host: localhost\r\nHost: localhost\r\n\r\n`] },
     { name: 'to a request for another server', pieces: [`${line}host: example.com\r\n\r\n`] },
-    { name: 'to the page of another site', pieces: [`${line}host: localhost\r\norigin: http://example.com\r\n\r\n`] },
-    { name: 'to a page that may call', pieces: [get], corsOrigins: ['http://example.com'] },
+    { name: 'to a cross-site request', pieces: [`${line}host: localhost\r\norigin: http://example.com\r\n\r\n`] },
+    { name: 'with CORS configured', pieces: [get], corsOrigins: ['http://example.com'] },
     { name: 'to a folded header', pieces: [`${line}host: localhost\r\na: b\r\n c\r\n\r\n`] },
     { name: 'to a space before a colon', pieces: [`${line}host : localhost\r\n\r\n`] },
     { name: 'to bare line feeds', pieces: [get.replaceAll('\r', '')] },
-    { name: 'to other characters', pieces: [`${line}host: localhost\r\na: \u00e4\r\n\r\n`] },
+    { name: 'to non-ASCII characters', pieces: [`${line}host: localhost\r\na: \u00e4\r\n\r\n`] },
     {
       name: 'to long headers',
       pieces: [`${line}host: localhost\r\na: ${'b'.repeat(limits.plainHeadersBytesMax)}\r\n\r\n`],
     },
-    { name: 'to nonsense behind a request', pieces: [get, 'nonsense\r\n\r\n'], short: 1 },
-  ])('$name', async ({ pieces, short = 0, corsOrigins }) => {
+    { name: 'to garbage after a request', pieces: [get, 'nonsense\r\n\r\n'], fast: 1 },
+  ])('$name', async ({ pieces, fast = 0, corsOrigins }) => {
     if (corsOrigins !== undefined) await open(corsOrigins);
-    const [first, second] = [await answersTo(numbers[0]!, pieces), await answersTo(numbers[1]!, pieces)];
+    const [first, second] = [await responsesTo(numbers[0]!, pieces), await responsesTo(numbers[1]!, pieces)];
     expect(first).toEqual(second);
-    expect(shortAnswers).toBe(short);
+    expect(fastPathCount).toBe(fast);
     await expect.poll(() => calls.length % 2).toBe(0);
-    const told = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
-    expect(told.slice(0, calls.length / 2)).toEqual(told.slice(calls.length / 2));
+    const records = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
+    expect(records.slice(0, calls.length / 2)).toEqual(records.slice(calls.length / 2));
   });
 });
 
@@ -203,22 +206,22 @@ it('records the account of a token, and a refusal once, as the general handler d
   const pieces = ['good', 'good', 'bad'].map(
     (token) => `${line}host: localhost\r\nauthorization: Bearer ${token}\r\n\r\n`,
   );
-  expect(await answersTo(numbers[0]!, pieces)).toEqual(await answersTo(numbers[1]!, pieces));
-  expect(shortAnswers).toBe(2);
+  expect(await responsesTo(numbers[0]!, pieces)).toEqual(await responsesTo(numbers[1]!, pieces));
+  expect(fastPathCount).toBe(2);
   await expect.poll(() => calls.length).toBe(8);
   const records = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
   expect(records.slice(0, 4)).toEqual(records.slice(4));
   expect(records[0]).toMatchObject({ account: 'ann', code: 'ok' });
 });
 
-it('answers a client that says nothing more, and closes', async () => {
+it('responds to a client that half-closes, then closes', async () => {
   const { socket, heard } = dial(numbers[0]!);
   socket.end(get);
   await expect.poll(() => heard.isOver).toBe(true);
   expect(heard.text).toMatch(/^HTTP\/1\.1 200 OK/);
 });
 
-it('closes idle connections when it drains, after an answer that says so if there is time', async () => {
+it('while draining, sends Connection: close, and closes idle connections', async () => {
   const [idle, asking] = [dial(numbers[0]!), dial(numbers[0]!)];
   for (const { socket, heard } of [idle, asking]) {
     socket.write(get);
@@ -233,16 +236,16 @@ it('closes idle connections when it drains, after an answer that says so if ther
   await expect.poll(() => idle.heard.isOver).toBe(true);
 });
 
-it('leaves a client that takes no answers to Node after a while, and records what was lost', async () => {
+it('hands a client that does not read over to Node, and records canceled calls', async () => {
   const { socket } = dial(numbers[0]!);
   socket.pause();
-  // More than the system holds for one connection.
+  // More than the kernel buffers for one connection.
   const countMax = 5000;
   let count = 0;
   for (let isLeft = false; !isLeft && count < countMax; count++) {
     socket.write(get);
-    await expect.poll(() => shortAnswers > count || store.readsNow > shortAnswers, { interval: 1 }).toBe(true);
-    isLeft = shortAnswers === count;
+    await expect.poll(() => fastPathCount > count || store.readsNow > fastPathCount, { interval: 1 }).toBe(true);
+    isLeft = fastPathCount === count;
   }
   expect(count).toBeLessThan(countMax);
   socket.destroy();
@@ -250,14 +253,14 @@ it('leaves a client that takes no answers to Node after a while, and records wha
 });
 
 describe('a range that takes a while to read', () => {
-  let goOn: () => void;
+  let resume: () => void;
   let openCount: number;
   let reads: ('damaged' | 'whole')[];
 
   beforeEach(() => {
     [openCount, reads] = [0, []];
     const whenOn = new Promise<void>((resolve) => {
-      goOn = resolve;
+      resume = resolve;
     });
     const open = store.open.bind(store);
     vi.spyOn(store, 'open').mockImplementation(async (hash) => {
@@ -278,45 +281,45 @@ describe('a range that takes a while to read', () => {
     });
   });
 
-  it('is sent before what was asked for next, and before the end of a server that drains', async () => {
+  it('is sent before the next response, and before a drain ends', async () => {
     const { socket, heard } = dial(numbers[0]!);
     socket.write(rangeOf('bytes=0-99'));
     await expect.poll(() => openCount).toBe(1);
     socket.write(get);
     ports[0]!.drain();
-    goOn();
+    resume();
     await expect.poll(() => heard.isOver).toBe(true);
     expect(heard.text).toMatch(/^HTTP\/1\.1 206 /);
     expect(heard.text.split('\r\n\r\n')[1]!.slice(0, 100)).toBe(Buffer.from(blob.subarray(0, 100)).toString('latin1'));
     expect(openCount).toBe(0);
   });
 
-  it('is read again by the usual way when it fails', async () => {
+  it('is retried by the general handler if it fails', async () => {
     reads = ['damaged', 'whole'];
     const { socket, heard } = dial(numbers[0]!);
     socket.write(rangeOf('bytes=0-99'));
-    goOn();
+    resume();
     await expect.poll(() => heard.text).toMatch(/^HTTP\/1\.1 206 /);
-    expect([shortAnswers, openCount]).toEqual([0, 0]);
+    expect([fastPathCount, openCount]).toEqual([0, 0]);
     socket.destroy();
   });
 
-  it('is sent to a client that says nothing more, and the connection closes', async () => {
+  it('is sent to a client that half-closes', async () => {
     const { socket, heard } = dial(numbers[0]!);
     socket.end(rangeOf('bytes=0-99'));
     await expect.poll(() => openCount).toBe(1);
     await sleep(50);
-    goOn();
+    resume();
     await expect.poll(() => heard.isOver).toBe(true);
     expect(heard.text).toMatch(/^HTTP\/1\.1 206 /);
   });
 
-  it('holds nothing when the client has gone meanwhile', async () => {
+  it('is released if the client disconnects', async () => {
     const { socket } = dial(numbers[0]!);
     socket.write(rangeOf('bytes=0-99'));
     await expect.poll(() => openCount).toBe(1);
     socket.destroy();
-    goOn();
+    resume();
     await expect.poll(() => ports[0]!.connections()).toBe(0);
     expect([openCount, calls.length]).toEqual([0, 1]);
   });

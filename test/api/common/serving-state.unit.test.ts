@@ -4,28 +4,28 @@ import { ServingState } from '../../../src/api/common/serving-state.js';
 import { healthService } from '../../../src/api/rpc/services/health-service.js';
 import { Health, HealthCheckResponse_ServingStatus as Status } from '../../../src/gen/grpc/health/v1/health_pb.js';
 
-it('is watched by many without a warning', async () => {
+it('supports many watchers without a leak warning', async () => {
   const warnings: Error[] = [];
-  const note = (warning: Error) => warnings.push(warning);
-  process.on('warning', note);
+  const observe = (warning: Error) => warnings.push(warning);
+  process.on('warning', observe);
   const serving = new ServingState();
   for (const change of [() => serving.setReadOnly('store', 'storage'), () => serving.drain()]) {
     for (let i = 0; i < 50; i++) serving.changed.addEventListener('abort', () => {});
     change();
   }
   await new Promise((resolve) => setImmediate(resolve));
-  process.off('warning', note);
+  process.off('warning', observe);
   expect(warnings).toEqual([]);
 });
 
-it('is read_only as long as a part of it has a reason, and says the first', () => {
+it('is read_only while any component has a reason, and reports the oldest', () => {
   const serving = new ServingState();
   let changes = 0;
-  const note = () => {
+  const observe = () => {
     changes++;
-    serving.changed.addEventListener('abort', note);
+    serving.changed.addEventListener('abort', observe);
   };
-  serving.changed.addEventListener('abort', note);
+  serving.changed.addEventListener('abort', observe);
   const seen = () => [serving.status, serving.reason, changes];
   serving.setReadOnly('disk', 'no_space');
   serving.setReadOnly('metadata', 'storage');
@@ -37,7 +37,7 @@ it('is read_only as long as a part of it has a reason, and says the first', () =
   expect(seen()).toEqual(['serving', undefined, 3]);
 });
 
-it('never goes back from draining, and a Watch hears of it', async () => {
+it('never leaves draining, and notifies a Watch', async () => {
   const serving = new ServingState();
   const transport = createRouterTransport(({ service }) => {
     service(Health, healthService({ serving, serviceNames: ['a'] }));
@@ -48,7 +48,7 @@ it('never goes back from draining, and a Watch hears of it', async () => {
   for await (const { status } of client.watch({ service: 'a' })) {
     heard.push(status);
     steps.shift()?.();
-    // NOT_SERVING is told once, whatever the reason.
+    // NOT_SERVING is sent once, whatever the reason.
     if (status === Status.NOT_SERVING) for (const step of steps.splice(0)) step();
   }
   expect(heard).toEqual([Status.SERVING, Status.NOT_SERVING]);

@@ -7,7 +7,7 @@ import { streamMemory } from '../../support/stream-memory.js';
 
 const { uploadBatchBytesMin: first, uploadBatchBytesMax: largest, uploadBatchBytesBesideMax: largestBeside } = limits;
 
-/** The lengths of all batches of a blob, and what they held. */
+/** The lengths and contents of all batches of a blob. */
 function batchesOf(size: number, budget: ByteBudget): { lengths: number[]; bytes: Buffer; batches: BatchBuffers } {
   const source = Buffer.alloc(
     size,
@@ -37,7 +37,7 @@ describe('BatchBuffers', () => {
     expect(budget.takenBytes).toBe(0);
   });
 
-  it('stay smaller beside others, and shrink when others come', () => {
+  it('stay smaller while other uploads are active', () => {
     const budget = new ByteBudget(limits.streamBudgetBytes);
     const { batches: other } = batchesOf(3 * largest, budget);
     const { lengths, batches } = batchesOf(4 * largest, budget);
@@ -66,7 +66,7 @@ describe('BatchBuffers', () => {
     expect(batches.isFull).toBe(false);
   });
 
-  it('do not write into what is lent', () => {
+  it('do not overwrite a lent buffer', () => {
     const batches = new BatchBuffers(4 * first, streamMemory({ budget: new ByteBudget(0) }));
     batches.add(Buffer.alloc(first, 1));
     const lent = batches.take()!;
@@ -74,7 +74,7 @@ describe('BatchBuffers', () => {
     expect(lent.every((byte) => byte === 1)).toBe(true);
   });
 
-  it('are given up while nothing comes', () => {
+  it('are freed when the sender stalls', () => {
     const budget = new ByteBudget(limits.streamBudgetBytes);
     let pass = () => {};
     const clock: Clock = {

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { HeldBytes } from '../../../src/api/flow/held-bytes.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 
-it('counts nothing twice, and nothing of a request that is over', () => {
+it('refunds nothing twice, and charges nothing after release', () => {
   const budget = new ByteBudget(100);
   const held = new HeldBytes(budget);
   held.take(60);

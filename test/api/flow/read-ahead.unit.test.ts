@@ -12,7 +12,7 @@ const { blockBytes, firstReadBytes, readBytesMax, unprovenReadBytesMax } = limit
 const blob = freshBlob(5 * 1024 * 1024 + 17);
 const running = { aborted: false };
 
-/** Of the blob's bytes, or of so many zeros. */
+/** A handle for the blob's bytes, or for this many zeros. */
 function watchedHandle(zeros?: number) {
   const ranges: ByteRange[] = [];
   const scratches: (Uint8Array | undefined)[] = [];
@@ -40,7 +40,7 @@ async function readAll(handle: BlobHandle, range: ByteRange, given: Partial<Read
   const blocks = new ReadAhead(handle, [range], running, { ...streamMemory(), ...given });
   const copies: Buffer[] = [];
   for (let block = await blocks.next(); block !== undefined; block = await blocks.next()) {
-    // A turn, so that the read ahead is over before the piece is looked at.
+    // Yield, so that the prefetch completes before the piece is compared.
     await new Promise((resolve) => setImmediate(resolve));
     copies.push(Buffer.from(block));
   }
@@ -53,7 +53,7 @@ describe('ReadAhead', () => {
     { start: 1, end: blob.bytes.length - 1 },
     { start: 65_535, end: 700_001 },
     { start: 70_000, end: 70_001 },
-  ])('reads [$start, $end) in pieces that end where blocks do', async (range) => {
+  ])('reads [$start, $end) in pieces that end on block boundaries', async (range) => {
     const { handle, ranges } = watchedHandle();
     const { bytes } = await readAll(handle, range);
     expect(bytes.equals(blob.bytes.subarray(range.start, range.end))).toBe(true);
@@ -70,7 +70,7 @@ describe('ReadAhead', () => {
     expect(new Set(large.map((scratch) => scratch?.buffer)).size).toBeLessThanOrEqual(2);
   });
 
-  it('grows only as the budget grants, and gives it back', async () => {
+  it('grows only within the budget, and refunds it', async () => {
     const whole = { start: 0, end: blob.bytes.length };
     const refused = watchedHandle();
     await readAll(refused.handle, whole, { budget: new ByteBudget(0) });
@@ -84,7 +84,7 @@ describe('ReadAhead', () => {
     expect(budget.takenBytes).toBe(0);
   });
 
-  it('grows further for a reader that has taken much, also from the part of the budget that others do not get', async () => {
+  it('grows further for a reader that has consumed much, using the budget\'s reserve', async () => {
     const { handle, ranges } = watchedHandle(32 << 20);
     const budget = new ByteBudget(limits.streamBudgetBytes);
     budget.take(limits.unprovenBudgetBytes);
@@ -94,7 +94,7 @@ describe('ReadAhead', () => {
     expect(largest(ranges)).toBe(readBytesMax);
   });
 
-  it('forgets what it read ahead for a reader that has stopped, and reads it again in small pieces', async () => {
+  it('drops the prefetched piece when the reader stalls, and restarts with small pieces', async () => {
     const { handle, ranges } = watchedHandle();
     const budget = new ByteBudget(limits.streamBudgetBytes);
     let pass = () => {};

@@ -5,7 +5,7 @@ import { itRandom } from '../../support/it-random.js';
 import { randomSplit } from '../../support/random.js';
 
 describe('RunList', () => {
-  itRandom('holds the bytes that came, however they were cut and whatever was taken in between', 20, (random) => {
+  itRandom('preserves the bytes, however they are split or consumed', 20, (random) => {
     const bytes = Buffer.from(random.bytes(random.below(60_000)));
     const list = new RunList();
     const taken: Uint8Array[] = [];
@@ -21,10 +21,10 @@ describe('RunList', () => {
 
   it.each([
     { name: 'one byte', lengths: [1] },
-    { name: 'what is just copied', lengths: [limits.copiedRunBytesMax] },
-    { name: 'short and long by turns', lengths: [1, limits.copiedRunBytesMax + 1] },
+    { name: 'the longest copied run', lengths: [limits.copiedRunBytesMax] },
+    { name: 'alternating short and long', lengths: [1, limits.copiedRunBytesMax + 1] },
     { name: 'nearly half a block', lengths: [limits.copiedRunBytesMax - 1, 3] },
-  ])('takes memory for the bytes, and not for the runs: $name', ({ lengths }) => {
+  ])('uses memory in proportion to the bytes, not the runs: $name', ({ lengths }) => {
     const list = new RunList();
     let bytes = 0;
     for (let i = 0; bytes < 1_000_000; i++) {
@@ -38,7 +38,7 @@ describe('RunList', () => {
     expect(memory).toBeLessThan(1.2 * bytes + limits.copiedRunsBlockBytes);
   });
 
-  it('hands out the first few as they came', () => {
+  it('does not copy the first few runs', () => {
     const list = new RunList();
     const run = new Uint8Array(10);
     list.push(run);

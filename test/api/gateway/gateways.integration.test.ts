@@ -1,4 +1,4 @@
-// What build tools send over HTTP, and what they need to hear. `test/clients/build-tools.system.test.ts` runs the tools themselves.
+// The HTTP gateways at the protocol level. `test/clients/build-tools.system.test.ts` runs the tools themselves.
 
 import { createHash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -30,13 +30,13 @@ afterAll(async () => {
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 
 async function ask(method: string, path: string, body?: string | Buffer, headers: Record<string, string> = {}) {
-  const answer = await fetch(served.url + path, { method, headers, ...(body !== undefined && { body }) });
-  return { status: answer.status, headers: answer.headers, text: await answer.text() };
+  const response = await fetch(served.url + path, { method, headers, ...(body !== undefined && { body }) });
+  return { status: response.status, headers: response.headers, text: await response.text() };
 }
 const statusOf = async (...request: Parameters<typeof ask>) => (await ask(...request)).status;
 
 describe('http', () => {
-  it('keeps the last value of a key, in each namespace for itself', async () => {
+  it('keeps the last value of a key, per namespace', async () => {
     expect(await statusOf('GET', '/cache/one/ac/k')).toBe(404);
     expect(await statusOf('PUT', '/cache/one/ac/k', 'first')).toBe(200);
     expect(await statusOf('PUT', '/cache/one/ac/k', 'second')).toBe(200);
@@ -61,7 +61,7 @@ describe('http', () => {
     client.close();
   });
 
-  it('takes blobs for what their names say alone', async () => {
+  it('accepts a blob only under its own hash', async () => {
     const path = `/cache/one/cas/${sha256('hello')}`;
     expect(await statusOf('PUT', path, 'hallo')).toBe(400);
     expect(await statusOf('GET', path)).toBe(404);
@@ -72,7 +72,7 @@ describe('http', () => {
     expect(await ask('GET', `/cache/one/cas/${sha256('')}`)).toMatchObject({ status: 200, text: '' });
   });
 
-  it('tells a value that names other blobs only while these are here', async () => {
+  it('serves a value that refers to other blobs only while they exist', async () => {
     const digest = { hash: sha256('an output'), sizeBytes: 9n };
     const result = toBinary(ActionResultSchema, create(ActionResultSchema, { outputFiles: [{ path: 'o', digest }] }));
     for (const [naming, value, named, content] of [
@@ -91,7 +91,7 @@ describe('http', () => {
     expect((await ask('GET', path)).text).toBe('no result of an action');
   });
 
-  it('tells of a full cache in the one way in which Gradle goes on using it', async () => {
+  it('reports a full cache as 413, after which Gradle keeps using it', async () => {
     const other = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
     const cache = { bytesMax: 2 ** 20, keepSeconds: 600 };
     const { server, url } = await serve(undefined, { data: other, cache, gateways: ['http', 'turbo'] });
@@ -99,14 +99,14 @@ describe('http', () => {
     const put = async (path: string) =>
       (await fetch(url + path, { method: 'PUT', headers, body: path.at(-1)!.repeat(600_000) })).status;
     expect([await put('/cache/gradle/a'), await put('/cache/gradle/b')]).toEqual([200, 413]);
-    // Turborepo would try again after another one.
+    // Turborepo would retry after any other status.
     expect(await put('/v8/artifacts/c')).toBe(413);
     expect((await fetch(`${url}/cache/gradle/b`, { headers })).status).toBe(404);
     await server.close();
     await rm(other, { recursive: true });
   });
 
-  it('refuses keys that are empty or endless', async () => {
+  it('refuses keys that are empty or too long', async () => {
     expect(await statusOf('PUT', '/cache/one/', 'x')).toBe(400);
     expect(await statusOf('PUT', `/cache/one/${'k'.repeat(3000)}`, 'x')).toBe(400);
   });
@@ -115,7 +115,7 @@ describe('http', () => {
 describe('turbo', () => {
   const headers = { 'x-artifact-duration': '120', 'x-artifact-tag': 'c2lnbmVk' };
 
-  it('returns what a task has made with what was said of it, to its team', async () => {
+  it('returns an artifact with its headers, only to its team', async () => {
     expect(await ask('GET', '/v8/artifacts/status?slug=a')).toMatchObject({ text: '{"status":"enabled"}\n' });
     expect(await statusOf('GET', '/v8/artifacts/0123?slug=a')).toBe(404);
     expect(await statusOf('PUT', '/v8/artifacts/0123?slug=a', 'made', headers)).toBe(200);
@@ -129,14 +129,14 @@ describe('turbo', () => {
     expect(JSON.parse(text)).toEqual({ '0123': { size: 4, taskDurationMs: 120, tag: 'c2lnbmVk' }, '4567': null });
   });
 
-  it('tells errors in the form that the client reads', async () => {
+  it('formats errors as the client expects', async () => {
     const { text } = await ask('GET', '/v8/artifacts/none?slug=a');
     expect(JSON.parse(text)).toEqual({ error: { code: 'not_found', message: expect.any(String) } });
   });
 });
 
 describe('nx', () => {
-  it.each(['', '/nx/web'])('answers with 200, 404 and 409 alone below %j', async (prefix) => {
+  it.each(['', '/nx/web'])('responds only with 200, 404 and 409 below %j', async (prefix) => {
     const path = `${prefix}/v1/cache/4492263926673525962`;
     expect(await statusOf('GET', path)).toBe(404);
     expect(await statusOf('PUT', path, `made for ${prefix}`)).toBe(200);
@@ -156,7 +156,7 @@ describe('lfs', () => {
     return JSON.parse(text).objects[0];
   };
 
-  it('says where an object goes, takes it, and gives it back', async () => {
+  it('returns transfer URLs, and stores and serves an object', async () => {
     const oid = sha256('a large file');
     expect((await batch('download', oid, 12)).error).toMatchObject({ code: 404 });
     const { upload } = (await batch('upload', oid, 12)).actions;
@@ -174,7 +174,7 @@ describe('lfs', () => {
     expect(JSON.parse((await ask('POST', '/lfs/team/project/locks/verify', '{}', type)).text).ours).toEqual([]);
   });
 
-  it('says where it is to clients that send no Host', async () => {
+  it('returns its own URL to clients that send no Host', async () => {
     const other = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
     const { server, url } = await serve(undefined, { data: other, gateways: ['lfs'], http2: 'node' });
     const session = connectHttp2(url);
@@ -200,7 +200,7 @@ it('counts hits and misses by namespace', async () => {
   expect(text).toContain('cairn_key_lookups_total{namespace="http/counted",outcome="miss"} 1');
 });
 
-it('keeps keys in a bucket, and blobs that they need', async () => {
+it('stores keys and their blobs in a bucket', async () => {
   const other = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
   const objects = new Map<string, Uint8Array>();
   const start = () => {
@@ -212,7 +212,7 @@ it('keeps keys in a bucket, and blobs that they need', async () => {
   await fetch(first.url + paths[0], { method: 'PUT', body: 'by its key' });
   await fetch(first.url + paths[1], { method: 'PUT', body: 'by its hash' });
   await first.server.close();
-  // Nothing on this disk is needed.
+  // The local disk is not needed.
   await rm(join(other, 'bucket'), { recursive: true });
   const second = await start();
   const found = await Promise.all(paths.map(async (path) => (await fetch(second.url + path)).text()));
@@ -229,7 +229,7 @@ it('keeps keys in a bucket, and blobs that they need', async () => {
   await rm(other, { recursive: true });
 });
 
-it('has no such routes unless they are asked for', async () => {
+it('has no gateway routes unless they are enabled', async () => {
   const other = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
   const plain = await serve(undefined, { data: other });
   const paths = ['/cache/a/b', '/v8/artifacts/status', '/v1/cache/1', '/lfs/a/objects/b'];
@@ -239,7 +239,7 @@ it('has no such routes unless they are asked for', async () => {
   await rm(other, { recursive: true });
 });
 
-// The last one, since the server is closed to strangers from then on.
+// Must be last: from here on the server requires credentials.
 it('lets CI write, and developers read', async () => {
   const open = connect(served.url);
   await (await open.accounts()).addAccount({ name: 'root', roles: ['admin'], password });

@@ -4,7 +4,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { WatchedStore } from '../../support/served.js';
 
-it('takes a damaged blob for none, and leaves other failures to its caller', async () => {
+it('treats a damaged blob as missing, and throws other failures', async () => {
   const store = new WatchedStore();
   const bytes = Buffer.from('a result');
   const digest = digestBlob(bytes);

@@ -6,7 +6,7 @@ import { limits } from '../../../src/base/limits.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { streamMemory } from '../../support/stream-memory.js';
 
-it('gives pieces of several ranges that stay as they are until all of them are sent', async () => {
+it('does not reuse the buffers of a multipart response', async () => {
   const { digest, bytes } = freshBlob(6 * limits.blockBytes);
   const ranges = [1, 2, 3, 4, 5].map((block) => ({
     start: block * limits.blockBytes - 5,

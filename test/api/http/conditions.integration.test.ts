@@ -1,4 +1,4 @@
-// Requests that change something, on condition that it is still as it was (RFC 9110 section 13).
+// Conditional writes (RFC 9110 section 13).
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type CallOptions, FileServer } from '../../support/file-server.js';
@@ -17,7 +17,7 @@ const upload = async (content: string) => {
 };
 const head = async (path: string) => (await server.ask('HEAD', path)).headers;
 
-/** Of a file with two versions, and of an upload with three bytes. */
+/** The paths of a file with two versions, and of an upload with three bytes. */
 let file: string;
 let session: string;
 beforeEach(async () => {
@@ -32,7 +32,7 @@ interface Change extends CallOptions {
   readonly name: string;
   readonly method: string;
   readonly path: () => string;
-  /** What its conditions are about. */
+  /** The resource that the conditions refer to. */
   readonly about: () => string;
 }
 
@@ -42,7 +42,7 @@ const changes: readonly Change[] = [
   { name: 'storing a version', method: 'POST', path: () => '/api/v1/files', about: () => file, ...form },
   { name: 'completing an upload', method: 'POST', path: () => `${session}/complete`, about: () => file },
   { name: 'sending a part', method: 'PUT', path: () => `${session}?offset=3`, about: () => session },
-  { name: 'giving an upload up', method: 'DELETE', path: () => session, about: () => session },
+  { name: 'aborting an upload', method: 'DELETE', path: () => session, about: () => session },
 ];
 
 describe.each(changes)('$name', ({ method, path, about, headers, body }) => {
@@ -66,25 +66,25 @@ describe.each(changes)('$name', ({ method, path, about, headers, body }) => {
     expect(await state()).toEqual(before);
   });
 
-  it('is done when it holds', async () => {
+  it('succeeds when it holds', async () => {
     const { etag } = await head(about());
     expect(await change({ 'if-match': `"other", ${etag}`, 'if-none-match': '"other"' })).toBe(200);
   });
 });
 
-it('a condition holds in the very step of the change', async () => {
+it('a condition is evaluated atomically with the change', async () => {
   const { etag } = await head(file);
-  const answers = Array.from({ length: 8 }, (_, i) =>
+  const responses = Array.from({ length: 8 }, (_, i) =>
     server.ask('POST', '/api/v1/files', {
       headers: { ...formHeaders, 'if-match': etag! },
       body: formOf({ name: 'name', content: `change ${i}` }),
     }),
   );
-  const statuses = (await Promise.all(answers)).map(({ status }) => status);
+  const statuses = (await Promise.all(responses)).map(({ status }) => status);
   expect(statuses.sort()).toEqual([200, ...Array(7).fill(412)]);
 });
 
-it('dates tell versions apart that were stored within one second', async () => {
+it('dates distinguish versions that were stored within one second', async () => {
   const first = (await head(file))['last-modified']!;
   file = await upload('third');
   expect((await server.ask('DELETE', file, { headers: { 'if-unmodified-since': first } })).status).toBe(412);
@@ -99,7 +99,7 @@ it('dates tell versions apart that were stored within one second', async () => {
   expect((await server.ask('DELETE', file, { headers: { 'if-unmodified-since': end } })).status).toBe(200);
 });
 
-it('what nothing can be held against is refused, on every other route that changes something', async () => {
+it('all other write routes refuse conditions', async () => {
   const { paths } = JSON.parse(`${(await server.ask('GET', '/api/v1/openapi.json')).body}`) as {
     paths: Record<string, Record<string, unknown>>;
   };

@@ -34,7 +34,7 @@ const releasedPages =
   `ACCOUNTS ARCHITECTURE BROWSER BUCKET BUILD-TOOLS CHANGELOG COMMANDS DECISIONS FAILURES FORMATS HEALTH HTTP
   LIBRARY LMOF METADATA OPERATING PACKAGES PAGE README SECURITY TESTING`.split(/\s+/);
 
-it.each(releasedPages)('leads from the released URL of %s.md to a page', async (name) => {
+it.each(releasedPages)('redirects the released URL of %s.md to a page', async (name) => {
   const response = await fetch(`${served.url}/docs/${name}.md`);
   expect([response.status, /^# /m.test(await response.text())]).toEqual([200, true]);
 });

@@ -1,4 +1,4 @@
-// Clients that stall, or go on sending after they were answered, under a clock that runs a thousand times as fast.
+// Clients that stall or keep sending after the response, under a clock that runs a thousand times faster.
 
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
@@ -26,7 +26,7 @@ const fastClock: Clock = {
   after: (milliseconds, callback) => systemClock.after(milliseconds / 1000, callback),
 };
 
-/** The server's. */
+/** The server's clock. */
 let clock: Clock;
 let store: WatchedStore;
 let streams: LiveStreams;
@@ -40,7 +40,7 @@ beforeEach(async () => {
   streams = await (await openRetained({ plain: store })).streamsOf('n0');
   const ours: Call[] = [];
   calls = ours;
-  const face = httpHandler({
+  const handler = httpHandler({
     store,
     outboards: new Outboards(store),
     authorizer: openGate,
@@ -53,7 +53,7 @@ beforeEach(async () => {
     onCall: (call) => ours.push(call),
     apiRoutes: streamRoutes({ streams, store, random: systemRandom }),
   });
-  port = createProtocolListener({ handler: face.handler, ...portParts() });
+  port = createProtocolListener({ handler: handler.handler, ...portParts() });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 });
 afterEach(async () => {
@@ -64,14 +64,14 @@ afterEach(async () => {
 });
 
 interface Visit {
-  /** What was heard so far. */
+  /** The bytes received so far. */
   heard(): string;
   /** Resolves when the server has ended the connection or stream. */
   readonly closed: Promise<void>;
   leave(): void;
 }
 
-/** Sends a request with the beginning of a body, and reads what comes, or nothing. */
+/** Sends a request with the start of a body, and optionally reads the response. */
 function visit(version: 'h1' | 'h2', method: string, path: string, body: Uint8Array, reads: boolean): Visit {
   let heard = '';
   const hear = (piece: Buffer) => {
@@ -104,7 +104,7 @@ function closeOf(connection: { on(event: 'close', listener: () => void): unknown
 }
 
 describe.each(['h1', 'h2'] as const)('over %s', (version) => {
-  it('an upload that stalls is given up, and stores nothing', async () => {
+  it('a stalled upload times out, and stores nothing', async () => {
     const { closed, heard, leave } = visit(version, 'POST', '/blobs', Buffer.from('some bytes'), true);
     await closed;
     leave();
@@ -113,7 +113,7 @@ describe.each(['h1', 'h2'] as const)('over %s', (version) => {
     expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
   });
 
-  it('a download that stalls is given up, and releases its blob', async () => {
+  it('a stalled download times out, and releases its blob', async () => {
     const { digest } = await store.write(new Uint8Array(32 << 20));
     const { leave } = visit(version, 'GET', `/blobs/${hashHex(digest.hash)}`, new Uint8Array(0), false);
     await expect.poll(() => calls).toMatchObject([{ code: 'timeout' }]);
@@ -121,7 +121,7 @@ describe.each(['h1', 'h2'] as const)('over %s', (version) => {
     leave();
   });
 
-  it('a refused upload hears why before it is cut off', async () => {
+  it('a refused upload receives the error before the connection closes', async () => {
     const { closed, heard, leave } = visit(version, 'PUT', '/blobs/xyz', new Uint8Array(1 << 16), true);
     await closed;
     leave();
@@ -131,7 +131,7 @@ describe.each(['h1', 'h2'] as const)('over %s', (version) => {
   });
 
   it('records how a call ended', async () => {
-    // Nobody stalls here, but a busy machine may seem to.
+    // No client stalls here, but on a busy machine one may seem to.
     clock = systemClock;
     const { digest } = await store.write(new Uint8Array(32 << 20));
     const path = `/blobs/${hashHex(digest.hash)}`;
@@ -144,19 +144,19 @@ describe.each(['h1', 'h2'] as const)('over %s', (version) => {
   });
 });
 
-it('an upload that stalls is given up after the time that others have, and not after twice as much', async () => {
+it('a stalled upload times out after one timeout, not two', async () => {
   const manual = new ManualClock();
   clock = manual;
   const { closed, heard, leave } = visit('h1', 'POST', '/blobs', Buffer.from('some bytes'), true);
   await expect.poll(() => manual.waiting).toBeGreaterThan(0);
-  // A tenth for finding out that it has stalled, and one for a piece that comes late.
+  // Allow a tenth for detecting the stall, and a tenth for a late piece.
   for (let tenth = 0; tenth < 12; tenth++) manual.advance(limits.stalledBodyMillisecondsMax / 10);
   await expect.poll(heard).toContain(' 504 ');
   leave();
   await closed;
 });
 
-it('whoever publishes a live stream may have nothing to say for longer', async () => {
+it('a stream publisher has a longer idle timeout', async () => {
   const manual = new ManualClock();
   clock = manual;
   const socket = connect(number, '127.0.0.1');
@@ -173,7 +173,7 @@ it('whoever publishes a live stream may have nothing to say for longer', async (
   socket.destroy();
 });
 
-it('a small download that its client has no window for is given up, too', async () => {
+it("a small download times out if the client's flow-control window is closed", async () => {
   const { digest } = await store.write(new Uint8Array(1000));
   const session = http2Connect(`http://127.0.0.1:${number}`, { settings: { initialWindowSize: 0 } });
   session.on('error', () => {});

@@ -38,7 +38,7 @@ beforeEach(async () => {
       ignoredTokens: () => 2,
     },
   });
-  const face = httpHandler({
+  const handler = httpHandler({
     store,
     outboards: new Outboards(store),
     authorizer: openGate,
@@ -53,7 +53,7 @@ beforeEach(async () => {
       metrics.observeCall(call);
     },
   });
-  server = createServer(face.handler);
+  server = createServer(handler.handler);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 });
@@ -76,9 +76,9 @@ describe('routes', () => {
     { method: 'OPTIONS', path: emptyPath, status: 204, allow: 'GET, PUT, DELETE, HEAD, OPTIONS' },
     { method: 'OPTIONS', path: '/none', status: 404 },
   ])('$method $path is $status', async ({ method, path, status, allow }) => {
-    const answer = await ask('h1', url + path, { method });
-    expect([answer.status, answer.headers.allow]).toEqual([status, allow]);
-    if (status >= 400) expect(JSON.parse(answer.body.toString())).toMatchObject({ code: expect.any(String) });
+    const response = await ask('h1', url + path, { method });
+    expect([response.status, response.headers.allow]).toEqual([status, allow]);
+    if (status >= 400) expect(JSON.parse(response.body.toString())).toMatchObject({ code: expect.any(String) });
   });
 });
 
@@ -87,15 +87,15 @@ describe('/healthz', () => {
     { state: 'serving' as const, status: 200 },
     { state: 'read_only' as const, status: 503 },
     { state: 'draining' as const, status: 503 },
-  ])('says $state', async ({ state, status }) => {
+  ])('reports $state', async ({ state, status }) => {
     serving.status = state;
-    const answer = await ask('h1', `${url}/healthz`);
-    expect([answer.status, JSON.parse(answer.body.toString())]).toEqual([status, { status: state }]);
-    expect(answer.headers['cache-control']).toBe('no-store');
+    const response = await ask('h1', `${url}/healthz`);
+    expect([response.status, JSON.parse(response.body.toString())]).toEqual([status, { status: state }]);
+    expect(response.headers['cache-control']).toBe('no-store');
     expect((await ask('h1', `${url}/healthz`, { method: 'HEAD' })).body.length).toBe(0);
   });
 
-  it('says why there are only reads', async () => {
+  it('reports why the server is read-only', async () => {
     serving = Object.assign(serving, { status: 'read_only', reason: 'no_space' });
     const { body } = await ask('h1', `${url}/healthz`);
     expect(JSON.parse(body.toString())).toEqual({ status: 'read_only', reason: 'no_space' });
@@ -107,9 +107,9 @@ describe('/metrics', () => {
     await ask('h1', `${url}/blobs`, { method: 'POST', body: Buffer.from('twelve bytes') });
     await ask('h1', url + emptyPath);
     await ask('h1', `${url}/blobs/xyz`);
-    const answer = await ask('h1', `${url}/metrics`);
-    expect(answer.headers['content-type']).toMatch(/^text\/plain; version=/);
-    const lines = answer.body.toString().split('\n');
+    const response = await ask('h1', `${url}/metrics`);
+    expect(response.headers['content-type']).toMatch(/^text\/plain; version=/);
+    const lines = response.body.toString().split('\n');
     for (const line of [
       'cairn_calls_total{protocol="http",method="POST /blobs",code="ok"} 1',
       'cairn_calls_total{protocol="http",method="GET /blobs/{hash}",code="ok"} 1',
@@ -124,12 +124,12 @@ describe('/metrics', () => {
     ]) {
       expect(lines).toContain(line);
     }
-    expect(answer.body.toString()).toContain('nodejs_eventloop_lag_seconds');
+    expect(response.body.toString()).toContain('nodejs_eventloop_lag_seconds');
   });
 });
 
 describe('call records', () => {
-  it('one for each call, with what went each way', async () => {
+  it('one per call, with the bytes in each direction', async () => {
     await ask('h1', `${url}/blobs`, { method: 'POST', body: Buffer.from('twelve bytes') });
     await ask('h1', url + emptyPath, { method: 'HEAD' });
     await ask('h1', `${url}/blobs/xyz`);
@@ -147,12 +147,12 @@ describe('call records', () => {
     expect(errors).toEqual([]);
   });
 
-  it('a fault of ours is logged with its cause, and not told', async () => {
+  it('a server fault is logged with its cause, and hidden from the client', async () => {
     const cause = new CairnError('internal', 'the secret reason');
     store.stat = () => Promise.reject(cause);
-    const answer = await ask('h1', url + emptyPath, { method: 'PUT', body: Buffer.from('x') });
-    expect(answer.status).toBe(500);
-    expect(answer.body.toString()).not.toContain('secret');
+    const response = await ask('h1', url + emptyPath, { method: 'PUT', body: Buffer.from('x') });
+    expect(response.status).toBe(500);
+    expect(response.body.toString()).not.toContain('secret');
     await expect.poll(() => errors).toMatchObject([{ err: cause, code: 'internal', method: 'PUT /blobs/{hash}' }]);
   });
 });

@@ -65,7 +65,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
     return { id, header: `Bearer ${token}` };
   }
 
-  /** Connections, enough to reach every worker, on which the fast path has just served this token a range. */
+  /**
+   * Returns enough connections to reach every worker. On each, the fast path has just served a range for this token.
+   */
   async function servedConnections(header: string) {
     const connections = Array.from({ length: 4 }, connection);
     for (const send of [...connections, ...connections]) {

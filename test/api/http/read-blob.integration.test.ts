@@ -53,7 +53,7 @@ const tenth = { status: 206, want: part(0, 10), bytes: blob.subarray(0, 10) };
 const table: Row[] = [
   { name: 'whole', ...whole },
   { name: 'upper case and prefix', at: `/blobs/blake3:${hashHex(hash).toUpperCase()}`, ...whole },
-  { name: 'a query changes nothing', at: `${path}?x=1`, ...whole },
+  { name: 'the query is ignored', at: `${path}?x=1`, ...whole },
   {
     name: 'never compressed',
     headers: { 'accept-encoding': 'gzip, br' },
@@ -84,7 +84,7 @@ const table: Row[] = [
     want: part(size - 7, size),
     bytes: blob.subarray(size - 7),
   },
-  { name: 'touching ranges become one', headers: { range: 'bytes=0-4,5-9' }, ...tenth },
+  { name: 'adjacent ranges are merged', headers: { range: 'bytes=0-4,5-9' }, ...tenth },
   { name: 'unknown unit', headers: { range: 'lines=1-2' }, ...whole },
   {
     name: 'unsatisfiable range',
@@ -133,45 +133,45 @@ const table: Row[] = [
 
 describe.each<HttpVersion>(['h1', 'h2'])('reading over %s', (version) => {
   it.each(table)('$name', async ({ at = path, status, want = {}, bytes, code, ...asked }) => {
-    const answer = await ask(version, served.url + at, asked);
-    expect(answer.status).toBe(status);
-    for (const [name, value] of Object.entries(want)) expect([name, answer.headers[name]]).toEqual([name, value]);
-    if (bytes !== undefined) expect(answer.body.equals(bytes)).toBe(true);
+    const response = await ask(version, served.url + at, asked);
+    expect(response.status).toBe(status);
+    for (const [name, value] of Object.entries(want)) expect([name, response.headers[name]]).toEqual([name, value]);
+    if (bytes !== undefined) expect(response.body.equals(bytes)).toBe(true);
     if (code !== undefined)
-      expect(JSON.parse(answer.body.toString())).toMatchObject({ code, message: expect.any(String) });
+      expect(JSON.parse(response.body.toString())).toMatchObject({ code, message: expect.any(String) });
     expect(store.openHandles).toBe(0);
   });
 
   itRandom('random ranges match slices of the blob', 20, async (random) => {
     const pick = (end: number) => random.below(end);
-    // Of every size: inside one read, across reads, past the end.
+    // Of every size: within one read, across reads, past the end.
     const specs = Array.from({ length: 1 + pick(4) }, () => {
       const start = pick(size);
       return [`${start}-${start + pick(size)}`, `${start}-`, `-${1 + start}`][pick(3)]!;
     });
-    const answer = await ask(version, served.url + path, { headers: { range: `bytes=${specs.join(',')}` } });
-    expect(answer.status).toBe(206);
+    const response = await ask(version, served.url + path, { headers: { range: `bytes=${specs.join(',')}` } });
+    expect(response.status).toBe(206);
     const covered = new Uint8Array(size);
-    for (const { start, bytes } of partsOf(answer)) {
+    for (const { start, bytes } of partsOf(response)) {
       expect(Buffer.from(bytes).equals(blob.subarray(start, start + bytes.length))).toBe(true);
       for (let i = 0; i < bytes.length; i++) covered[start + i]! += 1;
     }
-    // Every byte asked for came, and no byte came twice.
+    // Every requested byte came exactly once.
     expect(Buffer.from(covered).equals(oracle(specs))).toBe(true);
   });
 
-  it('answers several ranges in the order asked, each behind its own header', async () => {
-    const answer = await ask(version, served.url + path, { headers: { range: 'bytes=100000-199999, 5-9, -1' } });
-    expect(answer.headers['content-length']).toBe(`${answer.body.length}`);
-    expect(answer.headers['content-type']).toMatch(/^multipart\/byteranges; boundary=\S+$/);
-    expect(answer.headers['content-range']).toBeUndefined();
-    expect(partsOf(answer).map(({ start, bytes }) => [start, bytes.length])).toEqual([
+  it('returns several ranges in request order, each with its own header', async () => {
+    const response = await ask(version, served.url + path, { headers: { range: 'bytes=100000-199999, 5-9, -1' } });
+    expect(response.headers['content-length']).toBe(`${response.body.length}`);
+    expect(response.headers['content-type']).toMatch(/^multipart\/byteranges; boundary=\S+$/);
+    expect(response.headers['content-range']).toBeUndefined();
+    expect(partsOf(response).map(({ start, bytes }) => [start, bytes.length])).toEqual([
       [100_000, 100_000],
       [5, 5],
     ]);
   });
 
-  it('answers damage found at the start with an error, and breaks off when it is found later', async () => {
+  it('sends an error for damage at the start, and aborts the response for later damage', async () => {
     store.beforeRead = () => Promise.reject(new Error('disk on fire'));
     const early = await ask(version, served.url + path);
     expect([early.status, JSON.parse(early.body.toString())]).toEqual([
@@ -186,7 +186,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('reading over %s', (version) => {
   });
 });
 
-/** The bytes asked for, marked 1, by brute force. */
+/** Marks the requested bytes with 1, by brute force. */
 function oracle(specs: readonly string[]): Buffer {
   const marked = Buffer.alloc(size);
   for (const spec of specs) {

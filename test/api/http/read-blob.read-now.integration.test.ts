@@ -1,4 +1,4 @@
-// A small blob that the store has at hand is answered like all others, and recorded like them.
+// The general handler serves and records a blob from `readNow` like any other.
 
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
@@ -30,7 +30,7 @@ let calls: Call[];
 beforeEach(async () => {
   store = await ReadyStore.of(blob);
   calls = [];
-  const face = httpHandler({
+  const handler = httpHandler({
     store,
     outboards: new Outboards(store),
     authorizer: openGate,
@@ -42,7 +42,7 @@ beforeEach(async () => {
     nextCallId: () => 'call',
     onCall: (call) => calls.push(call),
   });
-  server = createServer(face.handler);
+  server = createServer(handler.handler);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   ({ port } = server.address() as AddressInfo);
 });
@@ -51,22 +51,22 @@ afterEach(() => {
   server.close();
 });
 
-/** Without the time, which may pass between two answers. */
-async function answerTo(asked: Asked, at: string) {
-  const { headers, ...answer } = await ask('h1', `http://127.0.0.1:${port}${at}`, asked);
-  return { ...answer, headers: { ...headers, date: '' } };
+/** Omits the date, which may differ between two responses. */
+async function responseTo(asked: Asked, at: string) {
+  const { headers, ...response } = await ask('h1', `http://127.0.0.1:${port}${at}`, asked);
+  return { ...response, headers: { ...headers, date: '' } };
 }
 
-describe('the answer is the same', () => {
+describe('the response is the same', () => {
   it.each<Asked & { name: string; at?: string; isReadNow: boolean }>([
     { name: 'to a plain request', isReadNow: true },
-    { name: 'whatever else is accepted', headers: { accept: 'text/html, */*;q=0.1' }, isReadNow: true },
+    { name: 'with any other Accept', headers: { accept: 'text/html, */*;q=0.1' }, isReadNow: true },
     { name: 'to HEAD', method: 'HEAD', isReadNow: false },
     { name: 'to a request with a query', at: `${path}?a`, isReadNow: true },
-    { name: 'in another spelling', at: `/blobs/${formatHash(hash)}`, isReadNow: true },
+    { name: 'with a prefixed digest', at: `/blobs/${formatHash(hash)}`, isReadNow: true },
     { name: 'for an absent blob', at: `/blobs/${'0'.repeat(64)}`, isReadNow: false },
     { name: 'for a range', headers: { range: 'bytes=3-9' }, isReadNow: false },
-    { name: 'when the client has it', headers: { 'if-none-match': `"${formatHash(hash)}"` }, isReadNow: false },
+    { name: 'when the client has it cached', headers: { 'if-none-match': `"${formatHash(hash)}"` }, isReadNow: false },
     { name: 'when a condition fails', headers: { 'if-match': '"other"' }, isReadNow: false },
     { name: 'as a slice', headers: { accept: sliceType.toUpperCase() }, isReadNow: false },
     {
@@ -76,20 +76,20 @@ describe('the answer is the same', () => {
       isReadNow: false,
     },
   ])('$name', async ({ name: _name, at = path, isReadNow, ...asked }) => {
-    const answer = await answerTo(asked, at);
+    const response = await responseTo(asked, at);
     expect(store.readsNow).toBe(isReadNow ? 1 : 0);
     store.isReady = false;
-    expect(await answerTo(asked, at)).toEqual(answer);
+    expect(await responseTo(asked, at)).toEqual(response);
     await expect.poll(() => calls.length).toBe(2);
     const [first, second] = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
     expect(first).toEqual(second);
   });
 });
 
-it('records what a client did not take', async () => {
+it('records responses that the client did not read as canceled', async () => {
   const socket = connect(port, '127.0.0.1').pause();
   await once(socket, 'connect');
-  // Far more answers than the system takes for a client that reads nothing.
+  // Far more responses than the kernel buffers for a client that does not read.
   socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`.repeat(5000));
   await expect.poll(() => store.readsNow).toBeGreaterThan(0);
   const seen = async () => {

@@ -33,9 +33,9 @@ describe.each<HttpVersion>(['h1', 'h2'])('slices over %s', (version) => {
     { range: 'bytes=199999-999999', start: 199_999, end: undefined },
   ])('proves $range', async ({ range, start, end }) => {
     const headers = range === undefined ? {} : { range };
-    const { status, headers: answered, body } = await get({ headers });
+    const { status, headers: responded, body } = await get({ headers });
     expect(status).toBe(200);
-    expect(answered).toMatchObject({
+    expect(responded).toMatchObject({
       'content-type': 'application/vnd.cairn.slice',
       'content-length': `${body.length}`,
       'cache-control': 'no-store',
@@ -57,7 +57,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('slices over %s', (version) => {
   });
 });
 
-it('answers damage with an error, and not with a slice of it', async () => {
+it('responds to damage with an error, not a slice', async () => {
   store.beforeRead = () => Promise.reject(new Error('disk on fire'));
   const headers = { accept: 'application/vnd.cairn.slice' };
   expect((await ask('h1', `${served.url}/blobs/${hashHex(hash)}`, { headers })).status).toBe(500);
@@ -65,13 +65,13 @@ it('answers damage with an error, and not with a slice of it', async () => {
   expect(store.openHandles).toBe(0);
 });
 
-it('lets go of the blob when the client goes away', async () => {
+it('releases the blob when the client disconnects', async () => {
   const large = seededRandom(2).bytes(20_000_000);
   const { digest } = await store.write(large);
   const leaving = new AbortController();
   const headers = { accept: 'application/vnd.cairn.slice' };
-  const answer = await fetch(`${served.url}/blobs/${hashHex(digest.hash)}`, { headers, signal: leaving.signal });
-  await answer.body!.getReader().read();
+  const response = await fetch(`${served.url}/blobs/${hashHex(digest.hash)}`, { headers, signal: leaving.signal });
+  await response.body!.getReader().read();
   expect(store.openHandles).toBeGreaterThan(0);
   leaving.abort();
   await expect.poll(() => store.openHandles).toBe(0);

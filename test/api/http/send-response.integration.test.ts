@@ -1,4 +1,4 @@
-// Downloads whose client takes its time, or leaves.
+// Downloads whose client is slow or disconnects.
 
 import { once } from 'node:events';
 import { connect as http2Connect } from 'node:http2';
@@ -77,7 +77,7 @@ async function begin(version: 'h1' | 'h2'): Promise<Download> {
   };
 }
 
-/** Until the server has stopped reading for the client's sake. */
+/** Waits until backpressure has stopped the server's reads. */
 async function untilStuck(): Promise<void> {
   for (let before = -1; before !== bytesRead; ) {
     before = bytesRead;
@@ -86,19 +86,19 @@ async function untilStuck(): Promise<void> {
 }
 
 describe.each(['h1', 'h2'] as const)('downloads over %s', (version) => {
-  it('read no further than the client takes, and one piece ahead', async () => {
+  it('read only one piece ahead of the client', async () => {
     const download = await begin(version);
     await untilStuck();
     expect(bytesRead).toBeLessThan(blob.length);
     expect(store.openHandles).toBe(1);
     expect((await download.read()).equals(blob)).toBe(true);
     expect(largestRead).toBe(limits.readBytesMax);
-    // A piece read ahead is read again when the machine took so long that the client seemed to have stopped.
+    // On a slow machine the client may seem to stall, and the prefetched piece is then read again.
     expect(bytesRead).toBeLessThanOrEqual(blob.length + 2 * limits.readBytesMax);
     await expect.poll(() => store.openHandles).toBe(0);
   });
 
-  it('release the blob when the client leaves', async () => {
+  it('release the blob when the client disconnects', async () => {
     const download = await begin(version);
     await untilStuck();
     expect(store.openHandles).toBe(1);
@@ -107,7 +107,7 @@ describe.each(['h1', 'h2'] as const)('downloads over %s', (version) => {
     expect(bytesRead).toBeLessThan(blob.length);
   });
 
-  it('release the blob when the client leaves during a read', async () => {
+  it('release the blob when the client disconnects during a read', async () => {
     let release = () => {};
     let reads = 0;
     store.beforeRead = () => {

@@ -1,4 +1,4 @@
-// The server's address in a browser, where there are accounts, by somebody who has none, and no page to use it with.
+// The start page of a server with accounts and no web UI, requested without credentials.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
@@ -6,7 +6,7 @@ import { version } from '../../../src/server/version.js';
 import { ask } from '../../support/http-client.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
-/** As browsers send it. */
+/** A browser's Accept header. */
 const accept = 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8';
 let served: Served;
 
@@ -18,8 +18,8 @@ beforeAll(async () => {
 });
 afterAll(() => served.server.close());
 
-describe('the page', () => {
-  it('says what this is, and leads on without credentials', async () => {
+describe('the start page', () => {
+  it('describes the server, and its links need no credentials', async () => {
     expect((await ask('h1', `${served.url}/metrics`)).status).toBe(401);
     const { status, headers, body } = await ask('h1', `${served.url}/`, { headers: { accept } });
     expect(status).toBe(200);
@@ -30,17 +30,17 @@ describe('the page', () => {
     const links = [...`${body}`.matchAll(/href="([^"]*)"/g)].map(([, link]) => link!);
     expect(links.length).toBeGreaterThan(3);
     for (const link of links) {
-      const answer = await ask('h1', new URL(link, served.url).href);
-      expect([link, answer.status, answer.body.length > 0]).toEqual([link, 200, true]);
+      const response = await ask('h1', new URL(link, served.url).href);
+      expect([link, response.status, response.body.length > 0]).toEqual([link, 200, true]);
     }
   });
 
   it.each([
     { name: 'curl', method: 'GET', accept: '*/*' },
     { name: 'a program', method: 'GET', accept: 'application/json' },
-    { name: 'who refuses it', method: 'GET', accept: 'text/html; q=0, */*' },
-    { name: 'a sender', method: 'POST', accept: '*/*' },
-  ])('is not there for $name', async ({ method, accept }) => {
+    { name: 'a client that refuses HTML', method: 'GET', accept: 'text/html; q=0, */*' },
+    { name: 'a POST', method: 'POST', accept: '*/*' },
+  ])('is not served for $name', async ({ method, accept }) => {
     const { status, body } = await ask('h1', `${served.url}/`, { method, headers: { accept } });
     expect([status, JSON.parse(`${body}`).code]).toEqual([404, 'not_found']);
   });

@@ -24,13 +24,13 @@ const urlOf = (key: string) => `${served.url}/streams/${key}`;
 const post = (key: string, body: string, method = 'POST') =>
   fetch(urlOf(key), { method, body, headers: { 'content-type': 'text/plain' } });
 const get = async (key: string, range?: string) => {
-  const answer = await fetch(urlOf(key), range === undefined ? {} : { headers: { range } });
-  const { status, headers } = answer;
-  return { status, range: headers.get('content-range'), text: () => answer.text(), headers };
+  const response = await fetch(urlOf(key), range === undefined ? {} : { headers: { range } });
+  const { status, headers } = response;
+  return { status, range: headers.get('content-range'), text: () => response.text(), headers };
 };
 
 describe('GET of a live stream', () => {
-  it('follows it until it is over, from the start, from an offset, or from now', async () => {
+  it('follows it to its end: from the start, from an offset, or from now', async () => {
     expect(await (await post('live/a', 'abcd')).json()).toMatchObject({ size: 4 });
     const whole = await get('live/a');
     expect([whole.status, whole.headers.get('content-length')]).toEqual([200, null]);
@@ -43,7 +43,7 @@ describe('GET of a live stream', () => {
     expect([now.status, now.range]).toEqual([200, null]);
     await post('live/a', 'ef');
     await streams.stop('live/a');
-    expect(await Promise.all([whole, video, behind, now].map((answer) => answer.text()))).toEqual([
+    expect(await Promise.all([whole, video, behind, now].map((response) => response.text()))).toEqual([
       'abcdef',
       'abcdef',
       'cdef',
@@ -59,55 +59,55 @@ describe('GET of a live stream', () => {
     ['bytes=-3', 206, 'bytes 1-3/*', 'bcd'],
     ['bytes=4-', 416, 'bytes */4', undefined],
     ['bytes=5-9007199254740991', 416, 'bytes */4', undefined],
-  ])('answers %s with what is there', async (range, status, contentRange, text) => {
+  ])('responds to %s with the existing bytes', async (range, status, contentRange, text) => {
     if ((await get('live/b', 'bytes=0-0')).status === 404) await post('live/b', 'abcd');
-    const answer = await get('live/b', range);
-    expect([answer.status, answer.range]).toEqual([status, contentRange]);
-    if (text !== undefined) expect(await answer.text()).toBe(text);
+    const response = await get('live/b', range);
+    expect([response.status, response.range]).toEqual([status, contentRange]);
+    if (text !== undefined) expect(await response.text()).toBe(text);
   });
 
-  it('gives a client without chunks what is there, and its length', async () => {
+  it('sends an HTTP/1.0 client the existing bytes, with a length', async () => {
     await post('live/c', 'abcd');
-    const answer = await fetch(urlOf('live/c'), { headers: { via: '1.0 old' } });
-    expect([answer.headers.get('content-length'), await answer.text()]).toEqual(['4', 'abcd']);
+    const response = await fetch(urlOf('live/c'), { headers: { via: '1.0 old' } });
+    expect([response.headers.get('content-length'), await response.text()]).toEqual(['4', 'abcd']);
   });
 
-  it('is let go of when the reader leaves', async () => {
+  it('is released when the reader disconnects', async () => {
     await post('live/d', 'abcd');
     const reader = request(urlOf('live/d')).end();
-    await new Promise((resolve) => reader.once('response', (answer) => answer.once('data', resolve)));
+    await new Promise((resolve) => reader.once('response', (response) => response.once('data', resolve)));
     expect((await streams.status('live/d')).readers).toBe(1);
     reader.destroy();
     await expect.poll(async () => (await streams.status('live/d')).readers).toBe(0);
   });
 });
 
-it('a live stream is not ended by a publisher in whose place another has come', async () => {
+it('a replaced publisher cannot end a live stream', async () => {
   const late = request(urlOf('live/e'), { method: 'PUT' });
-  const answered = new Promise((resolve) => {
-    late.once('response', (answer) => resolve(answer.resume().statusCode));
+  const responded = new Promise((resolve) => {
+    late.once('response', (response) => resolve(response.resume().statusCode));
   });
   late.write('one');
   const status = () => streams.status('live/e').catch(() => undefined);
   await expect.poll(status).toMatchObject({ size: 3 });
   await post('live/e', 'two');
   late.end();
-  expect(await answered).toBe(409);
+  expect(await responded).toBe(409);
   expect(await status()).toMatchObject({ size: 6, isLive: true });
 });
 
-describe('a stream that is over', () => {
+describe('an ended stream', () => {
   it('is a blob, also under its key', async () => {
     expect((await post('over/a', 'whole', 'PUT')).status).toBe(200);
     await streams.stop('over/a', { waitForBlob: true });
-    const answer = await get('over/a', 'bytes=1-2');
-    expect([answer.status, answer.range, await answer.text()]).toEqual([206, 'bytes 1-2/5', 'ho']);
+    const response = await get('over/a', 'bytes=1-2');
+    expect([response.status, response.range, await response.text()]).toEqual([206, 'bytes 1-2/5', 'ho']);
     const blob = await fetch(`${served.url}/blobs/${hashHex(digestBlob(Buffer.from('whole')).hash)}`);
     expect(await blob.text()).toBe('whole');
     expect((await post('over/a', 'more')).status).toBe(409);
   });
 
-  it('is not found when there is none', async () => {
+  it('is not found if it does not exist', async () => {
     expect((await get('over/none')).status).toBe(404);
     expect((await get('%ff')).status).toBe(400);
   });

@@ -1,4 +1,4 @@
-// The routes of the page, with files that stand for those of a build.
+// The routes of the web UI, with stand-ins for the built files.
 
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
@@ -21,8 +21,8 @@ const ask = async (path: string, headers: Readonly<Record<string, string>> = {})
   return (await handle(exchange)) as { headers: Record<string, string>; body: Uint8Array };
 };
 
-describe('the page', () => {
-  it('lets in scripts of this server alone, and is not kept', async () => {
+describe('the web UI', () => {
+  it('allows only this server\'s scripts, and is not cached', async () => {
     const { headers } = await ask('/', { accept: 'text/html' });
     expect(headers['content-security-policy']).toContain("default-src 'none'; script-src 'self' 'wasm-unsafe-eval';");
     expect(headers['content-security-policy']).not.toContain('unsafe-inline');
@@ -34,7 +34,7 @@ describe('the page', () => {
     { accepted: undefined, encoding: undefined },
     { accepted: 'br, gzip', encoding: 'gzip' },
     { accepted: 'gzip;q=0, identity', encoding: undefined },
-  ])('has files that are kept for good, compressed for $accepted', async ({ accepted, encoding }) => {
+  ])('serves immutable assets, compressed for $accepted', async ({ accepted, encoding }) => {
     const { headers, body } = await ask('/ui/a-1.js', accepted === undefined ? {} : { 'accept-encoding': accepted });
     expect(headers).toMatchObject({ 'content-type': 'text/javascript; charset=utf-8', vary: 'accept-encoding' });
     expect(headers['cache-control']).toContain('immutable');

@@ -30,12 +30,12 @@ afterEach(() => served.server.close());
 interface Row extends Asked {
   readonly name: string;
   readonly at?: string;
-  /** The blob is there before. */
+  /** Whether the blob exists before the request. */
   readonly there?: boolean;
   readonly status: number;
   readonly code?: string;
   readonly continued?: boolean;
-  /** Whether the blob is there afterwards. */
+  /** Whether it exists afterwards. */
   readonly stored: boolean;
 }
 
@@ -46,10 +46,10 @@ const expectContinue = { ...length, expect: '100-continue' };
 const put: Row[] = [
   { name: 'new', headers: length, body: blob, status: 201, stored: true },
   { name: 'new, of unknown length', headers: chunked, body: blob, status: 201, stored: true },
-  { name: 'there already', there: true, headers: length, body: blob, status: 200, stored: true },
-  { name: 'there already, of unknown length', there: true, headers: chunked, body: blob, status: 200, stored: true },
+  { name: 'existing', there: true, headers: length, body: blob, status: 200, stored: true },
+  { name: 'existing, of unknown length', there: true, headers: chunked, body: blob, status: 200, stored: true },
   {
-    name: 'wanted on more nodes than there are',
+    name: 'more replicas than nodes',
     headers: { ...length, 'cairn-copies': '2' },
     body: blob,
     status: 412,
@@ -57,7 +57,7 @@ const put: Row[] = [
     stored: false,
   },
   {
-    name: 'wanted on no number of nodes',
+    name: 'an invalid replica count',
     headers: { ...length, 'cairn-copies': 'all' },
     body: blob,
     status: 400,
@@ -74,7 +74,7 @@ const put: Row[] = [
     stored: false,
   },
   {
-    name: 'wrong bytes though it is there',
+    name: 'wrong bytes for an existing blob',
     there: true,
     headers: length,
     body: other,
@@ -83,7 +83,7 @@ const put: Row[] = [
     stored: true,
   },
   {
-    name: 'wrong length though it is there',
+    name: 'wrong length for an existing blob',
     there: true,
     headers: { 'content-length': '3' },
     body: blob.subarray(0, 3),
@@ -92,7 +92,7 @@ const put: Row[] = [
     stored: true,
   },
   {
-    name: 'too many bytes though it is there',
+    name: 'too many bytes for an existing blob',
     there: true,
     headers: chunked,
     body: Buffer.concat([blob, other]),
@@ -117,9 +117,16 @@ const put: Row[] = [
     code: 'invalid_argument',
     stored: false,
   },
-  { name: 'waits and is let', headers: expectContinue, body: blob, status: 201, continued: true, stored: true },
   {
-    name: 'waits and is spared it',
+    name: 'expects 100 Continue, and gets it',
+    headers: expectContinue,
+    body: blob,
+    status: 201,
+    continued: true,
+    stored: true,
+  },
+  {
+    name: 'expects 100 Continue, and the blob exists',
     there: true,
     headers: expectContinue,
     body: blob,
@@ -128,7 +135,7 @@ const put: Row[] = [
     stored: true,
   },
   {
-    name: 'waits and is refused',
+    name: 'expects 100 Continue, and is refused',
     at: '/blobs/xyz',
     headers: expectContinue,
     body: blob,
@@ -137,7 +144,7 @@ const put: Row[] = [
     stored: false,
   },
   {
-    name: 'waits and has announced too much',
+    name: 'expects 100 Continue, and is too large',
     headers: { 'content-length': `${limits.blobBytesMax + 1}`, expect: '100-continue' },
     status: 413,
     code: 'too_large',
@@ -161,7 +168,7 @@ const put: Row[] = [
     stored: true,
   },
   {
-    name: 'only if there, and it is not',
+    name: 'only if it exists, and it does not',
     headers: { ...length, 'if-match': '*' },
     body: blob,
     status: 412,
@@ -188,7 +195,7 @@ const put: Row[] = [
 
 describe.each<HttpVersion>(['h1', 'h2'])('writing over %s', (version) => {
   const isThere = async () => (await store.stat([hash]))[0] !== undefined;
-  /** HTTP/2 has no such header: a body of unknown length simply comes. */
+  /** HTTP/2 has no Transfer-Encoding; a body of unknown length needs no header. */
   const headersOf = ({ headers = {} }: Asked) =>
     version === 'h1'
       ? headers
@@ -196,20 +203,20 @@ describe.each<HttpVersion>(['h1', 'h2'])('writing over %s', (version) => {
 
   it.each(put)('PUT: $name', async (row) => {
     if (row.there) await store.write(blob);
-    const answer = await ask(version, served.url + (row.at ?? path), {
+    const response = await ask(version, served.url + (row.at ?? path), {
       method: 'PUT',
       body: row.body,
       headers: headersOf(row),
     });
-    const said = JSON.parse(answer.body.toString());
-    expect(answer.status).toBe(row.status);
+    const said = JSON.parse(response.body.toString());
+    expect(response.status).toBe(row.status);
     if (row.status < 300) {
       expect(said).toEqual(written);
-      // Relative, since a proxy may have it all below a prefix.
-      expect(answer.headers).toMatchObject({ location: hashHex(hash), etag: `"${written.digest}"` });
+      // Relative, because a proxy may add a path prefix.
+      expect(response.headers).toMatchObject({ location: hashHex(hash), etag: `"${written.digest}"` });
     }
     if (row.code !== undefined) expect(said.code).toBe(row.code);
-    if (row.continued !== undefined) expect(answer.continued).toBe(row.continued);
+    if (row.continued !== undefined) expect(response.continued).toBe(row.continued);
     expect(await isThere()).toBe(row.stored);
   });
 
@@ -220,20 +227,20 @@ describe.each<HttpVersion>(['h1', 'h2'])('writing over %s', (version) => {
     expect([posted.status, posted.headers.location]).toEqual([200, emptyPath.slice(1)]);
   });
 
-  it('POST names what it took', async () => {
+  it('POST returns the digest', async () => {
     for (const [headers, status] of [
       [length, 201],
       [chunked, 200],
       [expectContinue, 200],
     ] as const) {
-      const answer = await ask(version, `${served.url}/blobs`, {
+      const response = await ask(version, `${served.url}/blobs`, {
         method: 'POST',
         body: blob,
         headers: headersOf({ headers }),
       });
-      expect(answer.status).toBe(status);
-      expect(JSON.parse(answer.body.toString())).toEqual(written);
-      expect(answer.headers).toMatchObject({ location: path.slice(1), etag: `"${written.digest}"` });
+      expect(response.status).toBe(status);
+      expect(JSON.parse(response.body.toString())).toEqual(written);
+      expect(response.headers).toMatchObject({ location: path.slice(1), etag: `"${written.digest}"` });
     }
   });
 
@@ -246,7 +253,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('writing over %s', (version) => {
     expect([again.status, JSON.parse(again.body.toString()).code]).toEqual([404, 'not_found']);
   });
 
-  it('DELETE keeps to its conditions', async () => {
+  it('DELETE honors preconditions', async () => {
     await store.write(blob);
     for (const headers of [{ 'if-match': '"other"' }, { 'if-none-match': '*' }]) {
       const kept = await ask(version, served.url + path, { method: 'DELETE', headers });
@@ -257,27 +264,27 @@ describe.each<HttpVersion>(['h1', 'h2'])('writing over %s', (version) => {
     expect((await ask(version, served.url + path, { method: 'DELETE', headers })).status).toBe(412);
   });
 
-  it('answers a store that fails in the middle of a body', async () => {
+  it('reports a store failure in the middle of a body', async () => {
     store.write = async (source) => {
       for await (const _ of source as AsyncIterable<Uint8Array>) throw new CairnError('no_space', 'the disk is full');
       throw new Error('no piece came');
     };
-    const answer = await ask(version, `${served.url}/blobs`, { method: 'POST', body: blob });
-    expect([answer.status, JSON.parse(answer.body.toString()).code]).toEqual([507, 'no_space']);
+    const response = await ask(version, `${served.url}/blobs`, { method: 'POST', body: blob });
+    expect([response.status, JSON.parse(response.body.toString()).code]).toEqual([507, 'no_space']);
   });
 
-  it('answers the loser of a race before its body ends', async () => {
+  it('responds to the loser of a race before its body ends', async () => {
     store.write = async () => ({ digest: digestBlob(blob), existed: true, durability: 'memory' });
-    const answer = await ask(version, served.url + path, {
+    const response = await ask(version, served.url + path, {
       method: 'PUT',
       body: blob,
       headers: headersOf({ headers: chunked }),
     });
-    expect(answer.status).toBe(200);
+    expect(response.status).toBe(200);
   });
 });
 
-it('an HTTP/1.1 client answered early can send the rest, and use its connection again', async () => {
+it('an HTTP/1.1 client that gets an early response can send the rest, and reuse its connection', async () => {
   store.write = async (source) => {
     const pieces = (source as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]();
     await pieces.next();
@@ -302,7 +309,7 @@ it('an HTTP/1.1 client answered early can send the rest, and use its connection 
   agent.destroy();
 });
 
-/** Ways to leave an upload half done; each has sent some bytes of the blob. */
+/** Ways to abandon an upload after sending some of the blob. */
 const departures: { name: string; leave: () => Promise<void> }[] = [
   {
     name: 'HTTP/1.1, of known length',
@@ -332,7 +339,7 @@ const departures: { name: string; leave: () => Promise<void> }[] = [
       request.destroy();
     },
   },
-  // By hand: Node's client ends a stream properly before it resets it.
+  // Raw frames, because Node's client ends a stream normally before it resets it.
   ...[constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_CANCEL, constants.NGHTTP2_INTERNAL_ERROR].map((code) => ({
     name: `HTTP/2, stream reset with code ${code}`,
     leave: async () => {
@@ -379,11 +386,11 @@ function frame(type: number, flags: number, stream: number, payload: Uint8Array)
   return Buffer.concat([head, payload]);
 }
 
-/** Uploads that the store has begun to read, and that it has answered. */
+/** Counts the uploads that the store has started and finished. */
 let bodiesBegun = 0;
 let bodiesEnded = 0;
 
-describe.each([0, 100])('an upload that breaks off stores nothing, with a store that pauses for %d ms', (pause) => {
+describe.each([0, 100])('an interrupted upload stores nothing, with a store that pauses for %d ms', (pause) => {
   it.each(departures)('$name', async ({ leave }) => {
     bodiesBegun = 0;
     bodiesEnded = 0;
@@ -394,7 +401,7 @@ describe.each([0, 100])('an upload that breaks off stores nothing, with a store 
         for await (const piece of source as AsyncIterable<Uint8Array>) {
           if (bodiesBegun === 0) {
             bodiesBegun = 1;
-            // Meanwhile bytes wait, and the end, wrong as it is, comes after them.
+            // Meanwhile bytes queue up, followed by the premature end.
             await new Promise((resolve) => setTimeout(resolve, pause));
           }
           yield piece;

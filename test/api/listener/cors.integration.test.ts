@@ -10,7 +10,7 @@ const rpc = '/zako.v1.transport.Transport/Download';
 let servers: Record<'none' | 'listed' | 'everyone', Served>;
 
 beforeAll(async () => {
-  // Not on loopback, so that the guard has no say and this file's subject alone answers.
+  // Not on loopback, so that the origin check does not interfere with CORS.
   const settings = { listen: [{ face: 'all' as const, host: '0.0.0.0', port: 0 }], insecure: true };
   servers = {
     none: await serve(new WatchedStore(), settings),
@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => Promise.all(Object.values(servers).map(({ server }) => server.close())));
 
 const tus = '/api/v1/tus';
-/** What clients of tus send, and read in answers (tus 1.0, "Headers"). */
+/** The request and response headers of tus clients (tus 1.0, "Headers"). */
 const tusRequest = [
   'tus-resumable',
   'upload-length',
@@ -30,11 +30,18 @@ const tusRequest = [
   'x-http-method-override',
   'x-request-id',
 ];
-const tusAnswer = ['tus-resumable', 'tus-version', 'tus-extension', 'upload-offset', 'upload-length', 'upload-expires'];
+const tusResponse = [
+  'tus-resumable',
+  'tus-version',
+  'tus-extension',
+  'upload-offset',
+  'upload-length',
+  'upload-expires',
+];
 
 const preflight = { 'access-control-request-method': 'PUT', 'access-control-request-headers': 'range' };
 
-describe.each<HttpVersion>(['h1', 'h2'])('pre-flights over %s', (version) => {
+describe.each<HttpVersion>(['h1', 'h2'])('preflights over %s', (version) => {
   it.each([
     { server: 'none', origin: page, want: undefined },
     { server: 'listed', origin: page, want: page },
@@ -62,7 +69,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('pre-flights over %s', (version) => {
   });
 });
 
-describe.each<HttpVersion>(['h1', 'h2'])('answers over %s', (version) => {
+describe.each<HttpVersion>(['h1', 'h2'])('responses over %s', (version) => {
   it.each([
     { server: 'none', origin: page, want: undefined, vary: undefined },
     { server: 'listed', origin: page, want: page, vary: 'Origin' },
@@ -73,7 +80,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('answers over %s', (version) => {
   ] as const)('$server: $origin', async ({ server, origin, want, vary }) => {
     for (const path of [empty, '/blobs/xyz', '/api/v1/files', '/api/v1/files/f_1', `${tus}/u_1`, '/none']) {
       const { headers } = await ask(version, url(server) + path, { headers: origin === undefined ? {} : { origin } });
-      // Blobs have one type for those who ask for it, and another for everybody else.
+      // Blob responses vary by Accept.
       const expected = path === empty ? 'accept, origin' : vary;
       expect([headers['access-control-allow-origin'], headers.vary]).toEqual([want, expected]);
       if (want === undefined) continue;
@@ -81,13 +88,13 @@ describe.each<HttpVersion>(['h1', 'h2'])('answers over %s', (version) => {
         expect.arrayContaining([
           ...['grpc-status', 'grpc-message', 'grpc-status-details-bin'],
           ...['etag', 'content-range', 'accept-ranges', 'location', 'content-disposition', 'x-file-id'],
-          ...['cairn-kept-until', ...tusAnswer],
+          ...['cairn-kept-until', ...tusResponse],
         ]),
       );
     }
   });
 
-  it('RPCs say the same', async () => {
+  it('RPCs get the same headers', async () => {
     const { status, headers } = await ask(version, `${url('listed')}/cairn.v1.BlobService/Stat`, {
       method: 'POST',
       headers: { origin: page, 'content-type': 'application/json' },

@@ -1,4 +1,4 @@
-// A client that gives up more streams than Node bears on one session, and has others under way there.
+// A client that resets more streams than Node allows per session, while other streams are in flight.
 
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -29,7 +29,7 @@ afterEach(async () => {
   await port.closed();
 });
 
-/** Resolves when its answer has begun. */
+/** Resolves when the response has begun. */
 function begin(): Promise<ReturnType<ClientHttp2Session['request']>> {
   return new Promise((resolve, reject) => {
     const stream = session.request({ ':path': '/' });
@@ -37,7 +37,7 @@ function begin(): Promise<ReturnType<ClientHttp2Session['request']>> {
   });
 }
 
-it('is asked to open another session, and nothing else on it is lost', async () => {
+it('gets a GOAWAY, and loses no other stream', async () => {
   const ended = new Promise<number>((resolve) => session.once('goaway', resolve));
   const failed = new Promise<never>((_, reject) => session.once('error', reject));
   const upload = await begin();

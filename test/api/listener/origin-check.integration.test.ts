@@ -23,7 +23,7 @@ const table: Row[] = [
   { name: '::1 without brackets', headers: () => ({ host: '::1:80' }), plain: 200 },
   { name: 'another IPv6 address', headers: () => ({ host: '[fe80::1]:80' }), plain: 403 },
   { name: 'another IPv6 address without brackets', headers: () => ({ host: 'fe80::1:80' }), plain: 403 },
-  { name: 'a re-pointed name', headers: () => ({ host: 'evil.example' }), plain: 403 },
+  { name: 'a rebound DNS name', headers: () => ({ host: 'evil.example' }), plain: 403 },
   { name: 'a name that begins like ours', headers: () => ({ host: 'localhost.evil.example' }), plain: 403 },
   { name: 'a name that ends like ours', headers: () => ({ host: 'evil-localhost' }), plain: 403 },
   { name: 'an address of another machine', headers: () => ({ host: '10.0.0.1' }), plain: 403 },
@@ -47,7 +47,7 @@ const table: Row[] = [
     plain: 403,
   },
   { name: 'a page without origin', headers: () => ({ origin: 'null' }), plain: 403, open: 200 },
-  { name: 'nonsense for an origin', headers: () => ({ origin: '%%' }), plain: 403, open: 200 },
+  { name: 'a malformed origin', headers: () => ({ origin: '%%' }), plain: 403, open: 200 },
   {
     name: 'a configured origin',
     headers: () => ({ origin: 'https://app.example' }),
@@ -73,7 +73,7 @@ const table: Row[] = [
     plain: 200,
   },
   {
-    name: 'embedded by ourselves',
+    name: 'embedded by the same origin',
     headers: () => ({ 'sec-fetch-site': 'same-origin', 'sec-fetch-mode': 'no-cors' }),
     plain: 200,
   },
@@ -97,9 +97,9 @@ describe.each<HttpVersion>(['h1', 'h2'])('a loopback server over %s', (version) 
   it.each(table)('$name', async ({ headers, plain, configured = plain, open = plain }) => {
     const statuses = await Promise.all(
       [servers.plain, servers.configured, servers.open].map(async ({ url, port }) => {
-        const answer = await ask(version, `${url}/healthz`, { headers: headers(port) });
-        if (answer.status === 403) expect(JSON.parse(answer.body.toString()).code).toBe('permission_denied');
-        return answer.status;
+        const response = await ask(version, `${url}/healthz`, { headers: headers(port) });
+        if (response.status === 403) expect(JSON.parse(response.body.toString()).code).toBe('permission_denied');
+        return response.status;
       }),
     );
     expect(statuses).toEqual([plain, configured, open]);
@@ -107,16 +107,16 @@ describe.each<HttpVersion>(['h1', 'h2'])('a loopback server over %s', (version) 
 
   it('refuses uploads and calls before their bodies', async () => {
     for (const path of ['/blobs', '/cairn.v1.BlobService/Delete', '/none']) {
-      const answer = await ask(version, servers.plain.url + path, {
+      const response = await ask(version, servers.plain.url + path, {
         method: 'POST',
         headers: { origin: 'https://evil.example', expect: '100-continue', 'content-type': 'application/json' },
       });
-      expect([path, answer.status, answer.continued]).toEqual([path, 403, false]);
+      expect([path, response.status, response.continued]).toEqual([path, 403, false]);
     }
   });
 });
 
-it('HTTP/2 requests with two names need two good ones', async () => {
+it('an HTTP/2 request must pass with both :authority and Host', async () => {
   const { url } = servers.plain;
   const { connect } = await import('node:http2');
   const session = connect(url);
@@ -126,13 +126,13 @@ it('HTTP/2 requests with two names need two good ones', async () => {
   expect(status).toBe(403);
 });
 
-it('a server on every address answers to every name', async () => {
+it('a server on all addresses accepts any host', async () => {
   const listen = [{ face: 'all' as const, host: '0.0.0.0', port: 0 }];
   const { server } = await serve(new WatchedStore(), { listen, insecure: true });
   const port = new URL(server.listeners[0]!.url).port;
-  const answer = await ask('h1', `http://127.0.0.1:${port}/healthz`, { headers: { host: 'store.example' } });
+  const response = await ask('h1', `http://127.0.0.1:${port}/healthz`, { headers: { host: 'store.example' } });
   await server.close();
-  expect(answer.status).toBe(200);
+  expect(response.status).toBe(200);
 });
 
 describe('a server on other addresses', () => {
@@ -141,21 +141,21 @@ describe('a server on other addresses', () => {
   it.each<{ name: string; headers: Record<string, string>; plain: boolean; asking: boolean }>([
     { name: 'a program', headers: { host: 'store.example' }, plain: true, asking: true },
     { name: 'a program with a password', headers: { host: 'x', authorization: basic }, plain: true, asking: true },
-    { name: 'a foreign page', headers: foreign, plain: true, asking: false },
+    { name: 'a cross-site page', headers: foreign, plain: true, asking: false },
     {
-      name: 'a foreign page with a token',
+      name: 'a cross-site page with a token',
       headers: { ...foreign, authorization: 'Bearer x' },
       plain: true,
       asking: true,
     },
     {
-      name: 'a foreign page with a password',
+      name: 'a cross-site page with a password',
       headers: { ...foreign, authorization: basic },
       plain: false,
       asking: false,
     },
     {
-      name: 'a page of its own with a password',
+      name: 'a same-origin page with a password',
       headers: { host: 'store.example', origin: 'https://store.example', authorization: basic },
       plain: true,
       asking: true,
@@ -167,7 +167,7 @@ describe('a server on other addresses', () => {
       asking: true,
     },
     {
-      name: 'what a foreign page embeds',
+      name: 'a cross-site embedded resource',
       headers: {
         host: 'store.example',
         'sec-fetch-site': 'cross-site',
@@ -177,7 +177,7 @@ describe('a server on other addresses', () => {
       plain: false,
       asking: false,
     },
-  ])('lets in $name: $plain, asking for certificates: $asking', ({ headers, plain, asking }) => {
+  ])('admits $name: $plain, with client certificates: $asking', ({ headers, plain, asking }) => {
     const corsOrigins = ['https://app.example'];
     const lets = [false, true].map((asksForCertificates) =>
       exposedOriginCheck({ corsOrigins, asksForCertificates })({ headers }),

@@ -23,13 +23,16 @@ afterEach(async () => {
   await port?.closed();
 });
 
-/** Answers with the HTTP version. */
-const answerVersion: RequestListener = (request, response) => {
+/** Responds with the HTTP version. */
+const respondWithVersion: RequestListener = (request, response) => {
   response.writeHead(200, { 'content-type': 'text/plain' });
   response.end(`version ${request.httpVersionMajor}`);
 };
 
-async function open(handler: RequestListener = answerVersion, more: Partial<ProtocolListenerDeps> = {}): Promise<void> {
+async function open(
+  handler: RequestListener = respondWithVersion,
+  more: Partial<ProtocolListenerDeps> = {},
+): Promise<void> {
   port = createProtocolListener({ handler, ...portParts(), ...more });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 }
@@ -46,7 +49,7 @@ const http2Request = Buffer.concat([
 /** DELETE_REQUEST with the id 7 and an empty body. */
 const lmofRequest = Buffer.concat([Buffer.from('LMOF\0\x01\0\x05'), Buffer.alloc(15), Buffer.from([7])]);
 
-/** Answers every request, and ends when it drains. */
+/** Responds to every request, and ends when it drains. */
 const lmof = (socket: Socket) =>
   new LmofConnection(socket, {
     clock: systemClock,
@@ -101,11 +104,11 @@ describe('first bytes', () => {
   });
 
   it.each([1, 3, 24])('LMOF in pieces of %i bytes', async (pieceBytes) => {
-    await open(answerVersion, { lmof });
+    await open(respondWithVersion, { lmof });
     expect(await converse(lmofRequest, pieceBytes, '"request_id":7')).toContain('DELETE_RESPONSE');
   });
 
-  it('a body that nobody reads stays with its sender', async () => {
+  it('an unread body gets backpressure', async () => {
     let received = () => 0;
     await open((request) => {
       received = () => request.socket.bytesRead;
@@ -115,7 +118,7 @@ describe('first bytes', () => {
     socket.on('error', () => {});
     socket.write(`POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${bytes}\r\n\r\n`);
     socket.write(Buffer.alloc(bytes));
-    // What was not taken at once is not taken any more: nothing moves between two looks.
+    // After the initial buffering nothing moves between two checks.
     let left = -1;
     while (left !== socket.writableLength || received() === 0) {
       left = socket.writableLength;
@@ -127,7 +130,7 @@ describe('first bytes', () => {
   });
 
   it.each(['1.0', '1.1'])(
-    'an answer reaches a client of HTTP/%s that is still sending, and then the connection ends',
+    'a response reaches an HTTP/%s client that is still sending, and then the connection closes',
     async (version) => {
       await open();
       const socket = connect({ port: number, host: '127.0.0.1', allowHalfOpen: true });
@@ -149,8 +152,8 @@ describe('first bytes', () => {
     },
   );
 
-  it('a connection that never tells its protocol, or its settings, is closed in time', async () => {
-    await open(answerVersion, { firstBytesMilliseconds: 100 });
+  it('a connection that never sends its preface or settings times out', async () => {
+    await open(respondWithVersion, { firstBytesMilliseconds: 100 });
     for (const said of ['', 'P', 'PRI', 'PRI ', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n']) {
       const socket = connect(number, '127.0.0.1');
       if (said !== '') socket.write(said);
@@ -159,9 +162,9 @@ describe('first bytes', () => {
     await expect.poll(() => port?.connections()).toBe(0);
   });
 
-  it('a connection that told its protocol in time is left in peace', async () => {
-    // A busy machine may take a while to read what was told.
-    await open(answerVersion, { firstBytesMilliseconds: 1000 });
+  it('a connection that sent its preface in time stays open', async () => {
+    // A busy machine may take a while to read the preface.
+    await open(respondWithVersion, { firstBytesMilliseconds: 1000 });
     const session = http2Connect(`http://127.0.0.1:${number}`);
     await once(session, 'connect');
     await new Promise((resolve) => setTimeout(resolve, 1200));
@@ -171,7 +174,7 @@ describe('first bytes', () => {
     session.close();
   });
 
-  it('a connection that ends or breaks before it says anything is forgotten', async () => {
+  it('a connection that ends or fails before its first byte is forgotten', async () => {
     await open();
     const ended = connect(number, '127.0.0.1', () => ended.end('PR'));
     await closed(ended);
@@ -182,8 +185,8 @@ describe('first bytes', () => {
 });
 
 describe('inner servers', () => {
-  it('headers that do not end are cut off', async () => {
-    await open(answerVersion, { headersMilliseconds: 200 });
+  it('incomplete headers time out', async () => {
+    await open(respondWithVersion, { headersMilliseconds: 200 });
     const socket = connect(number, '127.0.0.1', () => socket.write('GET / HTTP/1.1\r\nhost: x\r\n'));
     let heard = '';
     socket.on('data', (piece) => {
@@ -193,7 +196,7 @@ describe('inner servers', () => {
     expect(heard).toContain('408 Request Timeout');
   });
 
-  it('HTTP/2 peers learn our windows and limits', async () => {
+  it('HTTP/2 peers receive our windows and limits', async () => {
     await open();
     const session = http2Connect(`http://127.0.0.1:${number}`);
     const [settings] = await once(session, 'remoteSettings');
@@ -207,11 +210,11 @@ describe('inner servers', () => {
 });
 
 describe('drain', () => {
-  it('closes what is idle, lets the rest end, and refuses newcomers', async () => {
+  it('closes idle connections, lets the others finish, and refuses new ones', async () => {
     const waiting: (() => void)[] = [];
     await open((request, response) => {
-      if (request.url === '/slow') waiting.push(() => answerVersion(request, response));
-      else answerVersion(request, response);
+      if (request.url === '/slow') waiting.push(() => respondWithVersion(request, response));
+      else respondWithVersion(request, response);
     });
     const idle1 = connect(number, '127.0.0.1', () => idle1.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n'));
     await once(idle1, 'data');
@@ -235,7 +238,7 @@ describe('drain', () => {
     slow.on('data', (piece) => {
       heard += piece;
     });
-    for (const answer of waiting) answer();
+    for (const response of waiting) response();
     await Promise.all([closed(busy2), expect.poll(() => heard).toMatch(/version 1.*version 2|version 2.*version 1/s)]);
     port?.drain();
     await closed(busy1);
@@ -258,7 +261,7 @@ describe.each(['own', 'node'] as const)('an exception in a handler, with %s HTTP
   it('ends that request with 500 and is logged, in both versions of HTTP', async () => {
     const logged: object[] = [];
     const logger = { error: (fields: object) => void logged.push(fields), warn: () => {} };
-    await open((request, response) => (request.url === '/throws' ? defect() : answerVersion(request, response)), {
+    await open((request, response) => (request.url === '/throws' ? defect() : respondWithVersion(request, response)), {
       http2,
       logger,
     });
@@ -272,10 +275,10 @@ describe.each(['own', 'node'] as const)('an exception in a handler, with %s HTTP
     expect(logged).toMatchObject([{ err: { message: 'a defect' } }, { err: { message: 'a defect' } }]);
   });
 
-  it('of a fast path ends that stream or connection', async () => {
+  it('on a fast path ends only that stream or connection', async () => {
     const logged: object[] = [];
     const logger = { error: (fields: object) => void logged.push(fields), warn: () => {} };
-    await open(answerVersion, { http2, logger, streams: defect, gets: { admits: defect, answer: defect } });
+    await open(respondWithVersion, { http2, logger, streams: defect, gets: { admits: defect, serve: defect } });
     const session = http2Connect(`http://127.0.0.1:${number}`);
     await expect(once(session.request({ ':path': '/' }), 'response')).rejects.toMatchObject({
       code: 'ERR_HTTP2_STREAM_ERROR',

@@ -1,4 +1,4 @@
-// The commands of the README: `buf curl` without schema files, which asks the server for them.
+// `buf curl` without schema files, which uses server reflection.
 
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

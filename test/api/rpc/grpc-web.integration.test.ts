@@ -1,4 +1,4 @@
-// Google's gRPC-Web client as it comes, in its text mode: a call, a stream, and a call that fails.
+// Google's unmodified gRPC-Web client in text mode.
 
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import { GrpcWebClientBase, MethodDescriptor } from 'grpc-web';
@@ -25,7 +25,7 @@ afterAll(async () => {
   await served.server.close();
 });
 
-/** As the generator of that client writes it for each method. */
+/** Builds a descriptor as that client's generator does. */
 function descriptor<I extends DescMessage, O extends DescMessage>(
   method: { name: string; parent: { typeName: string }; input: I; output: O },
   type: 'unary' | 'server_streaming',
@@ -33,7 +33,7 @@ function descriptor<I extends DescMessage, O extends DescMessage>(
   const path = `/${method.parent.typeName}/${method.name}`;
   const encode = (message: MessageShape<I>) => toBinary(method.input, message);
   const decode = (bytes: Uint8Array) => fromBinary(method.output, bytes);
-  // Classes that the client never makes anything of.
+  // The client never uses these classes.
   const [input, output] = [Object, Object] as unknown as [new () => MessageShape<I>, new () => MessageShape<O>];
   const described = new MethodDescriptor(path, type, input, output, encode, decode);
   return { url: `${served.url}${path}`, described };
@@ -63,7 +63,7 @@ it('reads a stream', async () => {
   expect(Buffer.concat(pieces).equals(blob.bytes)).toBe(true);
 });
 
-it.each(['unary', 'server_streaming'] as const)('learns why a %s call fails', async (type) => {
+it.each(['unary', 'server_streaming'] as const)('receives the error of a %s call', async (type) => {
   const { download } = Transport.method;
   const { url, described } = descriptor(download, type);
   const request = create(download.input, { metadata: { digest: freshBlob(10).message } });

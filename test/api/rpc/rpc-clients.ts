@@ -1,4 +1,4 @@
-// A server of the test's making with a client of every service, both gone after each test.
+// A test server with a client for every service, both closed after each test.
 
 import { createClient } from '@connectrpc/connect';
 import { afterEach } from 'vitest';
@@ -10,22 +10,22 @@ import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { faces } from '../../conformance/wire-faces.js';
 import { type GivenDeps, startRpcServer } from './rpc-server.js';
 
-/** For the tests of a file; give it once, at its top. Answers what sets up one test. */
+/** Call once at the top of a test file. Returns the setup function for one test. */
 export function useRpcServer(common: GivenDeps = {}) {
   const cleanUps: (() => void | Promise<void>)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
   });
 
-  async function setUp(given: GivenDeps = {}, faceName = 'gRPC, binary, HTTP/2') {
+  async function setUp(given: GivenDeps = {}, protocolName = 'gRPC, binary, HTTP/2') {
     const server = await startRpcServer({ ...common, ...given });
     cleanUps.push(() => server.stop());
-    const connection = faces.find(({ name }) => name === faceName)!.connect(server.baseUrl);
+    const connection = faces.find(({ name }) => name === protocolName)!.connect(server.baseUrl);
     cleanUps.push(() => connection.close());
     const of = connection.transport;
     return {
       server,
-      /** Also done after the test, before the server stops. */
+      /** Also runs after the test, before the server stops. */
       cleanUp: (step: () => void) => void cleanUps.push(step),
       transport: createClient(Transport, of),
       blobs: createClient(BlobService, of),

@@ -33,7 +33,7 @@ describe('a store that fails', () => {
     expect(server.errors).toHaveLength(isLogged ? 2 : 0);
   });
 
-  it('keeps the words of an unknown error to the log', async () => {
+  it('logs the message of an unknown error without sending it', async () => {
     const store = new MemoryStore();
     store.stat = () => Promise.reject(new Error('/secret/path'));
     const { server, blobs } = await setUp({ store });
@@ -65,8 +65,8 @@ describe('a store that fails', () => {
   });
 });
 
-describe('what callers learn of the machine', () => {
-  it('GetTransportDetails tells the advertised address', async () => {
+describe("information about the server's machine", () => {
+  it('GetTransportDetails returns the advertised address', async () => {
     const { cas } = await setUp({ advertise: { ip: '2001:db8::1', port: 9000 }, recommendedConcurrency: 17 });
     const details = await cas.getTransportDetails({ supportedProtocols: [Protocol.grpc] });
     const v6 = Buffer.from('20010db8000000000000000000000001', 'hex');
@@ -76,7 +76,7 @@ describe('what callers learn of the machine', () => {
     expect(details.recommendedConcurrency).toBe(17);
   });
 
-  it('Stat tells local paths to callers on this machine that ask', async () => {
+  it('Stat returns local paths to local callers on request', async () => {
     const store = new WatchedStore();
     const { blobs } = await setUp({ store });
     const blob = freshBlob(10);
@@ -103,7 +103,7 @@ it('turns NOT_SERVING when the server drains, and ends watches', async () => {
 });
 
 describe('call records', () => {
-  it('tell method, protocol, code, bytes each way and the peer', async () => {
+  it('contain method, protocol, code, byte counts and peer', async () => {
     const { server, transport } = await setUp();
     const blob = freshBlob(100_000);
     await transport.upload(uploadMessages(blob));
@@ -127,10 +127,10 @@ describe('call records', () => {
   });
 });
 
-describe('requests that are no calls', () => {
+describe('requests that are not valid calls', () => {
   it.each([
     { name: 'no Host', lines: ['POST /cairn.v1.BlobService/List HTTP/1.0'], want: 400 },
-    { name: 'an impossible Host', lines: ['POST /cairn.v1.BlobService/List HTTP/1.1', 'Host: a b['], want: 400 },
+    { name: 'an invalid Host', lines: ['POST /cairn.v1.BlobService/List HTTP/1.1', 'Host: a b['], want: 400 },
     { name: 'another path', lines: ['GET /other HTTP/1.1', 'Host: a'], want: 404 },
     { name: 'another method', lines: ['GET /cairn.v1.BlobService/List HTTP/1.1', 'Host: a'], want: 405 },
     { name: 'no content type', lines: ['POST /cairn.v1.BlobService/Delete HTTP/1.1', 'Host: a'], want: 415 },
@@ -153,9 +153,9 @@ describe('requests that are no calls', () => {
       ],
       want: 505,
     },
-  ])('$name is answered $want, and the server goes on', async ({ lines, want }) => {
+  ])('$name gets $want, and the server keeps running', async ({ lines, want }) => {
     const { server, blobs } = await setUp();
-    const answer = await new Promise<string>((resolve, reject) => {
+    const response = await new Promise<string>((resolve, reject) => {
       const socket = connectSocket(server.port, '127.0.0.1', () => {
         socket.end(`${[...lines, 'Connection: close'].join('\r\n')}\r\n\r\n`);
       });
@@ -165,11 +165,11 @@ describe('requests that are no calls', () => {
       });
       socket.on('end', () => resolve(received)).on('error', reject);
     });
-    expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${want} `));
+    expect(response).toMatch(new RegExp(`^HTTP/1.1 ${want} `));
     expect((await blobs.list({})).digests).toEqual([]);
   });
 
-  it('garbage instead of messages is a mistake of the caller', async () => {
+  it('garbage instead of messages is a client error', async () => {
     const { server } = await setUp();
     for (const type of [
       'application/proto',

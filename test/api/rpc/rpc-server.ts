@@ -1,4 +1,4 @@
-// A bare server around the RPC listener: one port, and parts of the test's choosing.
+// A minimal RPC server with one listener and dependencies of the test's choosing.
 
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
 import { openGate } from '../../../src/api/auth/authorizer.js';
@@ -27,7 +27,7 @@ export interface RpcServer {
   readonly port: number;
   readonly deps: RpcDeps & ServiceDeps;
   readonly calls: CallRecord[];
-  /** What went to the log as an error. */
+  /** The logged errors. */
   readonly errors: object[];
   stop(): Promise<void>;
 }
@@ -75,22 +75,22 @@ export function testParts({
   return { deps, calls, errors };
 }
 
-/** Serves uploads and downloads on the lane, unless told not to. */
+/** The fast path is enabled by default. */
 export async function startRpcServer({ withFastPath = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
   const { deps, calls, errors } = testParts(given);
-  const lane = withFastPath ? new FastPath(deps, ownMethods(deps)) : undefined;
+  const fastPath = withFastPath ? new FastPath(deps, ownMethods(deps)) : undefined;
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);
     response.end('no RPC');
   };
   const port = createProtocolListener({
-    handler: rpcHandler(deps, rpcServices(deps), notFound, lane),
+    handler: rpcHandler(deps, rpcServices(deps), notFound, fastPath),
     streams(stream) {
-      const serve = lane?.matchStream(stream);
+      const serve = fastPath?.matchStream(stream);
       serve?.({});
       return serve !== undefined;
     },
-    // Tests may hold up the clock of the calls.
+    // Tests may stop the clock of the calls.
     clock: systemClock,
     budget: deps.budget,
     logger: deps.logger,

@@ -64,12 +64,12 @@ describe('required transport tokens', () => {
     await expect(download(overHttp1, headers)).rejects.toMatchObject(refused);
   });
 
-  it('may stand beside the credentials of an account', async () => {
+  it('can be combined with account credentials', async () => {
     const { connection, download, token } = await setUp('required');
     await download(connection(), { authorization: 'Bearer account', 'x-cairn-transport-token': await token() });
   });
 
-  it('guard nothing but Transport', async () => {
+  it('apply only to Transport', async () => {
     const { overHttp1, blob } = await setUp('required');
     const blobs = createClient(BlobService, overHttp1);
     expect((await blobs.findMissing({ digests: [blob.message] })).missing).toEqual([]);
@@ -91,7 +91,7 @@ describe('optional transport tokens', () => {
   });
 });
 
-describe.each([true, false])('where there are accounts, with the lane: %s', (withFastPath) => {
+describe.each([true, false])('with accounts, fast path: %s', (withFastPath) => {
   const as = (name: string) => ({ authorization: basic(name) });
 
   async function setUpAccounts(transportTokens: 'optional' | 'required') {
@@ -105,7 +105,7 @@ describe.each([true, false])('where there are accounts, with the lane: %s', (wit
     return { ...all, test, upload };
   }
 
-  it.each(['optional', 'required'] as const)('a token, %s, moves blobs as the account it was given to', async (use) => {
+  it.each(['optional', 'required'] as const)('a token, %s, acts as the account that obtained it', async (use) => {
     const { connection, download, upload, token, overHttp1 } = await setUpAccounts(use);
     const over = connection();
     for (const headers of [
@@ -114,7 +114,7 @@ describe.each([true, false])('where there are accounts, with the lane: %s', (wit
     ]) {
       for (let i = 0; i < 3; i++) await download(over, headers);
       await expect(upload(over, headers)).rejects.toMatchObject({ code: Code.PermissionDenied });
-      // It belongs to that connection alone.
+      // It belongs only to that connection.
       await expect(download(connection(), headers)).rejects.toMatchObject(refused);
     }
     const once = { authorization: `Bearer ${await token(as('root'))}` };
@@ -122,7 +122,7 @@ describe.each([true, false])('where there are accounts, with the lane: %s', (wit
     await expect(upload(overHttp1, once)).rejects.toMatchObject(refused);
   });
 
-  it('it is good for nothing when its account is gone, or another is named beside it', async () => {
+  it('a token grants nothing if its account is gone, or other credentials accompany it', async () => {
     const { connection, download, token, test } = await setUpAccounts('optional');
     const over = connection();
     const headers = { 'x-cairn-transport-token': await token(as('rob')) };
@@ -134,7 +134,7 @@ describe.each([true, false])('where there are accounts, with the lane: %s', (wit
     await expect(download(over, headers)).rejects.toMatchObject(refused);
   });
 
-  it('tokens of nobody are not given, and strangers are no tokens', async () => {
+  it('anonymous callers get no token, and unknown tokens grant nothing', async () => {
     const { connection, download, token } = await setUpAccounts('optional');
     await expect(token()).rejects.toMatchObject(refused);
     await expect(download(connection(), { authorization: `Bearer ${crypto.randomUUID()}` })).rejects.toMatchObject(

@@ -3,12 +3,12 @@ import type { BlobHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 
-/** Counts open handles and writes under way, and remembers how writes ended. */
+/** Counts open handles and writes in flight, and records how writes ended. */
 export class WatchedStore extends MemoryStore {
   openHandles = 0;
   openedCount = 0;
   readonly writes: string[] = [];
-  /** How the source of a write ended, whatever the store made of it. */
+  /** How the source of each write ended, regardless of the store's result. */
   readonly sources: string[] = [];
 
   override async open(hash: BlobHash): Promise<BlobHandle | undefined> {
@@ -29,7 +29,7 @@ export class WatchedStore extends MemoryStore {
   }
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
-    const at = this.writes.push('under way') - 1;
+    const at = this.writes.push('in flight') - 1;
     try {
       const result = await super.write(source instanceof Uint8Array ? source : this.#watched(source), options);
       this.writes[at] = 'done';

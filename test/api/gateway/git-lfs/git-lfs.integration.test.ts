@@ -73,7 +73,7 @@ it.each([
   ),
 );
 
-it('asks for an upload of bytes that only a build tool has stored', () =>
+it('requests an upload of bytes that only a build tool has stored', () =>
   withDirectory((data) =>
     withServer({ data }, async ({ url, send }) => {
       const object = randomBytes(100);

@@ -1,4 +1,4 @@
-// What Nx hears when its cache cannot serve it. Everything else is in `gateways.integration.test.ts`.
+// How server failures are reported to Nx. The other tests are in `gateways.integration.test.ts`.
 
 import { expect, it } from 'vitest';
 import type { GatewayDeps } from '../../../../src/api/gateway/gateway-deps.js';
@@ -25,7 +25,7 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
 it.each([
   { name: 'condition', error: new CairnError('failed_precondition', 'another tag') },
   { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
-])('does not take a failed $name for a fault of the server', async ({ error }) => {
+])('does not treat a failed $name as a server fault', async ({ error }) => {
   const { methods } = nxRoutes({ keyRecords: { read: () => Promise.reject(error) } } as unknown as GatewayDeps)[0]!;
   const exchange = {} as Exchange;
   await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);

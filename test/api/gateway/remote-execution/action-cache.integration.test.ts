@@ -1,5 +1,5 @@
-// Results of actions in a cache that is full. Who builds without downloading, as Bazel does with `--remote_download_minimal`, asks
-// for outputs long after being told of them.
+// Action results in a full cache. A client that builds without downloading, like Bazel with
+// `--remote_download_minimal`, fetches outputs long after the cache hit.
 
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
@@ -20,7 +20,7 @@ import { keepSeconds, withCache } from '../../../support/small-cache.js';
 const toMessage = ({ hash, size }: Digest) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) });
 const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffer.from(`action ${step}`))) });
 
-it('forgets the oldest results without a pause, and keeps all outputs of those that it tells', () =>
+it('evicts the oldest results without delay, and retains all outputs of a hit', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { keyRecords } = local;
     const deps: Omit<GatewayDeps, 'lfsObjects'> = {
@@ -32,17 +32,17 @@ it('forgets the oldest results without a pause, and keeps all outputs of those t
     };
     const random = seededRandom(1);
     const outputs: Uint8Array[][] = [];
-    /** Nothing here waits for time to pass. */
+    /** This test does not wait for time to pass. */
     const build = async () => {
       const made = [random.bytes(60_000), random.bytes(60_000)];
       const blobs = made.map((bytes) => ({ digest: sha256Digest(bytes), bytes }));
-      for (const answer of await deps.sha256.writeMany(blobs)) if (answer instanceof CairnError) throw answer;
+      for (const response of await deps.sha256.writeMany(blobs)) if (response instanceof CairnError) throw response;
       const outputFiles = blobs.map(({ digest }, index) => ({ path: `${index}`, digest: toMessage(digest) }));
       const action = { ...actionOf(outputs.length), actionResult: { outputFiles } };
       await updateActionResult(deps, create(UpdateActionResultRequestSchema, action));
       outputs.push(made);
     };
-    const tell = (step: number) =>
+    const lookUp = (step: number) =>
       getActionResult(deps, create(GetActionResultRequestSchema, actionOf(step))).then(
         ({ message }) => message.outputFiles.length,
         errorCode,
@@ -53,25 +53,25 @@ it('forgets the oldest results without a pause, and keeps all outputs of those t
       await build();
       pass(30);
     }
-    expect(await tell(0)).toBe('not_found');
-    expect(await tell(35)).toBe(2);
+    expect(await lookUp(0)).toBe('not_found');
+    expect(await lookUp(35)).toBe(2);
 
-    // Some of the oldest that are left are asked for, and then a lot is built.
-    const told: number[] = [];
-    for (let step = 1; told.length < 2; step++) if ((await tell(step)) === 2) told.push(step);
-    const others = Array.from({ length: 6 }, (_, index) => told.at(-1)! + 1 + index);
+    // Look up some of the oldest remaining results, then build a lot.
+    const hits: number[] = [];
+    for (let step = 1; hits.length < 2; step++) if ((await lookUp(step)) === 2) hits.push(step);
+    const others = Array.from({ length: 6 }, (_, index) => hits.at(-1)! + 1 + index);
     expect(others.at(-1)).toBeLessThan(35);
     for (let step = 0; step < 8; step++) {
       await build();
       pass(3);
     }
-    for (const step of told) {
+    for (const step of hits) {
       for (const bytes of outputs[step]!) {
         const handle = await deps.sha256.open(sha256Digest(bytes).hash);
         expect(Buffer.from(await handle!.read({ start: 0, end: bytes.length })).equals(bytes)).toBe(true);
         await handle!.close();
       }
     }
-    expect(await Promise.all(others.map(tell))).toContain('not_found');
+    expect(await Promise.all(others.map(lookUp))).toContain('not_found');
     expect(failures).toEqual([]);
   }));

@@ -13,9 +13,9 @@ const random = seededRandom(1);
 const digestOf = (sizeBytes: bigint) => ({ hash: Buffer.from(random.bytes(32)).toString('hex'), sizeBytes });
 const digests = [0n, 1n, 127n, 128n, 2n ** 32n, 2n ** 40n].map(digestOf);
 
-function parse(question: Parameters<typeof create<typeof FindMissingBlobsRequestSchema>>[1]) {
+function parse(request: Parameters<typeof create<typeof FindMissingBlobsRequestSchema>>[1]) {
   return RemoteDigestList.parse(
-    toBinary(FindMissingBlobsRequestSchema, create(FindMissingBlobsRequestSchema, question)),
+    toBinary(FindMissingBlobsRequestSchema, create(FindMissingBlobsRequestSchema, request)),
   );
 }
 
@@ -24,22 +24,20 @@ it.each([
   { blobDigests: digests, instanceName: 'builds/main' },
   { blobDigests: digests, instanceName: 'builds/main', digestFunction: DigestFunction_Value.BLAKE3 },
   { blobDigests: [], digestFunction: DigestFunction_Value.SHA256 },
-])('reads what clients write, and gives back what is chosen of it: %#', async (question) => {
-  const list = parse(question)!;
-  expect(list.digestFunction).toBe(question.digestFunction ?? 0);
-  expect(list.count).toBe(question.blobDigests.length);
+])('parses client requests, and encodes the selected digests: %#', async (request) => {
+  const list = parse(request)!;
+  expect(list.digestFunction).toBe(request.digestFunction ?? 0);
+  expect(list.count).toBe(request.blobDigests.length);
   const read = Array.from({ length: list.count }, (_, index) => list.at(index));
-  expect(read.map(({ hash, size }) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) }))).toEqual(
-    question.blobDigests,
-  );
-  // Neighbours, and one that stands alone.
+  expect(read.map(({ hash, size }) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) }))).toEqual(request.blobDigests);
+  // Adjacent digests and an isolated one.
   const chosen = [0, 1, 4].filter((index) => index < list.count);
   const envelope = await list.encode(chosen, new Uint8Array(0), () => undefined);
   const { missingBlobDigests } = fromBinary(FindMissingBlobsResponseSchema, envelope.subarray(5));
   expect(missingBlobDigests).toMatchObject(chosen.map((index) => digests[index]!));
 });
 
-it('says what is wrong with a digest', () => {
+it('reports a malformed digest', () => {
   for (const hash of ['A'.repeat(64), `${'a'.repeat(63)}g`, `${'a'.repeat(62)}é`]) {
     const list = parse({ blobDigests: [{ hash, sizeBytes: 1n }] })!;
     expect(() => list.at(0)).toThrow(`${JSON.stringify(hash)} is no hash of 64 lower-case hex digits`);
@@ -48,7 +46,7 @@ it('says what is wrong with a digest', () => {
   expect(() => list.at(0)).toThrow('a blob has at most');
 });
 
-it('leaves unusual questions to the general decoder', () => {
+it('leaves non-canonical requests to the general decoder', () => {
   expect(parse({ blobDigests: [{ hash: 'short', sizeBytes: 1n }] })).toBeUndefined();
   expect(parse({ blobDigests: [{ ...digests[0]!, sizeBytes: -1n }] })).toBeUndefined();
   expect(parse({ blobDigests: digests, instanceName: 'n'.repeat(200) })).toBeUndefined();

@@ -1,4 +1,4 @@
-// The cache of the Remote Execution API, as its clients call it, on the lane and without it.
+// The Remote Execution API's cache, with and without the fast path.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -28,7 +28,7 @@ import { type Served, serve } from '../../../support/served.js';
 
 const { SHA256, BLAKE3 } = DigestFunction_Value;
 
-/** The types of Node 20 do not know it. */
+/** Missing from the types of Node 20. */
 type Zstd = Record<'zstdCompressSync' | 'zstdDecompressSync', (bytes: Uint8Array) => Buffer>;
 
 function digestOf(data: Uint8Array, digestFunction = SHA256) {
@@ -43,7 +43,7 @@ const code = (call: Promise<unknown>) =>
     (error: { code?: Code }) => Code[error.code ?? 0],
   );
 
-function remoteExecutionTests(lane: boolean): void {
+function remoteExecutionTests(fastPath: boolean): void {
   let data: string;
   let served: Served;
   let bytes: Client<typeof ByteStream>;
@@ -52,7 +52,7 @@ function remoteExecutionTests(lane: boolean): void {
   let capabilities: Client<typeof Capabilities>;
   beforeAll(async () => {
     data = await mkdtemp(join(tmpdir(), 'cairn-remote-'));
-    served = await serve(undefined, { data, lane, gateways: ['bazel'] });
+    served = await serve(undefined, { data, lane: fastPath, gateways: ['bazel'] });
     // By default Node's client refuses to hold more than 10 MB for a connection.
     const transport = createGrpcTransport({ baseUrl: served.url, nodeOptions: { maxSessionMemory: 256 } });
     bytes = createClient(ByteStream, transport);
@@ -87,12 +87,12 @@ function remoteExecutionTests(lane: boolean): void {
     return Buffer.concat(pieces);
   }
 
-  it('says which digests it knows, the usual one first', async () => {
+  it('advertises its digest functions, SHA-256 first', async () => {
     const { cacheCapabilities } = await capabilities.getCapabilities({});
     expect(cacheCapabilities?.digestFunctions).toEqual([SHA256, BLAKE3]);
   });
 
-  it.each([1, 5000, 300_000, 3_000_000])('moves a blob of %i bytes, and parts of it', async (size) => {
+  it.each([1, 5000, 300_000, 3_000_000])('transfers a blob of %i bytes, and ranges of it', async (size) => {
     const blob = randomBytes(size);
     const { hash } = digestOf(blob);
     const missing = { instanceName: 'a/b', blobDigests: [digestOf(blob)] };
@@ -106,7 +106,7 @@ function remoteExecutionTests(lane: boolean): void {
     expect(part.equals(blob.subarray(start, end === start ? size : end))).toBe(true);
   });
 
-  it('knows a blob by its BLAKE3 hash as well, when somebody has sent it so', async () => {
+  it('finds a blob by BLAKE3 if a client uploaded it that way', async () => {
     const blob = randomBytes(70_000);
     const digest = digestOf(blob, BLAKE3);
     expect(await write(blob, { digest: { ...digest, hash: `blake3/${digest.hash}` } })).toBe(70_000n);
@@ -116,7 +116,7 @@ function remoteExecutionTests(lane: boolean): void {
     expect((await storage.findMissingBlobs({ blobDigests: [digestOf(blob)] })).missingBlobDigests).toHaveLength(1);
   });
 
-  it('refuses what is not as announced, and names that are none', async () => {
+  it('refuses mismatched data and invalid resource names', async () => {
     const blob = randomBytes(100_000);
     const digest = digestOf(blob);
     expect(await code(write(blob.subarray(1), { digest }))).toBe('InvalidArgument');
@@ -129,10 +129,10 @@ function remoteExecutionTests(lane: boolean): void {
     expect(await code(read(`blobs/${digest.hash}/100000`, -1n))).toBe('OutOfRange');
   });
 
-  it('says that a cache is full with an error after which Bazel does not try again', async () => {
+  it('reports a full cache with an error that Bazel does not retry', async () => {
     const other = await mkdtemp(join(tmpdir(), 'cairn-remote-'));
     const cache = { bytesMax: 2 ** 20, keepSeconds: 600 };
-    const { server, url } = await serve(undefined, { data: other, lane, cache, gateways: ['bazel'] });
+    const { server, url } = await serve(undefined, { data: other, lane: fastPath, cache, gateways: ['bazel'] });
     const to = createClient(ByteStream, createGrpcTransport({ baseUrl: url }));
     expect(await write(randomBytes(600_000), { to })).toBe(600_000n);
     for (const size of [600_000, 2_000_000]) {
@@ -142,8 +142,8 @@ function remoteExecutionTests(lane: boolean): void {
     await rm(other, { recursive: true });
   });
 
-  // Clients that can are told by the capabilities.
-  it.runIf(hasZstd)('moves blobs that are compressed', async () => {
+  // The capabilities advertise compression.
+  it.runIf(hasZstd)('transfers compressed blobs', async () => {
     const { zstdCompressSync: compress, zstdDecompressSync: decompress } = zlib as unknown as Zstd;
     expect((await capabilities.getCapabilities({})).cacheCapabilities).toMatchObject({
       supportedCompressors: [Compressor_Value.ZSTD],
@@ -158,7 +158,7 @@ function remoteExecutionTests(lane: boolean): void {
       expect(await code(write(compress(Buffer.concat([blob, blob])), upload))).toBe('InvalidArgument');
       expect(await write(sent, upload)).toBe(-1n);
       expect(await write(sent, upload)).toBe(-1n);
-      // Bazel compresses each piece by itself.
+      // Bazel compresses each piece separately.
       const doubled = Buffer.concat([blob, blob]);
       expect(await write(Buffer.concat([sent, sent]), { ...upload, digest: digestOf(doubled) })).toBe(-1n);
       expect(doubled.equals(await read(`blobs/${digestOf(doubled).hash}/${doubled.length}`))).toBe(true);
@@ -178,25 +178,25 @@ function remoteExecutionTests(lane: boolean): void {
     expect(small.equals(await read(`blobs/${digestOf(small).hash}/90`))).toBe(true);
   });
 
-  it('moves many small blobs at once, each with an outcome of its own', async () => {
+  it('transfers batches of small blobs, each with its own status', async () => {
     const blobs = [Buffer.alloc(0), randomBytes(10), randomBytes(90_000)];
     const requests = blobs.map((blob) => ({ digest: digestOf(blob), data: blob }));
     const wrong = { digest: digestOf(randomBytes(3)), data: randomBytes(3) };
     const { responses } = await storage.batchUpdateBlobs({ requests: [...requests, wrong] });
     expect(responses.map(({ status }) => status?.code)).toEqual([0, 0, 0, Code.InvalidArgument]);
     const digests = [...requests, wrong].map(({ digest }) => digest);
-    const answer = await storage.batchReadBlobs({ digests });
-    expect(answer.responses.map(({ status }) => status?.code)).toEqual([0, 0, 0, Code.NotFound]);
-    for (const [index, blob] of blobs.entries()) expect(blob.equals(answer.responses[index]!.data)).toBe(true);
+    const response = await storage.batchReadBlobs({ digests });
+    expect(response.responses.map(({ status }) => status?.code)).toEqual([0, 0, 0, Code.NotFound]);
+    for (const [index, blob] of blobs.entries()) expect(blob.equals(response.responses[index]!.data)).toBe(true);
   });
 
-  describe('results of actions', () => {
+  describe('action results', () => {
     const action = digestOf(randomBytes(20));
     const update = (actionResult: MessageInitShape<typeof ActionResultSchema>, instanceName = 'i') =>
       results.updateActionResult({ instanceName, actionDigest: action, actionResult });
     const get = (instanceName = 'i') => results.getActionResult({ instanceName, actionDigest: action });
 
-    it('are told when everything that they name is here, in the same instance', async () => {
+    it('are hits only in the same instance, and only if all outputs exist', async () => {
       const [output, inTree] = [randomBytes(50), randomBytes(60)];
       const tree = toBinary(
         TreeSchema,
@@ -218,7 +218,7 @@ function remoteExecutionTests(lane: boolean): void {
     });
   });
 
-  it('takes a batch of the advertised size however many blobs it has, and refuses a larger one for good', async () => {
+  it('accepts any number of blobs in a batch of the advertised size, and refuses a larger batch permanently', async () => {
     const blobs = Array.from({ length: 5000 }, (_, index) => Buffer.from(`tiny ${index}`));
     const digests = blobs.map((blob) => digestOf(blob));
     const written = await storage.batchUpdateBlobs({
@@ -270,7 +270,7 @@ function remoteExecutionTests(lane: boolean): void {
     );
   });
 
-  it('tells all directories of a tree', async () => {
+  it('returns all directories of a tree', async () => {
     const leaf = toBinary(
       DirectorySchema,
       create(DirectorySchema, { files: [{ name: 'f', digest: digestOf(Buffer.of(1)) }] }),
@@ -287,7 +287,7 @@ function remoteExecutionTests(lane: boolean): void {
     expect(await code(missing[Symbol.asyncIterator]().next())).toBe('NotFound');
   });
 
-  it('cuts a blob into chunks, and puts it together from them', async () => {
+  it('splits a blob into chunks, and splices it from them', async () => {
     const blob = randomBytes(3_000_000);
     await write(blob);
     const { chunkDigests } = await storage.splitBlob({ blobDigest: digestOf(blob) });
@@ -304,5 +304,5 @@ function remoteExecutionTests(lane: boolean): void {
   });
 }
 
-describe('on the lane', () => remoteExecutionTests(true));
-describe('without the lane', () => remoteExecutionTests(false));
+describe('on the fast path', () => remoteExecutionTests(true));
+describe('without the fast path', () => remoteExecutionTests(false));

@@ -8,7 +8,7 @@ import { BatchReadRequestSchema } from '../../../../src/gen/cairn/v1/blob_servic
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
 
-it('lets others have their turns between the reads of a store that never waits', async () => {
+it('yields to other calls between the reads of a synchronous store', async () => {
   const store = new MemoryStore();
   const blob = freshBlob(10);
   await store.write(blob.bytes);
@@ -32,6 +32,6 @@ it('lets others have their turns between the reads of a store that never waits',
   );
   isDone = true;
   expect(items.every(({ data }) => Buffer.from(blob.bytes).equals(data))).toBe(true);
-  // A hundred small blobs in a turn are a millisecond or two.
+  // A hundred small blobs per iteration take a millisecond or two.
   expect(turns).toBeGreaterThan(limits.batchItemsCountMax / 100);
 });

@@ -52,7 +52,7 @@ describe('blobBlocks', () => {
     expect(held.closedCount).toBe(1);
   });
 
-  it('closes at once when the signal aborts while nobody asks for more', async () => {
+  it('closes immediately on abort, even if the consumer is not reading', async () => {
     const abort = new AbortController();
     const { held, handle } = heldBlob(5_000_000);
     const blocks = blobBlocks(handle, { start: 0, end: 5_000_000 }, abort.signal, streamMemory());
@@ -64,7 +64,7 @@ describe('blobBlocks', () => {
     expect(held.closedCount).toBe(1);
   });
 
-  it('waits for the read under way before it closes', async () => {
+  it('waits for the read in flight before it closes', async () => {
     const abort = new AbortController();
     let finishRead = () => {};
     const { held, handle } = heldBlob(
@@ -93,7 +93,7 @@ describe('blobBlocks', () => {
     expect(held).toMatchObject({ reads: [], closedCount: 1 });
   });
 
-  it('throws the failure of a block where that block would come, and closes', async () => {
+  it('throws a read error at the position of its block, and closes', async () => {
     const { held, handle } = heldBlob(200_000, async ({ start }) => {
       if (start > 0) throw new CairnError('corrupt', 'bad block');
     });

@@ -11,15 +11,15 @@ import { freshBlob } from '../../../conformance/wire-blobs.js';
 const never = new AbortController().signal;
 const lookups = new TurnBudget(limits.lookupSliceCountMax);
 
-/** Notes the questions asked of it, and how many were under way at once. */
+/** Records its calls, and how many ran concurrently. */
 class AskedStore extends MemoryStore {
   readonly asked: number[] = [];
   underWay = 0;
-  underWayMax = 0;
+  inFlightMax = 0;
 
   override async stat(hashes: readonly BlobHash[]) {
     this.asked.push(hashes.length);
-    this.underWayMax = Math.max(this.underWayMax, ++this.underWay);
+    this.inFlightMax = Math.max(this.inFlightMax, ++this.underWay);
     await new Promise((resolve) => setTimeout(resolve, 5));
     this.underWay--;
     return super.stat(hashes);
@@ -34,7 +34,7 @@ function digests(count: number) {
   });
 }
 
-it('asks in slices, so many at once, and answers in order', async () => {
+it('looks up slices with bounded concurrency, and keeps the order', async () => {
   const store = new AskedStore();
   const asked = digests(2 * limits.lookupSliceCountMax);
   const blob = freshBlob(9);
@@ -48,10 +48,10 @@ it('asks in slices, so many at once, and answers in order', async () => {
   expect(missing).toEqual(asked.filter((_, index) => index !== 100));
   expect(store.asked).toHaveLength(7);
   expect(3 * Math.max(...store.asked)).toBeLessThan(limits.lookupSliceCountMax + 3);
-  expect(store.underWayMax).toBe(3);
+  expect(store.inFlightMax).toBe(3);
 });
 
-it('refuses too many before it asks the store anything', async () => {
+it('refuses too many digests before any lookup', async () => {
   const store = new AskedStore();
   const asked = digests(limits.digestsPerRequestCountMax + 1);
   await expect(missingDigests({ store, negotiateConcurrency: 3, lookups }, asked, never)).rejects.toMatchObject({
@@ -63,13 +63,13 @@ it('refuses too many before it asks the store anything', async () => {
 it('stops when it is canceled', async () => {
   const store = new AskedStore();
   const abort = new AbortController();
-  const answer = missingDigests({ store, negotiateConcurrency: 1, lookups }, digests(65_536), abort.signal);
+  const response = missingDigests({ store, negotiateConcurrency: 1, lookups }, digests(65_536), abort.signal);
   setTimeout(() => abort.abort(), 12);
-  await expect(answer).rejects.toMatchObject({ code: 'canceled' });
+  await expect(response).rejects.toMatchObject({ code: 'canceled' });
   expect(store.asked.length).toBeLessThan(20);
 });
 
-it('gives others a turn between slices', async () => {
+it('yields between slices', async () => {
   const asked = digests(65_536);
   let turns = 0;
   let counting = true;
@@ -83,7 +83,7 @@ it('gives others a turn between slices', async () => {
   expect(turns).toBeGreaterThan(1.7 * (65_536 / limits.lookupSliceCountMax));
 });
 
-it('tells apart digests that begin alike, or differ in their size alone', async () => {
+it('distinguishes digests with a common prefix or different sizes', async () => {
   const [first] = digests(1);
   const alike = [1, 2].map((last) => {
     const blake3 = first!.blake3.slice();

@@ -1,4 +1,4 @@
-// Calls that no method sees, and what their callers make of the answer.
+// Calls that are refused before they reach a method, as their clients see them.
 
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError, createClient } from '@connectrpc/connect';
@@ -20,9 +20,9 @@ afterAll(async () => {
   await served.server.close();
 });
 
-describe.each(faces)('$name', (face) => {
-  it('is told of an unknown service in its own protocol', async () => {
-    const { transport, close } = face.connect(served.url);
+describe.each(faces)('$name', (protocol) => {
+  it('gets the error for an unknown service in its own protocol', async () => {
+    const { transport, close } = protocol.connect(served.url);
     const call = createClient(MemberService, transport).listMembers({});
     const error = await call.then(() => undefined, ConnectError.from);
     expect(error).toMatchObject({ code: Code.Unimplemented, rawMessage: expect.stringContaining('MemberService') });
@@ -31,7 +31,7 @@ describe.each(faces)('$name', (face) => {
 });
 
 it.each(['application/grpc', 'application/grpc+json'])(
-  'tells %s of a foreign host by trailers',
+  'reports a foreign host to %s in trailers',
   async (contentType) => {
     const stream = session.request({
       ':method': 'POST',
@@ -49,7 +49,7 @@ it.each(['application/grpc', 'application/grpc+json'])(
   },
 );
 
-// Signs in the message arrive as they are.
+// Punctuation in the message arrives unescaped.
 it.each([
   { wrong: 'a method', method: 'Guess', code: Code.Unimplemented, text: 'BlobService/Guess' },
   {
@@ -59,9 +59,9 @@ it.each([
     code: Code.PermissionDenied,
     text: 'elsewhere.example',
   },
-  { wrong: 'a request on the lane', method: 'FindMissing', code: Code.Internal, text: 'binary: ' },
+  { wrong: 'a request on the fast path', method: 'FindMissing', code: Code.Internal, text: 'binary: ' },
   { wrong: 'a request beside it', method: 'List', code: Code.Internal, text: 'binary: ' },
-])('tells grpc-js of $wrong that is wrong', async ({ method, host, code, text }) => {
+])('reports $wrong that is invalid to grpc-js', async ({ method, host, code, text }) => {
   const client = new Client(`127.0.0.1:${served.port}`, credentials.createInsecure(), {
     ...(host !== undefined && { 'grpc.default_authority': host }),
   });

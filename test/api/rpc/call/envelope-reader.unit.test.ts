@@ -6,7 +6,7 @@ import { limits } from '../../../../src/base/limits.js';
 import { itRandom } from '../../../support/it-random.js';
 import { randomSplit } from '../../../support/random.js';
 
-/** All messages that can be read now, runs joined. */
+/** All complete messages, with their runs joined. */
 function readAll(reader: EnvelopeReader, messages: { flags: number; runs: Uint8Array[] }[]): void {
   for (;;) {
     if (reader.remaining > 0) {
@@ -38,7 +38,7 @@ describe('EnvelopeReader', () => {
     expect(reader.heldBytes).toBe(0);
   });
 
-  it('hands out the bytes that came, not copies of them', () => {
+  it('returns views of the received bytes, not copies', () => {
     const piece = envelopeOf(new Uint8Array(100));
     const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     reader.push(piece);
@@ -47,7 +47,7 @@ describe('EnvelopeReader', () => {
     expect(reader.takeRun(60)).toHaveLength(40);
   });
 
-  it.each([1, 4, 5, 9])('knows that %i bytes of ten end inside an envelope', (count) => {
+  it.each([1, 4, 5, 9])('detects that %i bytes of ten end inside an envelope', (count) => {
     const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     reader.push(envelopeOf(new Uint8Array(5)).subarray(0, count));
     const got: { flags: number; runs: Uint8Array[] }[] = [];
@@ -55,7 +55,7 @@ describe('EnvelopeReader', () => {
     expect(reader.isInside).toBe(true);
   });
 
-  it('refuses a message that is too large by its head alone', () => {
+  it('refuses an oversized message from its head', () => {
     const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     const head = Buffer.alloc(5);
     head.writeUInt32BE(limits.requestMessageBytesMax + 1, 1);

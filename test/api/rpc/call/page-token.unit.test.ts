@@ -14,11 +14,11 @@ function codeOf(service: string, token: string): string {
   }
 }
 
-it.each([hash, new Uint8Array(0), new Uint8Array(5000)])('comes back as the position it was made of', (position) => {
+it.each([hash, new Uint8Array(0), new Uint8Array(5000)])('round-trips a position', (position) => {
   expect(decodePageToken('a.List', encodePageToken('a.List', position))).toEqual(position);
 });
 
-it('is refused when it is not of this list, or was changed', () => {
+it('is refused if it belongs to another list or was modified', () => {
   const token = encodePageToken('a.List', hash);
   expect(codeOf('b.List', token)).toBe('invalid_argument');
   const bytes = Buffer.from(token, 'base64url');

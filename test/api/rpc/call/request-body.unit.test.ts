@@ -8,7 +8,7 @@ import { collect, sequence } from '../../../conformance/wire-blobs.js';
 const http1 = {} as NodeRequest;
 const pieces = [new Uint8Array(3), new Uint8Array(4)];
 
-/** A clock whose one timer goes off when the test says so. */
+/** A clock with one timer, which the test fires. */
 function heldClock() {
   const held = { goOff: () => {}, canceledCount: 0 };
   const after: Clock['after'] = (_, callback) => {
@@ -19,7 +19,7 @@ function heldClock() {
 }
 
 describe('RequestBody', () => {
-  it('counts what it hands out', async () => {
+  it('counts the bytes read', async () => {
     const body = new RequestBody({ request: http1, source: sequence(pieces), clock: systemClock });
     expect(await collect(body)).toEqual(pieces);
     expect(body.bytes).toBe(7);
@@ -37,7 +37,7 @@ describe('RequestBody', () => {
     });
   });
 
-  it('leaves the rest alone when a reader ends early, and drains it later', async () => {
+  it('keeps the rest when a reader ends early, and drains it later', async () => {
     let ended = false;
     const source = (async function* () {
       try {
@@ -55,7 +55,7 @@ describe('RequestBody', () => {
     expect([ended, body.bytes, held.canceledCount]).toEqual([true, 7, 1]);
   });
 
-  it('gives up draining after a time', async () => {
+  it('stops draining after a timeout', async () => {
     let sent = 0;
     const endless = (async function* () {
       while (true) {

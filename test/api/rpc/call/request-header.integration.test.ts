@@ -29,7 +29,7 @@ it.each([
   expect(header.get('content-type')).toBe(want);
 });
 
-it('serves who sets the longest deadline there is, on the lane and beside it', async () => {
+it('serves a call with the largest possible deadline, on the fast path and in the general handler', async () => {
   const { server, url } = await serve(new MemoryStore());
   const call = (method: string, headers: Record<string, string>, body: Uint8Array) =>
     ask('h1', `${url}/cairn.v1.BlobService/${method}`, { method: 'POST', headers, body });

@@ -9,7 +9,7 @@ const caller = (authorization: string | undefined): Caller => ({
   certificateName: undefined,
 });
 
-it('knows whose a token is, until a session owns it and then through the session alone', () => {
+it('finds a token\'s holder, and after redemption only through its session', () => {
   const holders = new TokenHolders();
   const [mine, other] = [{}, {}];
   holders.hold('abc', caller('Bearer x'));
@@ -20,7 +20,7 @@ it('knows whose a token is, until a session owns it and then through the session
   expect(holders.holder('abc', undefined)).toBeUndefined();
 });
 
-it('knows a bounded number, the latest', () => {
+it('keeps a bounded number of the latest tokens', () => {
   const holders = new TokenHolders();
   for (let i = 0; i <= limits.tokenHoldersCountMax; i++) holders.hold(String(i), caller('Bearer x'));
   expect(holders.holder('0', undefined)).toBeUndefined();

@@ -15,7 +15,7 @@ function setUp() {
 }
 
 describe('TransportTokens', () => {
-  it('issues UUIDs of version 8 that name the node and the expiry, each but once', () => {
+  it('issues unique version 8 UUIDs that contain the node and the expiry', () => {
     const { tokens } = setUp();
     const issued = Array.from({ length: 1000 }, () => tokens.issue());
     expect(new Set(issued).size).toBe(1000);
@@ -25,7 +25,7 @@ describe('TransportTokens', () => {
     }
   });
 
-  it('gives a token to the session that presents it first, for as long as that lives', () => {
+  it('binds a token to the first session that presents it', () => {
     const { tokens, pass } = setUp();
     const [mine, other] = [{}, {}];
     const token = tokens.issue();
@@ -39,7 +39,7 @@ describe('TransportTokens', () => {
     expect(tokens.redeem(token, other)).toBe('expired');
   });
 
-  it('gives a token to one call where there is no session', () => {
+  it('makes a token valid for one call without a session', () => {
     const { tokens } = setUp();
     const token = tokens.issue();
     expect(tokens.redeem(token, undefined)).toBe('redeemed');
@@ -47,7 +47,7 @@ describe('TransportTokens', () => {
     expect(tokens.redeem(token, {})).toBe('spent');
   });
 
-  it('lets a token die after 60 seconds', () => {
+  it('expires a token after 60 seconds', () => {
     const { tokens, pass } = setUp();
     const [early, late] = [tokens.issue(), tokens.issue()];
     pass(59);
@@ -56,7 +56,7 @@ describe('TransportTokens', () => {
     expect(tokens.redeem(late, undefined)).toBe('expired');
   });
 
-  it('knows none but its own', () => {
+  it('refuses tokens that it did not issue', () => {
     const { tokens, clock } = setUp();
     const foreign = new TransportTokens({ clock, random: systemRandom, nodeId: 0xabcd }).issue();
     const mine = tokens.issue();
@@ -79,7 +79,7 @@ describe('TransportTokens', () => {
     expect(tokens.redeem(token, {})).toBe('redeemed');
   });
 
-  it('bounds what it remembers, and forgets it in time', () => {
+  it('bounds the spent tokens, and forgets them when they expire', () => {
     const { tokens, pass } = setUp();
     for (let i = 0; i < limits.spentTokensCountMax; i++) tokens.redeem(tokens.issue(), undefined);
     expect(tokens.redeem(tokens.issue(), undefined)).toBe('overloaded');

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { firstAborted, untilAborted } from '../../../../src/api/rpc/call/until-aborted.js';
 import { collect, sequence } from '../../../conformance/wire-blobs.js';
 
-/** One item, then nothing for ever; notes whether it was ended. */
+/** Yields one item, then hangs. Records whether it was closed. */
 function stalled() {
   const state = { ended: false };
   const items = (async function* () {
@@ -16,7 +16,7 @@ function stalled() {
   return { state, items };
 }
 
-it('passes items and errors on', async () => {
+it('passes items and errors through', async () => {
   const { signal } = new AbortController();
   expect(await collect(untilAborted(sequence([1, 2, 3]), signal))).toEqual([1, 2, 3]);
   const failing = (async function* () {
@@ -26,7 +26,7 @@ it('passes items and errors on', async () => {
   await expect(collect(untilAborted(failing, signal))).rejects.toThrow('broken');
 });
 
-it('fails with canceled while an item is awaited, and ever after', async () => {
+it('throws canceled during a pending read, and on all later reads', async () => {
   const abort = new AbortController();
   const iterator = untilAborted(stalled().items, abort.signal);
   expect(await iterator.next()).toEqual({ done: false, value: 1 });
@@ -36,7 +36,7 @@ it('fails with canceled while an item is awaited, and ever after', async () => {
   await expect(iterator.next()).rejects.toMatchObject({ code: 'canceled' });
 });
 
-it('can be ended while an item is awaited, and leaves the items alone', async () => {
+it('can be ended during a pending read, without closing the source', async () => {
   const { state, items } = stalled();
   const iterator = untilAborted(items, new AbortController().signal);
   await iterator.next();

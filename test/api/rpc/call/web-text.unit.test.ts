@@ -9,19 +9,19 @@ async function* pieces(of: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* of;
 }
 
-async function gathered(body: AsyncIterable<Uint8Array>): Promise<Buffer> {
+async function collected(body: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const all: Uint8Array[] = [];
   for await (const piece of body) all.push(piece);
   return Buffer.concat(all);
 }
 
-it('comes out as it went in, padded wherever it was sent, and cut anywhere on the way', async () => {
+it('round-trips with any padding and any splitting', async () => {
   for (let round = 0; round < 50; round++) {
-    const text = await gathered(encodeText(pieces(randomSplit(random, bytes, 40))));
-    expect(await gathered(decodeText(pieces(randomSplit(random, text, 30))))).toEqual(bytes);
+    const text = await collected(encodeText(pieces(randomSplit(random, bytes, 40))));
+    expect(await collected(decodeText(pieces(randomSplit(random, text, 30))))).toEqual(bytes);
   }
 });
 
 it.each(['AAA', 'AAAA=', 'AA=A', 'AAAA AAAA', '====', 'AAéA'])('refuses %j', async (text) => {
-  await expect(gathered(decodeText(pieces([Buffer.from(text)])))).rejects.toMatchObject({ code: 3 });
+  await expect(collected(decodeText(pieces([Buffer.from(text)])))).rejects.toMatchObject({ code: 3 });
 });

@@ -12,7 +12,7 @@ const bytesMax = 100_000;
 const stream = { 'content-type': 'application/connect+json' };
 const unary = { 'content-type': 'application/json' };
 
-/** The messages of a body, and the bytes that were charged for them: at the end, and at most. */
+/** The messages of a body, and the final and peak bytes charged. */
 async function read(pieces: Iterable<Uint8Array>, headers: Record<string, string>) {
   const charged = { now: 0, most: 0 };
   const take = (bytes: number) => {
@@ -34,7 +34,7 @@ const random = seededRandom(1);
 const text = (length: number) => Buffer.from(Buffer.from(random.bytes(length)).toString('hex').slice(0, length));
 
 describe('a body of envelopes', () => {
-  it('comes as an envelope a piece however it was cut, and the long ones are charged', async () => {
+  it('yields one envelope per piece however it is split, and charges long ones', async () => {
     for (let round = 0; round < 100; round++) {
       const envelopes = Array.from({ length: random.below(5) }, () =>
         Buffer.from(envelopeOf(text(random.pick([0, 1, 300, 20_000, 40_000])), random.below(256))),
@@ -47,7 +47,7 @@ describe('a body of envelopes', () => {
     }
   });
 
-  it.each([1, 4, 5, 100])('is refused when it is cut off after %i bytes', async (bytes) => {
+  it.each([1, 4, 5, 100])('is refused if it is truncated after %i bytes', async (bytes) => {
     const pieces = [envelopeOf(text(1)), envelopeOf(text(200)).subarray(0, bytes)];
     await expect(read(pieces, stream)).rejects.toMatchObject({ code: Code.InvalidArgument });
   });
@@ -57,7 +57,7 @@ describe('a body of envelopes', () => {
     await expect(read([head], stream)).rejects.toMatchObject({ code: Code.ResourceExhausted });
   });
 
-  it('is decompressed, and charged with what that makes', async () => {
+  it('is decompressed, and charged at its decompressed size', async () => {
     const message = Buffer.alloc(bytesMax, 'x');
     const compressed = gzipSync(message);
     const headers = { ...stream, 'connect-content-encoding': 'gzip' };

@@ -33,15 +33,15 @@ afterEach(async () => {
   await server.close();
 });
 
-/** Stores a version of the file, and answers the file's id. */
+/** Stores a version of the file, and returns the file's id. */
 async function upload(name: string, content: string): Promise<string> {
   const body = new FormData();
   body.append('file', new Blob([content]), name);
-  const answer = await fetch(`${server.url}/api/v1/files`, { method: 'POST', body });
-  return ((await answer.json()) as { data: { file_id: string } }).data.file_id;
+  const response = await fetch(`${server.url}/api/v1/files`, { method: 'POST', body });
+  return ((await response.json()) as { data: { file_id: string } }).data.file_id;
 }
 
-/** Requests of a stream that the test writes one by one. */
+/** A request stream that the test writes to. */
 function requests<T>() {
   const waiting: T[] = [];
   let isEnded = false;
@@ -76,7 +76,7 @@ const started = (streamKey: string): SyncRequest => ({
   event: { payload: { case: 'stream', value: { type: StreamEvent_Type.STARTED, streamKey } } },
 });
 
-/** What comes behind this event until now, by a call that sends nothing. */
+/** All existing events after this one, fetched by a call that sends nothing. */
 async function since(afterEventId: string, nodeId = 'reader') {
   async function* once() {
     yield { nodeId, afterEventId };
@@ -86,16 +86,16 @@ async function since(afterEventId: string, nodeId = 'reader') {
   return found;
 }
 
-/** Undefined when the stream is over. */
-async function nextEvent(told: AsyncIterator<{ readonly event?: Event | undefined }>): Promise<Event | undefined> {
+/** Undefined at the end of the stream. */
+async function nextEvent(reported: AsyncIterator<{ readonly event?: Event | undefined }>): Promise<Event | undefined> {
   for (;;) {
-    const { done, value } = await told.next();
+    const { done, value } = await reported.next();
     if (done || value.event !== undefined) return value?.event;
   }
 }
 
 describe('events', () => {
-  it('tell of files and nodes, and a caller goes on behind any of them', async () => {
+  it('report files and nodes, and a client can resume after any of them', async () => {
     const fileId = await upload('a.txt', 'one');
     await upload('a.txt', 'two');
     await server.ask('POST', '/api/v1/nodes/node-1/maintenance');
@@ -120,7 +120,7 @@ describe('events', () => {
     expect(await since('yesterday').catch(errorCode)).toBe('invalid_argument');
   });
 
-  it('come to those who watch, of the kinds they want', async () => {
+  it('reach watchers, filtered by kind', async () => {
     await upload('a.txt', 'one');
     const [first] = await since('0.0');
     const watch = events.watchEvents({ afterEventId: first!.eventId, kinds: [EventKind.FILE] })[Symbol.asyncIterator]();
@@ -133,12 +133,12 @@ describe('events', () => {
     expect(await none.next().catch(errorCode)).toBe('invalid_argument');
   });
 
-  it('go from caller to caller, and not back', async () => {
+  it('are relayed to other clients, but not to their sender', async () => {
     const [one, two] = [requests<SyncRequest>(), requests<SyncRequest>()];
     const toOne = events.syncEvents(one.stream)[Symbol.asyncIterator]();
     const toTwo = events.syncEvents(two.stream)[Symbol.asyncIterator]();
     two.send({ nodeId: 'two', afterEventId: '0.0' });
-    // Its own row was the first event, so it listens.
+    // Its own row was the first event, so its watch has begun.
     expect((await nextEvent(toTwo))?.payload.case).toBe('node');
     one.send({ nodeId: 'one', ...started('x') });
     for (const key of ['y', 'z']) one.send(started(key));
@@ -159,18 +159,18 @@ describe('events', () => {
   ])('%s are refused', async (_, request, code) => {
     const sent = requests<SyncRequest>();
     sent.send(request);
-    const answers = events.syncEvents(sent.stream)[Symbol.asyncIterator]();
-    expect(await nextEvent(answers).catch(errorCode)).toBe(code);
+    const responses = events.syncEvents(sent.stream)[Symbol.asyncIterator]();
+    expect(await nextEvent(responses).catch(errorCode)).toBe(code);
     sent.end();
   });
 });
 
-it('a message stream answers, sends what is subscribed to, and outlives mistakes', async () => {
+it('a message stream responds, sends subscribed events, and survives invalid messages', async () => {
   const sent = requests<Message>();
-  const answers = events.messageStream(sent.stream)[Symbol.asyncIterator]();
+  const responses = events.messageStream(sent.stream)[Symbol.asyncIterator]();
   const ask = async (messageId: string, payload: NonNullable<Message['payload']>) => {
     sent.send({ messageId, payload });
-    return (await answers.next()).value;
+    return (await responses.next()).value;
   };
   expect(await ask('a', { case: 'ping', value: {} })).toMatchObject({ replyTo: 'a', payload: { case: 'pong' } });
   const wrong = await ask('b', { case: 'subscribe', value: { kinds: [77 as EventKind] } });
@@ -179,30 +179,30 @@ it('a message stream answers, sends what is subscribed to, and outlives mistakes
   const subscription = { case: 'subscription', value: { kinds: [EventKind.FILE], afterEventId: '' } };
   expect(subscribed).toMatchObject({ replyTo: 'c', payload: subscription });
   const place = { ...subscription, value: { ...subscription.value, afterEventId: expect.stringMatching(/^\d+$/) } };
-  expect((await answers.next()).value).toMatchObject({ replyTo: '', payload: place });
+  expect((await responses.next()).value).toMatchObject({ replyTo: '', payload: place });
   await upload('a.txt', 'one');
-  expect((await answers.next()).value).toMatchObject({ replyTo: '', payload: { case: 'event' } });
+  expect((await responses.next()).value).toMatchObject({ replyTo: '', payload: { case: 'event' } });
   expect(await ask('d', { case: 'unsubscribe', value: {} })).toMatchObject({ payload: { value: { kinds: [] } } });
   await upload('b.txt', 'two');
   expect(await ask('e', { case: 'ping', value: {} })).toMatchObject({ replyTo: 'e', payload: { case: 'pong' } });
   sent.end();
-  expect(await answers.next()).toMatchObject({ done: true });
+  expect(await responses.next()).toMatchObject({ done: true });
 });
 
-it('a task is told of until it is over', async () => {
+it('a task is reported until it completes', async () => {
   await upload('a.txt', 'one');
   const json = { chunk_ids: [`c_${hashHex(digestBlob(Buffer.from('one')).hash)}`] };
   const task = (await server.call('POST', '/api/v1/recovery/start', { json })).data;
   const taskId = String(task?.task_id);
   await expect.poll(() => since('0.0').then((all) => all.some(({ payload }) => payload.case === 'task'))).toBe(true);
   let last: unknown;
-  for await (const told of events.watchTask({ taskId })) last = told.task;
+  for await (const reported of events.watchTask({ taskId })) last = reported.task;
   expect(last).toMatchObject({ kind: 'recovery', phase: Task_Phase.COMPLETED, doneCount: 1n, totalCount: 1n });
   const unknown = events.watchTask({ taskId: 't_0' })[Symbol.asyncIterator]();
   expect(await unknown.next().catch(errorCode)).toBe('not_found');
 });
 
-it('many nodes and files are looked up at once', async () => {
+it('nodes and files are looked up in batches', async () => {
   const fileId = await upload('a.txt', 'one');
   expect(await events.batchGetFiles({ fileIds: [fileId, 'f_0'] })).toMatchObject({
     files: { [fileId]: { name: 'a.txt', size: 3n } },

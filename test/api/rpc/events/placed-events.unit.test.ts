@@ -9,7 +9,7 @@ import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 import { openMemoryKv } from '../../../support/retained.js';
 
-it('tell how far they are, so that a caller who is cut off after a long silence can go on', async () => {
+it('reports progress, so that a client can resume after a long quiet period', async () => {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];
   const deps = { kv, clock, random: seededRandom(1), nodes: { find: () => undefined } };
   const never = new AbortController().signal;

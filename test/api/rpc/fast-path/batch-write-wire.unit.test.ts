@@ -1,4 +1,4 @@
-// BatchWrite's messages by hand against the generated code, a batch of more than two steps.
+// The hand-written BatchWrite codec against the generated code, on a batch of more than two steps.
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
@@ -11,10 +11,10 @@ import { BatchWriteRequestSchema, BatchWriteResponseSchema } from '../../../../s
 import { seededRandom } from '../../../support/random.js';
 
 const random = seededRandom(1);
-/** Compared in a moment, as thousands of bytes one by one are not. */
+/** Strings compare much faster than thousands of bytes. */
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 
-it('reads and answers a long batch in steps', async () => {
+it('decodes and encodes a long batch in steps', async () => {
   const items = Array.from({ length: 2 * batchStepCount + 1 }, () => {
     const data = random.bytes(random.below(300));
     return { digest: { sizeBytes: BigInt(data.length), blake3: random.bytes(32) }, data };
@@ -32,8 +32,8 @@ it('reads and answers a long batch in steps', async () => {
   const existed = blobs.map((_, index) => index % 3 === 0);
   const frame = await encodeBatchWritten(blobs, existed, new Uint8Array(0), pause);
   expect(pauses).toBe(4);
-  const answer = fromBinary(BatchWriteResponseSchema, frame.subarray(5));
-  expect(answer.items.map((item) => [hex(item.digest!.blake3), item.status?.code, item.existed])).toEqual(
+  const response = fromBinary(BatchWriteResponseSchema, frame.subarray(5));
+  expect(response.items.map((item) => [hex(item.digest!.blake3), item.status?.code, item.existed])).toEqual(
     items.map(({ digest }, index) => [hex(digest.blake3), 0, existed[index]]),
   );
 });

@@ -11,14 +11,14 @@ function encoded(blobDigests: { sizeBytes: bigint; blake3: Uint8Array }[]): Uint
   return toBinary(NegotiateBlobsRequestSchema, create(NegotiateBlobsRequestSchema, { blobDigests }));
 }
 
-const atOnce = () => undefined;
+const noYield = () => undefined;
 
 const none = new Uint8Array(0);
 
 it.each<[string, (bytes: Uint8Array) => DigestList | undefined | Promise<DigestList | undefined>]>([
-  ['at once', DigestList.parse],
-  ['in steps', (bytes) => DigestList.parseInSteps(bytes, atOnce)],
-])('reads %s what the encoder writes, and gives back what is chosen of it', async (_, parse) => {
+  ['in one pass', DigestList.parse],
+  ['in steps', (bytes) => DigestList.parseInSteps(bytes, noYield)],
+])('parses canonical messages %s, and encodes the selected digests', async (_, parse) => {
   const digests = sizes.map((size) => ({ sizeBytes: BigInt(size), blake3: random.bytes(32) }));
   const list = (await parse(encoded(digests)))!;
   expect(list.count).toBe(sizes.length);
@@ -27,13 +27,13 @@ it.each<[string, (bytes: Uint8Array) => DigestList | undefined | Promise<DigestL
     expect(Buffer.from(list.at(index).hash)).toEqual(Buffer.from(digests[index]!.blake3));
   }
   const chosen = [0, 3, 7];
-  const envelope = Buffer.from(await list.encode(chosen, none, atOnce));
+  const envelope = Buffer.from(await list.encode(chosen, none, noYield));
   expect(envelope.readUInt32BE(1)).toBe(envelope.length - 5);
   const { missingBlobDigests } = fromBinary(NegotiateBlobsResponseSchema, envelope.subarray(5));
   expect(missingBlobDigests).toMatchObject(chosen.map((index) => ({ sizeBytes: BigInt(sizes[index]!) })));
 });
 
-it('asks before each step through a long list', async () => {
+it('yields before each step through a long list', async () => {
   const digests = Array.from({ length: 10_000 }, (_, size) => ({ sizeBytes: BigInt(size), blake3: random.bytes(32) }));
   let steps = 0;
   const step = async () => void steps++;
@@ -49,10 +49,10 @@ it('asks before each step through a long list', async () => {
   expect(steps).toBe(6);
 });
 
-it('takes an empty list', async () => {
+it('accepts an empty list', async () => {
   const list = DigestList.parse(new Uint8Array(0))!;
   expect(list.count).toBe(0);
-  expect([...(await list.encode([], none, atOnce))]).toEqual([0, 0, 0, 0, 0]);
+  expect([...(await list.encode([], none, noYield))]).toEqual([0, 0, 0, 0, 0]);
 });
 
 const hash = [0x12, 32, ...new Uint8Array(32)];
@@ -71,5 +71,5 @@ it.each<[string, number[]]>([
   ['a tag alone', [0x0a]],
 ])('leaves %s to the general decoder', async (_, bytes) => {
   expect(DigestList.parse(Uint8Array.from(bytes))).toBeUndefined();
-  expect(await DigestList.parseInSteps(Uint8Array.from(bytes), atOnce)).toBeUndefined();
+  expect(await DigestList.parseInSteps(Uint8Array.from(bytes), noYield)).toBeUndefined();
 });

@@ -1,6 +1,6 @@
-// The lane against the stock handler: the same random calls to two servers that differ in nothing else. A client must see
-// the same of both: status, headers, messages, trailers or last envelope, code and words of errors; and both must say the
-// same of themselves in their records, and store the same.
+// Differential test of the fast path against the general handler: the same random calls go to two otherwise identical
+// servers. Both must return the same status, headers, messages, trailers and errors, write the same call records, and
+// store the same blobs.
 
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { afterAll, beforeAll, expect } from 'vitest';
@@ -22,7 +22,7 @@ import { type RpcServer, startRpcServer } from '../rpc-server.js';
 import { type KnownBlobs, knownKeys, type RandomCall, randomCall } from './random-calls.js';
 import { rawCall } from './raw-call.js';
 
-const callsAtOnce = 12;
+const concurrentCalls = 12;
 
 const known: KnownBlobs = {
   stored: [0, 1, 100, 4096, 65_536, 65_537, 300_000, 1_500_000].map((size) => freshBlob(size)),
@@ -30,7 +30,7 @@ const known: KnownBlobs = {
   refused: freshBlob(100),
 };
 
-/** Reads of one blob fail in its middle, and writes of another. */
+/** Reads of one blob fail halfway, and so do writes of another. */
 class FailingStore extends MemoryStore {
   override async open(hash: BlobHash): Promise<BlobHandle | undefined> {
     const handle = await super.open(hash);
@@ -60,10 +60,10 @@ interface Side {
   readonly server: RpcServer;
   readonly session: ClientHttp2Session;
   readonly spentToken: string;
-  /** What else a call presents, by the token it presents. */
+  /** Additional headers of a call, by the token that it presents. */
   readonly presents: Partial<Record<RandomCall['token'], string>>;
   close(): Promise<void>;
-  /** Lets the time pass after which logins that failed no longer count. */
+  /** Advances the clock until failed logins no longer count. */
   forgetFailures(): void;
 }
 
@@ -86,7 +86,7 @@ async function startSide(withFastPath: boolean, kind: 'optional' | 'required' | 
     kv,
     authorizer: test.accounts.authorizer,
   });
-  // With the default of 10 MB a session that holds unsent uploads refuses the headers of early answers.
+  // With the default of 10 MB, a session with unsent uploads refuses the headers of early responses.
   const session = connect(server.baseUrl, { maxSessionMemory: 1024 });
   const spentToken = server.deps.tokens.issue();
   server.deps.tokens.redeem(spentToken, undefined);
@@ -96,7 +96,7 @@ async function startSide(withFastPath: boolean, kind: 'optional' | 'required' | 
     await test.accounts.close();
     await kv.close();
   };
-  const forgetFailures = () => test.clock.pass(callsAtOnce * limits.failedLoginByNameMilliseconds);
+  const forgetFailures = () => test.clock.pass(concurrentCalls * limits.failedLoginByNameMilliseconds);
   return { server, session, spentToken, presents, close, forgetFailures };
 }
 
@@ -106,9 +106,9 @@ const accountRoles = [
   ['rob', 'reader'],
 ] as const;
 
-type Pair = readonly [lane: Side, stock: Side];
+type Pair = readonly [fastPath: Side, general: Side];
 
-/** Calls that their callers reset have servers of their own: how far they came is a matter of time. */
+/** Calls that the client resets use separate servers, because their progress depends on timing. */
 let sides: Record<'optional' | 'required' | 'accounts' | 'reset', Pair>;
 
 beforeAll(async () => {
@@ -138,11 +138,11 @@ async function seen({ server, session, spentToken, presents }: Side, call: Rando
     ...(token !== undefined && { 'x-cairn-transport-token': token }),
     ...(authorization !== undefined && { authorization }),
   };
-  const answer = await rawCall(server.baseUrl, session, { ...call, headers });
-  return answer && { ...answer, body: readable(answer.body) };
+  const response = await rawCall(server.baseUrl, session, { ...call, headers });
+  return response && { ...response, body: readable(response.body) };
 }
 
-/** Envelopes with flags, length and, where it is short, text: two answers that differ are then easy to compare. */
+/** Formats envelopes as flags, length and short text, so that differences are easy to read. */
 function readable(body: Buffer): string[] {
   const lines: string[] = [];
   for (let at = 0; at + 5 <= body.length; ) {
@@ -163,45 +163,45 @@ function hash(bytes: Buffer): number {
 
 const unary = /\/(FindMissing|BatchRead|BatchWrite|GetKey|RangeKeys|CommitTxn)$/;
 
-/** Faults in a unary call's headers, which the stock handler tells before it asks who calls, and the lane after that. */
+/** Header errors of unary calls. The general handler reports them before authorization, the fast path after. */
 function isRefusedInTwoOrders({ path, story }: RandomCall): boolean {
   return unary.test(path) && /compressed by nothing we know|deadline/.test(story);
 }
 
 /**
- * Of a unary call that failed before it reached its method, the stock handler does not know the code. It does not look at a
- * deadline that is over at once either, when the answer is at hand, as with metadata and with what is asked of a store in memory.
+ * The general handler does not know the code of a unary call that fails before its method. It also ignores an already
+ * expired deadline if the result is available synchronously, as with metadata or an in-memory store.
  */
 function recordsOf({ server }: Side): string[] {
-  const told = ({ method, code }: CallRecord) => {
+  const outcome = ({ method, code }: CallRecord) => {
     if (/^cairn\.v1\.(MetaService\/|BlobService\/(FindMissing|BatchRead)$)/.test(method)) return 'over';
     return unary.test(method) && code !== 'ok' ? 'failed' : code;
   };
-  return server.calls.map((call) => `${call.protocol} ${call.method} ${told(call)}`).sort();
+  return server.calls.map((call) => `${call.protocol} ${call.method} ${outcome(call)}`).sort();
 }
 
-/** Calls that came to nothing, on both sides: equal, but they prove nothing. */
+/** Calls without a result on both sides. They are equal, but prove nothing. */
 const unseen: string[] = [];
 let calls = 0;
 
 itRandom(
-  'a client cannot tell the lane from the stock handler',
+  'a client cannot distinguish the fast path from the general handler',
   15,
   async (random) => {
-    calls += callsAtOnce;
-    // Which of several logins at once is one too many is a matter of time.
+    calls += concurrentCalls;
+    // Which of several concurrent logins exceeds the limit depends on timing.
     for (const { forgetFailures } of sides.accounts) forgetFailures();
-    const batch = Array.from({ length: callsAtOnce }, () => {
+    const batch = Array.from({ length: concurrentCalls }, () => {
       const call = randomCall(random, known);
       const pair = random.chance(0.7) ? sides.optional : random.pick([sides.required, sides.accounts]);
       return { call, pair: call.then === 'reset' ? sides.reset : pair };
     });
     await Promise.all(
-      batch.map(async ({ call, pair: [lane, stock] }) => {
-        const both = Promise.all([seen(lane, call), seen(stock, call)]);
+      batch.map(async ({ call, pair: [fastPath, general] }) => {
+        const both = Promise.all([seen(fastPath, call), seen(general, call)]);
         const [got, want] = await withinAMinute(both, () => call.story);
-        // An early answer over HTTP/1.1 is lost when the rest of the request meets a connection that is closed by then:
-        // a matter of time, on either side.
+        // Over HTTP/1.1 an early response is lost if the rest of the request meets a closed connection. That depends on
+        // timing, on either side.
         const isLost = call.version === 'h1' && call.then === 'end' && (got === undefined || want === undefined);
         if (!isLost && !isRefusedInTwoOrders(call)) expect(got, call.story).toEqual(want);
         if (isLost || (call.then === 'end' && got?.ending !== 'complete')) unseen.push(call.story);
@@ -210,12 +210,12 @@ itRandom(
   },
   async () => {
     expect(unseen.length, unseen.join('\n')).toBeLessThan(calls / 100);
-    for (const [lane, stock] of [sides.optional, sides.required, sides.accounts]) {
-      // A call that was answered early is over when the rest of its request was thrown away.
-      await expect.poll(() => lane.server.calls.length).toBe(stock.server.calls.length);
-      expect(recordsOf(lane)).toEqual(recordsOf(stock));
-      expect(await lane.server.deps.store.usage()).toEqual(await stock.server.deps.store.usage());
-      expect(lane.server.errors.length).toBe(stock.server.errors.length);
+    for (const [fastPath, general] of [sides.optional, sides.required, sides.accounts]) {
+      // A call with an early response ends when the rest of its request has been discarded.
+      await expect.poll(() => fastPath.server.calls.length).toBe(general.server.calls.length);
+      expect(recordsOf(fastPath)).toEqual(recordsOf(general));
+      expect(await fastPath.server.deps.store.usage()).toEqual(await general.server.deps.store.usage());
+      expect(fastPath.server.errors.length).toBe(general.server.errors.length);
     }
   },
 );

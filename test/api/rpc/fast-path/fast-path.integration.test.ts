@@ -1,4 +1,4 @@
-// What the lane does that the stock handler does not, or does later; everything else is in the differential test.
+// Behavior in which the fast path differs from the general handler. The differential test covers the rest.
 
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect } from 'node:http2';
@@ -52,8 +52,8 @@ function status(stream: ClientHttp2Stream): Promise<number> {
 const encode = (message: ReturnType<typeof metadataMessage>) =>
   envelopeOf(toBinary(UploadRequestSchema, create(UploadRequestSchema, message)));
 
-describe('the lane', () => {
-  it('refuses a request that ends right behind the head of an envelope', async () => {
+describe('the fast path', () => {
+  it('refuses a request that ends right after an envelope head', async () => {
     const { server, stream } = await open('Upload');
     const blob = freshBlob(100);
     stream.end(
@@ -67,12 +67,12 @@ describe('the lane', () => {
     expect(await server.deps.store.usage()).toMatchObject({ blobs: 0 });
   });
 
-  it('ends a download at its deadline, though its question never comes', async () => {
+  it('ends a download at its deadline if its request never arrives', async () => {
     const { stream } = await open('Download', {}, { 'grpc-timeout': '50m' });
     expect(await status(stream)).toBe(Code.DeadlineExceeded);
   });
 
-  it('closes the stream of an upload that was answered early and whose rest does not come in time', async () => {
+  it('closes the stream if the rest of an upload does not arrive after an early response', async () => {
     const waits: { milliseconds: number; callback: () => void }[] = [];
     const after = (milliseconds: number, callback: () => void) => {
       waits.push({ milliseconds, callback });
@@ -88,7 +88,7 @@ describe('the lane', () => {
     await expect.poll(() => server.calls).toMatchObject([{ code: 'failed_precondition' }]);
   });
 
-  describe('gives up a caller that stalls', () => {
+  describe('times out a stalled client', () => {
     let lookAgain: (() => void) | undefined;
     const clock = {
       ...systemClock,
@@ -101,7 +101,7 @@ describe('the lane', () => {
       },
     };
 
-    it('an upload: it stores nothing, and tells', async () => {
+    it('an upload: stores nothing, and reports the timeout', async () => {
       const store = new MemoryStore();
       let taken = 0;
       async function* counted(source: AsyncIterable<Uint8Array>) {
@@ -114,34 +114,34 @@ describe('the lane', () => {
       store.write = (source, options) => write(counted(source as AsyncIterable<Uint8Array>), options);
       const { stream, server } = await open('Upload', { store, clock });
       const blob = freshBlob(300_000);
-      const answered = status(stream);
+      const responded = status(stream);
       stream.write(encode(metadataMessage(blob.message)));
       stream.write(encode(chunkMessage(blob.bytes.subarray(0, 100_000))));
       await expect.poll(() => lookAgain).toBeDefined();
-      // What has come meanwhile is progress.
+      // Bytes that arrived meanwhile count as progress.
       stream.write(encode(chunkMessage(blob.bytes.subarray(100_000, 200_000))));
       await expect.poll(() => taken).toBe(200_000);
       lookAgain!();
       expect(server.calls).toEqual([]);
       lookAgain!();
-      expect(await answered).toBe(Code.DeadlineExceeded);
+      expect(await responded).toBe(Code.DeadlineExceeded);
       expect(await server.deps.store.usage()).toMatchObject({ blobs: 0 });
     });
 
-    it('a download: it closes the blob and the stream', async () => {
+    it('a download: closes the blob and the stream', async () => {
       const store = new MemoryStore();
       const blob = freshBlob(8_000_000);
       await store.write(blob.bytes);
       const { stream, server } = await open('Download', { store, clock });
-      const question = create(DownloadRequestSchema, { metadata: { digest: blob.message } });
-      stream.end(envelopeOf(toBinary(DownloadRequestSchema, question)));
+      const request = create(DownloadRequestSchema, { metadata: { digest: blob.message } });
+      stream.end(envelopeOf(toBinary(DownloadRequestSchema, request)));
       await new Promise((resolve) => stream.once('response', resolve));
       await expect.poll(() => lookAgain).toBeDefined();
-      // Nobody reads the stream. Looked at often enough, there is a time in which nothing has moved.
+      // The client does not read. After enough checks, one finds no progress.
       await expect.poll(() => lookAgain?.() ?? server.calls).toMatchObject([{ code: 'deadline_exceeded' }]);
     });
 
-    describe.each([true, false])('a request (on the lane: %s)', (withFastPath) => {
+    describe.each([true, false])('a request (fast path: %s)', (withFastPath) => {
       async function begin(path: string, sent: Uint8Array) {
         const clock = new ManualClock();
         const server = await startRpcServer({ clock, withFastPath });
@@ -168,14 +168,14 @@ describe('the lane', () => {
         { name: 'inside its message', path: '/cairn.v1.BlobService/BatchWrite', sent: half },
         { name: 'before its end', path: '/cairn.v1.BlobService/FindMissing', sent: envelopeOf(new Uint8Array(0)) },
         { name: 'before the first message of an upload', path: '/zako.v1.transport.Transport/Upload', sent: half },
-        { name: 'inside a message of a two-way stream', path: negotiate, sent: half },
+        { name: 'inside a message of a bidirectional stream', path: negotiate, sent: half },
       ])('$name', async ({ path, sent }) => {
         const { server, codeLater } = await begin(path, sent);
         await expect.poll(codeLater).toBe(Code.DeadlineExceeded);
         await expect.poll(() => server.deps.messageBudget.takenBytes).toBe(0);
       });
 
-      it('but not a two-way stream between its messages', async () => {
+      it('but not a bidirectional stream between messages', async () => {
         const empty = envelopeOf(new Uint8Array(0));
         const { stream, codeLater } = await begin(negotiate, empty);
         await once(stream, 'data');
@@ -185,7 +185,7 @@ describe('the lane', () => {
       });
     });
 
-    it.each([true, false])('a large answer: it is no longer counted (on the lane: %s)', async (withFastPath) => {
+    it.each([true, false])('a large response: refunds its memory (fast path: %s)', async (withFastPath) => {
       const store = new MemoryStore();
       const blob = freshBlob(1_000_000);
       await store.write(blob.bytes);
@@ -197,8 +197,8 @@ describe('the lane', () => {
       const path = '/cairn.v1.BlobService/BatchRead';
       const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
       stream.on('error', () => {});
-      const question = create(BatchReadRequestSchema, { digests: [blob.message] });
-      stream.end(envelopeOf(toBinary(BatchReadRequestSchema, question)));
+      const request = create(BatchReadRequestSchema, { digests: [blob.message] });
+      stream.end(envelopeOf(toBinary(BatchReadRequestSchema, request)));
       await new Promise((resolve) => stream.once('response', resolve));
       await expect.poll(() => lookAgain).toBeDefined();
       expect(messageBudget.takenBytes).toBeGreaterThanOrEqual(1_000_000);
@@ -207,11 +207,11 @@ describe('the lane', () => {
     });
   });
 
-  it('holds the sender up while the store takes nothing, and goes on when it does', async () => {
+  it('applies backpressure while the store is blocked, and then resumes', async () => {
     const store = new MemoryStore();
-    let goOn = () => {};
+    let resume = () => {};
     const paused = new Promise<void>((resolve) => {
-      goOn = resolve;
+      resume = resolve;
     });
     const write = store.write.bind(store);
     store.write = async (source, options) => {
@@ -220,18 +220,18 @@ describe('the lane', () => {
     };
     const { stream, server } = await open('Upload', { store });
     const blob = freshBlob(8_000_000);
-    const answered = status(stream);
+    const responded = status(stream);
     stream.write(encode(metadataMessage(blob.message)));
     stream.end(encode(chunkMessage(blob.bytes)));
     await new Promise((resolve) => setTimeout(resolve, 100));
-    // What did not leave the client waits there.
+    // The unsent bytes wait in the client.
     expect(stream.writableFinished).toBe(false);
-    goOn();
-    expect(await answered).toBe(0);
+    resume();
+    expect(await responded).toBe(0);
     expect(await server.deps.store.usage()).toEqual({ blobs: 1, bytes: 8_000_000 });
   });
 
-  it('leaves an answer alone that has not left yet', async () => {
+  it('does not reuse the buffer of an unsent response', async () => {
     const blobs = [freshBlob(4096), freshBlob(4096), freshBlob(4096)];
     const store = new MemoryStore();
     for (const { bytes } of blobs) await store.write(bytes);
@@ -242,8 +242,8 @@ describe('the lane', () => {
       cleanUps.push(() => session.destroy());
       const path = '/zako.v1.transport.Transport/Download';
       const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
-      const question = create(DownloadRequestSchema, { metadata: { digest: message } });
-      stream.end(envelopeOf(toBinary(DownloadRequestSchema, question)));
+      const request = create(DownloadRequestSchema, { metadata: { digest: message } });
+      stream.end(envelopeOf(toBinary(DownloadRequestSchema, request)));
       return stream;
     };
     const body = async (stream: ClientHttp2Stream) => {
@@ -259,7 +259,7 @@ describe('the lane', () => {
   });
 
   it.each([1, 127, 128, 16_383, 16_384, 262_144, 2_097_152])(
-    'heads a message of %i bytes as the encoder does',
+    'writes the head of a message of %i bytes as the encoder does',
     (bytes) => {
       const message = toBinary(DownloadResponseSchema, create(DownloadResponseSchema, { data: new Uint8Array(bytes) }));
       expect(messageHead(bytes)).toEqual(envelopeOf(message).subarray(0, -bytes));
@@ -268,8 +268,8 @@ describe('the lane', () => {
 });
 
 describe.each([
-  { name: 'the lane', withFastPath: true },
-  { name: 'the stock handler', withFastPath: false },
+  { name: 'the fast path', withFastPath: true },
+  { name: 'the general handler', withFastPath: false },
 ])('messages of $name', ({ withFastPath }) => {
   const budgetBytes = 600_000;
 
@@ -300,50 +300,50 @@ describe.each([
   const encodeWrite = (items: MessageInitShape<typeof BatchWriteRequestSchema>) =>
     toBinary(BatchWriteRequestSchema, create(BatchWriteRequestSchema, items));
 
-  it('are refused when all together hold too much, and counted no longer than they live', async () => {
+  it('are refused when the budget is exhausted, and refunded when they end', async () => {
     const { messageBudget, write } = await start();
     expect(await write(budgetBytes / 2)).toBe(0);
     await expect.poll(() => messageBudget.takenBytes).toBe(0);
     messageBudget.take(budgetBytes - 1);
     expect(await write(budgetBytes / 2)).toBe(Code.ResourceExhausted);
-    // Small ones need no grant.
+    // Small messages are not charged.
     expect(await write(1000)).toBe(0);
     await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1);
   });
 
-  it('are counted in streams, too, each until its answer', async () => {
+  it('are charged in streams too, each until its response', async () => {
     const { messageBudget, open } = await start();
     const digests = Array.from({ length: 1500 }, () => freshBlob(16).message);
-    const question = envelopeOf(
+    const request = envelopeOf(
       toBinary(NegotiateBlobsRequestSchema, create(NegotiateBlobsRequestSchema, { blobDigests: digests })),
     );
     const stream = open('/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs');
-    let answered = 0;
+    let responded = 0;
     stream.on('data', (piece: Buffer) => {
-      answered += piece.length;
+      responded += piece.length;
     });
     for (let i = 1; i <= 4; i++) {
-      stream.write(question.subarray(0, 40_000));
+      stream.write(request.subarray(0, 40_000));
       await expect.poll(() => messageBudget.takenBytes).toBeGreaterThan(30_000);
-      stream.write(question.subarray(40_000));
-      await expect.poll(() => answered).toBe(i * question.length);
+      stream.write(request.subarray(40_000));
+      await expect.poll(() => responded).toBe(i * request.length);
       await expect.poll(() => messageBudget.takenBytes).toBe(0);
     }
     messageBudget.take(budgetBytes - 1);
-    stream.write(question);
+    stream.write(request);
     expect(await status(stream)).toBe(Code.ResourceExhausted);
     await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1);
   });
 
-  it('are counted as answers, too', async () => {
+  it('are charged as responses too', async () => {
     const { store, messageBudget, call } = await start();
     const blob = freshBlob(1000);
     await store.write(blob.bytes);
-    const question = toBinary(BatchReadRequestSchema, create(BatchReadRequestSchema, { digests: [blob.message] }));
+    const request = toBinary(BatchReadRequestSchema, create(BatchReadRequestSchema, { digests: [blob.message] }));
     messageBudget.take(budgetBytes - 999);
-    expect(await call('BatchRead', question)).toBe(Code.ResourceExhausted);
+    expect(await call('BatchRead', request)).toBe(Code.ResourceExhausted);
     messageBudget.give(1);
-    expect(await call('BatchRead', question)).toBe(0);
+    expect(await call('BatchRead', request)).toBe(0);
     await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1000);
   });
 });

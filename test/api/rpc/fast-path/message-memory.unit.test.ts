@@ -1,4 +1,3 @@
-// Messages from runs, and the memory they leave behind.
 
 import { describe, expect, it } from 'vitest';
 import { MessageMemory } from '../../../../src/api/rpc/fast-path/message-memory.js';
@@ -15,14 +14,14 @@ describe('MessageMemory', () => {
     fastPathPooledBufferBytesMin,
     fastPathPooledBufferBytesMax,
     fastPathPooledBufferBytesMax + 1,
-  ])('puts %i bytes together', (length) => {
+  ])('joins %i bytes', (length) => {
     const half = Math.floor(length / 2);
     const message = new MessageMemory().join([runOf(half, 1), runOf(length - half, 2)]);
     expect(message.length).toBe(length);
     expect(message.every((byte, at) => byte === (at < half ? 1 : 2))).toBe(true);
   });
 
-  it('uses memory again that was released, and no other', () => {
+  it('reuses only released memory', () => {
     const memory = new MessageMemory();
     const large = () => memory.join([runOf(fastPathPooledBufferBytesMin, 1)]);
     const [first, second] = [large(), large()];
@@ -35,7 +34,7 @@ describe('MessageMemory', () => {
     expect(large().buffer).not.toBe(small.buffer);
   });
 
-  it('takes less than twice what a message needs, and uses it again for one of about that length', () => {
+  it('allocates less than twice a message\'s size, and reuses it for similar sizes', () => {
     const memory = new MessageMemory();
     const first = memory.join([runOf(300_000, 1)]);
     expect(first.buffer.byteLength).toBeLessThan(600_000);
@@ -44,7 +43,7 @@ describe('MessageMemory', () => {
     expect(memory.join([runOf(310_000, 1)]).buffer).toBe(first.buffer);
   });
 
-  it('keeps only so much, and of that what came last', () => {
+  it('keeps a bounded amount of the most recently released memory', () => {
     const memory = new MessageMemory();
     const kept = fastPathPoolBytesMax / fastPathPooledBufferBytesMax;
     const messages = Array.from({ length: kept + 2 }, () => memory.join([runOf(fastPathPooledBufferBytesMax, 1)]));

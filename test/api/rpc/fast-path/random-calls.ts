@@ -1,4 +1,5 @@
-// Random calls of the lane's methods: most of them nearly right, each with its mistakes, told in words so that a failure can be read.
+// Generates random calls of the fast path's methods. Most are nearly valid, and each describes its faults so that a
+// failure is readable.
 
 import { gzipSync } from 'node:zlib';
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
@@ -23,11 +24,11 @@ import type { RawCall } from './raw-call.js';
 export interface RandomCall extends Omit<RawCall, 'headers'> {
   readonly story: string;
   readonly headers: Record<string, string>;
-  /** Present a token: one that this server made, used once before, or a stranger's. */
+  /** The token to present: one that this server issued, a spent one, or a foreign one. */
   readonly token: 'none' | 'fresh' | 'spent' | 'foreign';
 }
 
-/** Blobs that both servers have. `damaged` fails to be read beyond its first bytes; `refused` fails to be written. */
+/** Blobs that both servers have. Reads of `damaged` fail after its first bytes; writes of `refused` fail. */
 export interface KnownBlobs {
   readonly stored: readonly TestBlob[];
   readonly damaged: TestBlob;
@@ -62,7 +63,7 @@ const methods = [
 
 const strangeTypes = ['application/grpc+json', 'application/proto', 'text/plain', 'application/grpc-web-text', ''];
 
-/** The first mistake with its chance, or none. */
+/** Picks the first fault whose chance comes up, or none. */
 function oneOf<T>(random: SeededRandom, chance: number, mistakes: readonly T[]): T | undefined {
   return random.chance(chance) ? random.pick(mistakes) : undefined;
 }
@@ -90,7 +91,7 @@ export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall 
   const envelopes = messages.map(envelope);
   if (!isValid) spoil(random, protocol, headers, envelopes, story);
   let body: Uint8Array = Buffer.concat(envelopes);
-  // The lane refuses a chunk that goes beyond the declared size at its head, the stock handler when it is whole.
+  // The fast path refuses an excess chunk at its head, the general handler once it is complete.
   const isExcess = story.includes('too many bytes') || story.includes('two payloads in one');
   if (!isValid && !isExcess && body.length > 6 && random.chance(0.2)) {
     body = truncated(random, envelopes, body);
@@ -290,7 +291,7 @@ function negotiateMessages(random: SeededRandom, known: KnownBlobs, isValid: boo
   return messages.map((digests) => Buffer.concat(digests));
 }
 
-/** A list of digests, as in a negotiation; once in a while not one message. */
+/** A list of digests, as in NegotiateBlobs; occasionally not exactly one message. */
 function findMissingMessages(random: SeededRandom, known: KnownBlobs, isValid: boolean, story: string[]): Uint8Array[] {
   const lists = negotiateMessages(random, known, isValid, story);
   return isValid || random.chance(0.8) ? [maybeAsParts(random, lists[0] ?? new Uint8Array(0), story)] : lists;
@@ -303,7 +304,7 @@ function maybeAsParts(random: SeededRandom, message: Uint8Array, story: string[]
   return Buffer.concat([message, Buffer.from([0x10, random.chance(0.9) ? 1 : 0])]);
 }
 
-/** The same, mostly of blobs that are there. */
+/** The same, mostly with existing blobs. */
 function batchReadMessages(random: SeededRandom, known: KnownBlobs, isValid: boolean, story: string[]): Uint8Array[] {
   const lists = findMissingMessages(random, known, isValid, story);
   if (lists.length !== 1 || (!isValid && random.chance(0.5))) return lists;
@@ -415,7 +416,7 @@ function txnMessages(random: SeededRandom, _: KnownBlobs, isValid: boolean, stor
   return mistakenOr(random, isValid, story, ordinary, odd, ask);
 }
 
-/** One ordinary message, or one with a mistake of the method's own or of any. */
+/** One valid message, or one with a method-specific or generic fault. */
 function mistakenOr<Fields>(
   random: SeededRandom,
   isValid: boolean,
@@ -437,7 +438,7 @@ function mistakenOr<Fields>(
   return mistakes[mistake]!();
 }
 
-/** The same chunk in other words: an unknown field before or after it, or a length with a needless byte. */
+/** A non-canonical encoding of the chunk: with an unknown field, or an overlong length. */
 function oddly(random: SeededRandom, chunk: Uint8Array): Uint8Array {
   const unknown = Buffer.from([0xa0, 0x06, 0x07]);
   if (random.chance(0.3)) return Buffer.concat([unknown, chunk]);
@@ -450,7 +451,7 @@ function oddly(random: SeededRandom, chunk: Uint8Array): Uint8Array {
   return Buffer.concat([chunk.subarray(0, 1), length, Buffer.from([0]), chunk.subarray(end + 1)]);
 }
 
-/** Breaks the envelopes, not what is in them. */
+/** Corrupts the envelopes, not their contents. */
 function spoil(
   random: SeededRandom,
   { endFlag, encoding }: Protocol,
@@ -491,7 +492,7 @@ function spoil(
 
 const bomb = gzipSync(new Uint8Array(limits.requestMessageBytesMax + 1));
 
-/** Not right behind a head: there the stock handler takes the missing message for none. */
+/** Never right after a head, where the general handler overlooks the missing message. */
 function truncated(random: SeededRandom, envelopes: readonly Buffer[], body: Uint8Array): Uint8Array {
   const headEnds = new Set<number>();
   let at = 0;

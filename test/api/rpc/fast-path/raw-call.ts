@@ -1,4 +1,4 @@
-// One streaming call with every byte of the request in the caller's hand, and all that a client sees of the answer.
+// Makes one streaming call from raw bytes, and returns everything that the client observes.
 
 import { request as http1Request } from 'node:http';
 import type { ClientHttp2Session } from 'node:http2';
@@ -10,20 +10,20 @@ export interface RawCall {
   readonly headers: Readonly<Record<string, string>>;
   /** The body, piece by piece. */
   readonly pieces: readonly Uint8Array[];
-  /** What the caller does after the last piece. */
+  /** What the client does after the last piece. */
   readonly then: 'end' | 'reset';
 }
 
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
   readonly trailers: Readonly<Record<string, string>>;
-  /** How the answer ended. */
+  /** How the response ended. */
   readonly ending: 'complete' | 'broken';
 }
 
-/** The names that say nothing about the call, or that a server is free to choose. */
+/** Headers that are irrelevant to the call, or that a server may choose freely. */
 const unimportant = new Set(['date', 'connection', 'keep-alive', 'grpc-encoding', 'connect-content-encoding']);
 
 function important(headers: Readonly<Record<string, unknown>>): Record<string, string> {
@@ -33,12 +33,12 @@ function important(headers: Readonly<Record<string, unknown>>): Record<string, s
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Undefined when the caller reset the call, and so sees nothing. */
-export function rawCall(baseUrl: string, session: ClientHttp2Session, call: RawCall): Promise<RawAnswer | undefined> {
+/** Undefined if the client reset the call. */
+export function rawCall(baseUrl: string, session: ClientHttp2Session, call: RawCall): Promise<RawResponse | undefined> {
   return call.version === 'h1' ? overHttp1(baseUrl, call) : overHttp2(session, call);
 }
 
-function overHttp2(session: ClientHttp2Session, call: RawCall): Promise<RawAnswer | undefined> {
+function overHttp2(session: ClientHttp2Session, call: RawCall): Promise<RawResponse | undefined> {
   return new Promise((resolve) => {
     const stream = session.request({ ':method': call.method, ':path': call.path, ...call.headers });
     let headers: Record<string, unknown> = {};
@@ -52,7 +52,7 @@ function overHttp2(session: ClientHttp2Session, call: RawCall): Promise<RawAnswe
       trailers = received;
     });
     stream.on('data', (piece: Buffer) => body.push(piece));
-    const answer = (ending: RawAnswer['ending']) =>
+    const response = (ending: RawResponse['ending']) =>
       resolve({
         status: Number(headers[':status']),
         headers: important(headers),
@@ -62,10 +62,10 @@ function overHttp2(session: ClientHttp2Session, call: RawCall): Promise<RawAnswe
       });
     stream.on('end', () => {
       hasEnded = true;
-      if (call.then === 'end') answer(stream.rstCode === 0 ? 'complete' : 'broken');
+      if (call.then === 'end') response(stream.rstCode === 0 ? 'complete' : 'broken');
     });
     stream.on('error', () => {});
-    stream.on('close', () => (call.then === 'reset' ? resolve(undefined) : answer('broken')));
+    stream.on('close', () => (call.then === 'reset' ? resolve(undefined) : response('broken')));
     void (async () => {
       for (const piece of call.pieces) {
         if (hasEnded || stream.destroyed || stream.closed) break;
@@ -78,7 +78,7 @@ function overHttp2(session: ClientHttp2Session, call: RawCall): Promise<RawAnswe
   });
 }
 
-function overHttp1(baseUrl: string, call: RawCall): Promise<RawAnswer | undefined> {
+function overHttp1(baseUrl: string, call: RawCall): Promise<RawResponse | undefined> {
   return new Promise((resolve) => {
     const { host, ...headers } = call.headers;
     const request = http1Request(baseUrl + call.path, {

@@ -1,4 +1,4 @@
-// Accounts over the wire: every face, with the lane and without.
+// Accounts over the wire, for every protocol, with and without the fast path.
 
 import { request as http1Request } from 'node:http';
 import { connect as http2Connect } from 'node:http2';
@@ -21,7 +21,7 @@ const codeOf = (call: Promise<unknown>) =>
     (error: unknown) => Code[ConnectError.from(error).code],
   );
 
-async function* questions(digest: TestBlob['message']) {
+async function* requestMessages(digest: TestBlob['message']) {
   yield { blobDigests: [digest] };
 }
 
@@ -36,7 +36,7 @@ async function serveAccounts(withFastPath: boolean) {
   return { test, server, clock };
 }
 
-describe.each([true, false])('with the lane: %s', (withFastPath) => {
+describe.each([true, false])('with the fast path: %s', (withFastPath) => {
   let test: TestAccounts;
   let server: RpcServer;
   beforeAll(async () => {
@@ -50,7 +50,7 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
     await test.accounts.close();
   });
 
-  describe.each(faces)('$name', (face) => {
+  describe.each(faces)('$name', (protocol) => {
     let connection: ReturnType<(typeof faces)[number]['connect']>;
     let as: (name: string | undefined) => { headers: { authorization?: string } };
     let cas: Client<typeof ContentAddressableStorage>;
@@ -58,7 +58,7 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
     let blobs: Client<typeof BlobService>;
     let accounts: Client<typeof AccountService>;
     beforeAll(() => {
-      connection = face.connect(server.baseUrl);
+      connection = protocol.connect(server.baseUrl);
       as = (name) => ({ headers: name === undefined ? {} : { authorization: basic(name) } });
       cas = createClient(ContentAddressableStorage, connection.transport);
       transport = createClient(Transport, connection.transport);
@@ -67,49 +67,49 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
     });
     afterAll(() => connection.close());
 
-    it('each method lets in whom it should', async () => {
+    it('each method admits the right roles', async () => {
       const blob = freshBlob(100);
       const digests = [blob.message];
       const health = createClient(Health, connection.transport);
-      const want = (nobody: string, rob: string, wren: string, root: string) => ({ nobody, rob, wren, root });
+      const want = (anonymous: string, rob: string, wren: string, root: string) => ({ anonymous, rob, wren, root });
       const unauthenticated = 'Unauthenticated';
       const denied = 'PermissionDenied';
       const table = {
         health: [want('ok', 'ok', 'ok', 'ok'), () => health.check({}, as(undefined))],
-        findMissing: [want(unauthenticated, 'ok', 'ok', 'ok'), (who) => blobs.findMissing({ digests }, as(who))],
+        findMissing: [want(unauthenticated, 'ok', 'ok', 'ok'), (user) => blobs.findMissing({ digests }, as(user))],
         negotiate: [
           want(unauthenticated, 'ok', 'ok', 'ok'),
-          (who) => collect(cas.negotiateBlobs(questions(blob.message), as(who))),
+          (user) => collect(cas.negotiateBlobs(requestMessages(blob.message), as(user))),
         ],
         upload: [
           want(unauthenticated, denied, 'ok', 'AlreadyExists'),
-          (who) => transport.upload(uploadMessages(blob), as(who)),
+          (user) => transport.upload(uploadMessages(blob), as(user)),
         ],
         download: [
           want(unauthenticated, 'ok', 'ok', 'ok'),
-          (who) => collect(transport.download({ metadata: { digest: blob.message } }, as(who))),
+          (user) => collect(transport.download({ metadata: { digest: blob.message } }, as(user))),
         ],
         batchWrite: [
           want(unauthenticated, denied, 'ok', 'ok'),
-          (who) => blobs.batchWrite({ items: [{ digest: blob.message, data: blob.bytes }] }, as(who)),
+          (user) => blobs.batchWrite({ items: [{ digest: blob.message, data: blob.bytes }] }, as(user)),
         ],
         details: [
           want(unauthenticated, 'ok', 'ok', 'ok'),
-          (who) => cas.getTransportDetails({ supportedProtocols: [0] }, as(who)),
+          (user) => cas.getTransportDetails({ supportedProtocols: [0] }, as(user)),
         ],
-        delete: [want(unauthenticated, denied, 'ok', 'ok'), (who) => blobs.delete({ hashes: [] }, as(who))],
-        getUser: [want(unauthenticated, 'ok', 'ok', 'ok'), (who) => accounts.getUser({}, as(who))],
-        listUsers: [want(unauthenticated, denied, denied, 'ok'), (who) => accounts.listUsers({}, as(who))],
+        delete: [want(unauthenticated, denied, 'ok', 'ok'), (user) => blobs.delete({ hashes: [] }, as(user))],
+        getUser: [want(unauthenticated, 'ok', 'ok', 'ok'), (user) => accounts.getUser({}, as(user))],
+        listUsers: [want(unauthenticated, denied, denied, 'ok'), (user) => accounts.listUsers({}, as(user))],
         createToken: [
           want(unauthenticated, 'ok', 'ok', 'ok'),
-          (who) => accounts.createToken({ expiresIn: 1n }, as(who)),
+          (user) => accounts.createToken({ expiresIn: 1n }, as(user)),
         ],
-      } satisfies Record<string, [ReturnType<typeof want>, (who: string | undefined) => Promise<unknown>]>;
+      } satisfies Record<string, [ReturnType<typeof want>, (user: string | undefined) => Promise<unknown>]>;
       for (const [name, [wanted, call]] of Object.entries(table)) {
-        if (name === 'negotiate' && !face.supportsBidi) continue;
+        if (name === 'negotiate' && !protocol.supportsBidi) continue;
         const got: Record<string, string> = {};
-        for (const who of ['nobody', 'rob', 'wren', 'root'] as const) {
-          got[who] = await codeOf(call(who === 'nobody' ? undefined : who));
+        for (const user of ['anonymous', 'rob', 'wren', 'root'] as const) {
+          got[user] = await codeOf(call(user === 'anonymous' ? undefined : user));
         }
         expect([name, got]).toEqual([name, wanted]);
       }
@@ -130,7 +130,7 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
       expect(await codeOf(accounts.refreshToken({ refreshToken: next.refreshToken }))).toBe('Unauthenticated');
     });
 
-    it('a token is revoked while the connection stays', async () => {
+    it('revocation takes effect on an open connection', async () => {
       const { accessToken, token } = await accounts.createToken({ operations: [Operation.READ] }, as('wren'));
       const headers = { authorization: `Bearer ${accessToken}` };
       expect(await codeOf(blobs.findMissing({ digests: [] }, { headers }))).toBe('ok');
@@ -155,8 +155,8 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
       status: 200,
     },
   ];
-  it.each(unread)('answers $name over HTTP/1.1 before its body', async ({ path, contentType, status }) => {
-    const answer = await new Promise<{ status: number; body: string }>((resolve, reject) => {
+  it.each(unread)('refuses $name over HTTP/1.1 before its body', async ({ path, contentType, status }) => {
+    const response = await new Promise<{ status: number; body: string }>((resolve, reject) => {
       const headers = { 'content-type': contentType, 'content-length': '1000' };
       const request = http1Request(server.baseUrl + path, { method: 'POST', headers, agent: false });
       request.on('error', reject);
@@ -172,12 +172,12 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
       });
       request.flushHeaders();
     });
-    expect(answer.status).toBe(status);
-    expect(answer.body).toMatch(/unauthenticated|grpc-status: 16/);
+    expect(response.status).toBe(status);
+    expect(response.body).toMatch(/unauthenticated|grpc-status: 16/);
   });
 
   it.each([...unread, { ...unread[1]!, name: 'gRPC', contentType: 'application/grpc+proto' }])(
-    'answers $name over HTTP/2 before its body',
+    'refuses $name over HTTP/2 before its body',
     async ({ path, contentType, status }) => {
       const session = http2Connect(server.baseUrl);
       const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': contentType });
@@ -203,7 +203,7 @@ describe.each([true, false])('with the lane: %s', (withFastPath) => {
     },
   );
 
-  it('asks for no body of whom it does not let in, and of whom it lets in it does', async () => {
+  it('sends 100 Continue only to admitted callers', async () => {
     const ask = (authorization: string) =>
       new Promise<{ status: number; continued: boolean }>((resolve, reject) => {
         const headers = { 'content-type': 'application/json', expect: '100-continue', authorization };
@@ -246,7 +246,7 @@ describe('AccountService', () => {
   });
   const as = (name: string, secret = password) => ({ headers: { authorization: basic(name, secret) } });
 
-  it('lets anybody make the first account, an admin, and nobody the next', async () => {
+  it('lets an anonymous caller create only the first account, an admin', async () => {
     expect(await codeOf(accounts.createUser({ username: 'ann', password, roles: [Role.READER] }))).toBe(
       'FailedPrecondition',
     );
@@ -256,7 +256,7 @@ describe('AccountService', () => {
     );
     const { user } = await accounts.createUser({ username: 'ann', roles: [Role.READER], email: 'a@b' }, as('root'));
     expect(user).toMatchObject({ username: 'ann', email: 'a@b', createdAtMs: BigInt(test.clock.now()) });
-    // Without a password none is right.
+    // An account without a password accepts none.
     expect(await codeOf(accounts.login({ username: 'ann', password: '' }))).toBe('Unauthenticated');
   });
 
@@ -276,7 +276,7 @@ describe('AccountService', () => {
     expect(await codeOf(accounts.listTokens({ pageToken: first.nextPageToken }, as('root')))).toBe('InvalidArgument');
   });
 
-  it('lets everybody rule over their own, and admins over all', async () => {
+  it('lets users manage their own account, and admins all accounts', async () => {
     await test.add('root', 'admin');
     await test.add('ann', 'writer');
     await test.add('bob', 'reader');
@@ -302,7 +302,7 @@ describe('AccountService', () => {
     expect(await codeOf(accounts.getUser({}, as('bob', changed)))).toBe('Unauthenticated');
   });
 
-  it('makes no token that may more than who makes it', async () => {
+  it('creates no token with more permissions than its creator', async () => {
     await test.add('root', 'admin');
     await test.add('ann', 'reader');
     const write = { operations: [Operation.WRITE] };
@@ -310,7 +310,7 @@ describe('AccountService', () => {
     expect(await codeOf(accounts.createToken({ ...write, username: 'ann' }, as('root')))).toBe('PermissionDenied');
     const made = await accounts.createToken({ operations: [Operation.READ], expiresIn: 100_000_000n }, as('root'));
     const { accessToken } = made;
-    // Nor for longer.
+    // Nor one that lasts longer.
     for (const expiresIn of [0n, 200_000_000n]) {
       const { token } = await accounts.createToken(
         { expiresIn },
@@ -325,7 +325,7 @@ describe('AccountService', () => {
     expect(await codeOf(accounts.createToken({ operations: [77 as Operation] }, as('root')))).toBe('InvalidArgument');
   });
 
-  it('speaks plain JSON', async () => {
+  it('accepts plain JSON', async () => {
     await test.add('root', 'admin');
     const call = async (method: string, body: object, headers = {}) => {
       const response = await fetch(`${server.baseUrl}/cairn.v1.AccountService/${method}`, {
@@ -353,7 +353,7 @@ describe('AccountService', () => {
     expect(await call('Logout', { refreshToken: refreshed.body.refreshToken })).toEqual({ status: 200, body: {} });
   });
 
-  it('tells who made a call', async () => {
+  it("records the caller's account", async () => {
     await test.add('root', 'admin');
     await accounts.getUser({}, as('root'));
     await codeOf(accounts.getUser({}, as('root', 'wrong horse')));
@@ -368,9 +368,9 @@ describe('AccountService', () => {
     await codeOf(accounts.getUser({}, { headers: { authorization: `Bearer ${accessToken}x` } }));
     await codeOf(accounts.refreshToken({ refreshToken: `${refreshToken}x` }));
     await codeOf(accounts.login({ username: 'root', password: 'wrong horse' }));
-    const told = JSON.stringify([server.calls, server.errors]);
+    const reported = JSON.stringify([server.calls, server.errors]);
     for (const secret of [password, 'wrong horse', accessToken, refreshToken, basic('root')]) {
-      expect(told).not.toContain(secret);
+      expect(reported).not.toContain(secret);
     }
   });
 });

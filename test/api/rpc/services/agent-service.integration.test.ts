@@ -18,13 +18,13 @@ import { startRpcServer } from '../rpc-server.js';
 
 const random = seededRandom(5);
 
-const note = { key: toHash(random.bytes(32)), bytes: random.bytes(44) };
-const clusterNotes: NodeKeyRecords = {
-  readNotes: async (keys) => keys.map((key) => (hashesEqual(key, note.key) ? note.bytes : undefined)),
+const record = { key: toHash(random.bytes(32)), bytes: random.bytes(44) };
+const clusterRecords: NodeKeyRecords = {
+  readNotes: async (keys) => keys.map((key) => (hashesEqual(key, record.key) ? record.bytes : undefined)),
   async mergeNotes(keyRecords) {
-    if (!hashesEqual(keyRecords[0]!.key, note.key)) throw new CairnError('conflict', 'it is kept elsewhere');
+    if (!hashesEqual(keyRecords[0]!.key, record.key)) throw new CairnError('conflict', 'it is kept elsewhere');
   },
-  listNotes: async (after) => (after === undefined ? [note] : []),
+  listNotes: async (after) => (after === undefined ? [record] : []),
   findReferences: async (blobs) => blobs.slice(1).map((blob) => ({ blob, namespace: 'a', key: 'k' })),
 };
 
@@ -44,7 +44,7 @@ async function withAgent(
         findHeld: async (parts) => parts.slice(1),
         endSweep: async (_sweep, unneeded) => ({ deleted: unneeded.slice(0, 1), spared: unneeded.slice(1) }),
       }),
-      keyRecords: () => clusterNotes,
+      keyRecords: () => clusterRecords,
       fill: async (group, _signal, onProgress) => onProgress({ examined: group, copied: 2, copiedBytes: 90 }),
     };
     const server = await startRpcServer({ agent });
@@ -71,7 +71,7 @@ describe('AgentService', () => {
     });
   });
 
-  it('lists a range of blobs, and says which are parts', async () => {
+  it('lists a range of blobs, and marks the collectable ones', async () => {
     await withAgent(async (agent, store) => {
       const written = new Map<string, boolean>();
       for (let i = 0; i < 9; i++) {
@@ -100,33 +100,33 @@ describe('AgentService', () => {
     });
   });
 
-  it('hands notes to other nodes, and takes theirs', async () => {
+  it('reads and merges key records', async () => {
     await withAgent(async (_agent, _store, client) => {
       const other = toHash(random.bytes(32));
-      expect(await client.readNotes([note.key, other])).toEqual([note.bytes, undefined]);
-      const many = [...Array(limits.batchItemsCountMax).fill(other), note.key];
+      expect(await client.readNotes([record.key, other])).toEqual([record.bytes, undefined]);
+      const many = [...Array(limits.batchItemsCountMax).fill(other), record.key];
       expect((await client.readNotes(many)).findIndex((found) => found !== undefined)).toBe(many.length - 1);
-      expect(await client.listNotes(undefined)).toEqual([note]);
-      expect(await client.listNotes(note.key)).toEqual([]);
-      await client.mergeNotes([note]);
-      await expect(client.mergeNotes([{ ...note, key: other }])).rejects.toMatchObject({ code: 'conflict' });
-      expect(await client.findReferences([note.key, other])).toEqual([{ blob: other, namespace: 'a', key: 'k' }]);
+      expect(await client.listNotes(undefined)).toEqual([record]);
+      expect(await client.listNotes(record.key)).toEqual([]);
+      await client.mergeNotes([record]);
+      await expect(client.mergeNotes([{ ...record, key: other }])).rejects.toMatchObject({ code: 'conflict' });
+      expect(await client.findReferences([record.key, other])).toEqual([{ blob: other, namespace: 'a', key: 'k' }]);
     });
   });
 
-  it('says when writes have ended', async () => {
+  it('reports when writes have ended', async () => {
     await withAgent(async (agent) => {
-      const answers = [];
-      for await (const { done } of agent.awaitWrites({})) answers.push(done);
-      expect(answers.at(-1)).toBe(true);
+      const responses = [];
+      for await (const { done } of agent.awaitWrites({})) responses.push(done);
+      expect(responses.at(-1)).toBe(true);
     });
   });
 
-  it('fills a group, and tells how far it has come', async () => {
+  it('backfills a partition, and reports progress', async () => {
     await withAgent(async (agent) => {
-      const answers = [];
-      for await (const answer of agent.fill({ group: 5 })) answers.push(answer);
-      expect(answers.at(-1)).toMatchObject({ examinedCount: 5n, fetchedCount: 2n, fetchedBytes: 90n, done: true });
+      const responses = [];
+      for await (const response of agent.fill({ group: 5 })) responses.push(response);
+      expect(responses.at(-1)).toMatchObject({ examinedCount: 5n, fetchedCount: 2n, fetchedBytes: 90n, done: true });
     });
   });
 });
@@ -149,7 +149,7 @@ describe('TakeBlob', () => {
     withAgent(async (_agent, store, client) => {
       const failure = new Error('the client is gone');
       await expect(client.takeBlob(pieces(failure), {})).rejects.toBe(failure);
-      const other = { expect: { hash: note.key } };
+      const other = { expect: { hash: record.key } };
       await expect(client.takeBlob(pieces(), other)).rejects.toMatchObject({ code: 'digest_mismatch' });
       expect(await store.list({ limit: 2 })).toEqual([]);
     }));

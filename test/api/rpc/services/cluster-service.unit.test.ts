@@ -11,7 +11,7 @@ import { SimulatedCluster, type SimulatedNode } from '../../../support/cluster-n
 import { type RpcServer, startRpcServer } from '../rpc-server.js';
 
 let cluster: SimulatedCluster;
-/** Serves `b`, while `a` looks after the cluster. */
+/** Serves node `b`, while `a` is the coordinator. */
 let server: RpcServer;
 let transport: ClientTransport;
 let service: Client<typeof ClusterService>;
@@ -62,7 +62,7 @@ const namesIn = ({ nodes }: { readonly nodes: readonly { readonly nodeId: string
   nodes.map(({ nodeId }) => nodeId);
 
 describe('ClusterService', () => {
-  it('takes a node in and forgets it', async () => {
+  it('registers and deregisters a node', async () => {
     const node = { nodeId: 'd', address: 'd.example:9000', roles: [NodeRole.DATA], zone: 'east', capacityBytes: 7n };
     expect(namesIn(await service.registerNode({ ...node, capabilities: ['fast'] }))).toEqual(['a', 'b', 'c', 'd']);
     expect((await service.getNode({ nodeId: 'd' })).node).toMatchObject({
@@ -89,7 +89,7 @@ describe('ClusterService', () => {
     expect(await service.listNodes({})).toMatchObject({ totalCount: 3 });
   });
 
-  it('lists nodes page by page, and only those asked for', async () => {
+  it('lists nodes with paging and filters', async () => {
     const first = await service.listNodes({ pageSize: 2 });
     expect([namesIn(first), first.totalCount]).toEqual([['a', 'b'], 3]);
     const second = await service.listNodes({ pageSize: 2, pageToken: first.nextPageToken });
@@ -104,17 +104,17 @@ describe('ClusterService', () => {
     expect(namesIn(await service.listNodes({ zone: 'west' }))).toEqual([]);
   });
 
-  it('passes on what only the steward can hear, unless another was meant', async () => {
+  it('forwards heartbeats to the coordinator, unless they name another term', async () => {
     const stats = { usedBytes: 99n, capacityBytes: 1000n, cpuUsage: 0.5 };
-    const answer = await service.heartbeat({ nodeId: 'c', stats });
-    expect(answer).toMatchObject({ intervalMs: 2000n, placementEpoch: 5n, orders: [] });
+    const response = await service.heartbeat({ nodeId: 'c', stats });
+    expect(response).toMatchObject({ intervalMs: 2000n, placementEpoch: 5n, orders: [] });
     expect((await service.getNode({ nodeId: 'c' })).node?.stats).toMatchObject(stats);
     expect(await service.heartbeat({ nodeId: 'd' }).catch(errorCode)).toBe('not_found');
     expect(await service.heartbeat({ nodeId: 'c', stewardTurn: 1n }).catch(errorCode)).toBe('unavailable');
     expect(await service.listNodes({ stewardTurn: 1n }).catch(errorCode)).toBe('unavailable');
   });
 
-  it('gives nodes the orders of operators', async () => {
+  it("delivers operators' orders to nodes", async () => {
     const ordered = async (status: NodeStatus) => {
       expect((await service.updateNodeStatus({ nodeId: 'c', status })).node?.status).toBe(status);
       return (await service.heartbeat({ nodeId: 'c' })).orders;
@@ -124,11 +124,11 @@ describe('ClusterService', () => {
     expect(await ordered(NodeStatus.ONLINE)).toEqual([]);
     const cannot = service.updateNodeStatus({ nodeId: 'c', status: NodeStatus.OFFLINE });
     expect(await cannot.catch(errorCode)).toBe('invalid_argument');
-    const nobody = service.updateNodeStatus({ nodeId: 'x', status: NodeStatus.DRAINING });
-    expect(await nobody.catch(errorCode)).toBe('not_found');
+    const unknown = service.updateNodeStatus({ nodeId: 'x', status: NodeStatus.DRAINING });
+    expect(await unknown.catch(errorCode)).toBe('not_found');
   });
 
-  it('shows all nodes, then what changes, until the server drains', async () => {
+  it('sends all nodes, then changes, until the server drains', async () => {
     const watch = service.watchNodes({})[Symbol.asyncIterator]();
     const next = async () => (await watch.next()).value;
     expect(namesIn(await next())).toEqual(['a', 'b', 'c']);
@@ -141,7 +141,7 @@ describe('ClusterService', () => {
     expect(await watch.next()).toMatchObject({ done: true });
   });
 
-  it('sums up the cluster', async () => {
+  it('summarizes the cluster', async () => {
     expect(await service.getClusterInfo({})).toMatchObject({
       ...{ clusterName: 'cairn-1', totalNodes: 3, onlineNodes: 3, masterNodes: 3, dataNodes: 3 },
       ...{ capacityBytes: 3000n, usedBytes: 30n, replicas: 3, groupsBehind: 2, healthy: true, stewardNodeId: 'a' },

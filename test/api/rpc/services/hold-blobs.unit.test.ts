@@ -17,7 +17,7 @@ function begin() {
   return { serving, client, hold, call, end };
 }
 
-it('holds parts until the client ends the call', async () => {
+it('holds blobs until the client ends the call', async () => {
   const { client, hold, call, end } = begin();
   await call.next();
   expect(hold.hasEnded).toBe(false);
@@ -26,7 +26,7 @@ it('holds parts until the client ends the call', async () => {
   expect(hold.hasEnded).toBe(true);
 });
 
-it('does not hold up a server that drains, whose uploads still count on the parts', async () => {
+it('ends the call on drain, but keeps the hold for uploads in flight', async () => {
   const { serving, hold, call, end } = begin();
   await call.next();
   serving.setReadOnly('disk', 'no_space');

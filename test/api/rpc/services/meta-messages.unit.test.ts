@@ -28,7 +28,7 @@ it.each([
   ['auth', 5],
   ['author', 5],
   ['file/auth/', 5],
-])('of %s %i bytes of the value are told', (key, bytes) => {
+])('for %s, %i bytes of the value are sent', (key, bytes) => {
   expect(toMetaItem(item(key)).value).toHaveLength(bytes);
   expect(toMetaEvent({ kind: 'put', item: item(key) }).item?.value).toHaveLength(bytes);
 });
@@ -38,20 +38,20 @@ it.each([
   ['auth/key', 0],
   ['auth/login/root/1', 0],
   ['auth/token/root/1', 0],
-])('of %s a backup gets %i bytes', (key, bytes) => {
+])('for %s, a backup gets %i bytes', (key, bytes) => {
   const items = [{ ...item(key), value: textKey('value') }];
   expect(new PageFitter(false, true).fit({ items, more: false }).items[0]!.value).toHaveLength(bytes);
   expect(new PageFitter(false).fit({ items, more: false }).items[0]!.value).toHaveLength(0);
 });
 
-it('secrets cannot be put in', () => {
+it('secrets cannot be written', () => {
   const put = (key: string) =>
     create(MetaOperationSchema, { operation: { case: 'put', value: { key: textKey(key), value: textKey('x') } } });
   expect(fromMetaOperation(put('file/x'))).toMatchObject({ kind: 'put' });
   expect(() => fromMetaOperation(put('auth/key'))).toThrow(expect.objectContaining({ code: 'permission_denied' }));
 });
 
-it('secrets cannot be found out by comparing', () => {
+it('secrets cannot be probed with compares', () => {
   const compare = (key: string) =>
     create(MetaCompareSchema, {
       key: textKey(key),

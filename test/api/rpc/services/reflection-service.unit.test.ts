@@ -13,29 +13,29 @@ import { collect, sequence } from '../../../conformance/wire-blobs.js';
 import { testParts } from '../rpc-server.js';
 
 const transport = createRouterTransport(rpcRoutes(rpcServices(testParts().deps)));
-type Question = ServerReflectionRequest['messageRequest'];
+type ReflectionRequest = ServerReflectionRequest['messageRequest'];
 
 describe.each([
   { name: 'v1', client: createClient(ServerReflection, transport) },
   { name: 'v1alpha', client: createClient(ServerReflectionAlpha, transport) as never },
 ])('reflection $name', ({ client }: { client: ReturnType<typeof createClient<typeof ServerReflection>> }) => {
   async function ask(messageRequest: object) {
-    const requests = sequence([{ host: 'h', messageRequest: messageRequest as Question }]);
-    const [answer] = await collect(client.serverReflectionInfo(requests));
-    expect(answer?.validHost).toBe('h');
-    expect(answer?.originalRequest?.messageRequest).toMatchObject(messageRequest);
-    return answer!.messageResponse;
+    const requests = sequence([{ host: 'h', messageRequest: messageRequest as ReflectionRequest }]);
+    const [response] = await collect(client.serverReflectionInfo(requests));
+    expect(response?.validHost).toBe('h');
+    expect(response?.originalRequest?.messageRequest).toMatchObject(messageRequest);
+    return response!.messageResponse;
   }
 
   async function filesFor(messageRequest: object): Promise<string[]> {
-    const answer = await ask(messageRequest);
-    if (answer.case !== 'fileDescriptorResponse') throw new Error(`answered ${answer.case}`);
-    return answer.value.fileDescriptorProto.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes).name);
+    const response = await ask(messageRequest);
+    if (response.case !== 'fileDescriptorResponse') throw new Error(`responded with ${response.case}`);
+    return response.value.fileDescriptorProto.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes).name);
   }
 
   it('lists every service, itself included', async () => {
-    const answer = await ask({ case: 'listServices', value: '*' });
-    expect(answer.case === 'listServicesResponse' && answer.value.service.map(({ name }) => name)).toEqual([
+    const response = await ask({ case: 'listServices', value: '*' });
+    expect(response.case === 'listServicesResponse' && response.value.service.map(({ name }) => name)).toEqual([
       'cairn.v1.BlobService',
       'cairn.v1.TreeService',
       'grpc.health.v1.Health',
@@ -69,7 +69,7 @@ describe.each([
     expect(await filesFor({ case: 'fileByFilename', value: 'zako/v1/range/range.proto' })).toHaveLength(1);
   });
 
-  it('knows no extensions, of types that it knows', async () => {
+  it('reports no extensions for known types', async () => {
     expect(await ask({ case: 'allExtensionNumbersOfType', value: 'cairn.v1.StatRequest' })).toMatchObject({
       case: 'allExtensionNumbersResponse',
       value: { baseTypeName: 'cairn.v1.StatRequest', extensionNumber: [] },
@@ -86,15 +86,15 @@ describe.each([
     expect(await ask(messageRequest)).toMatchObject({ case: 'errorResponse', value: { errorCode: Code.NotFound } });
   });
 
-  it('goes on after a question that it cannot answer', async () => {
-    const questions = [
+  it('continues after a request that fails', async () => {
+    const requestMessages = [
       { case: 'fileByFilename', value: 'x' },
       { case: 'listServices', value: '' },
     ] as const;
-    const answers = await collect(
-      client.serverReflectionInfo(sequence(questions.map((messageRequest) => ({ messageRequest })))),
+    const responses = await collect(
+      client.serverReflectionInfo(sequence(requestMessages.map((messageRequest) => ({ messageRequest })))),
     );
-    expect(answers.map(({ messageResponse }) => messageResponse.case)).toEqual([
+    expect(responses.map(({ messageResponse }) => messageResponse.case)).toEqual([
       'errorResponse',
       'listServicesResponse',
     ]);

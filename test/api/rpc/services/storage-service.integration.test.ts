@@ -23,7 +23,7 @@ describe('StorageService', () =>
   ));
 
 describe('BlockService', () => {
-  it('lists, removes and cuts versions', async () => {
+  it('lists, removes and truncates versions', async () => {
     const transport = createGrpcTransport({ baseUrl: served.url });
     const files = createClient(StorageService, transport);
     const versions = createClient(BlockService, transport);

@@ -1,4 +1,4 @@
-// Numbered files over the wire, with the schema that hugo's document prints.
+// Numbered files over the wire, with the schema from hugo's API document.
 
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -13,7 +13,7 @@ const blockOf = (index: number, text: string) => {
 };
 const holeAt = (index: number) => ({ index: BigInt(index), data: new Uint8Array(0), len: 0, crc32: 0 });
 
-/** Does all that a client can, to files whose numbers begin at `from`. */
+/** Exercises every method, on files numbered from `from`. */
 export function storageSuite(url: () => string, schema: () => typeof StorageService, from: bigint) {
   const open = () => {
     const transport = createGrpcTransport({ baseUrl: url() });
@@ -42,7 +42,7 @@ export function storageSuite(url: () => string, schema: () => typeof StorageServ
     expect(before.blocks).toMatchObject([blockOf(0, 'a'), blockOf(1, 'b'), blockOf(2, 'c')]);
   });
 
-  it('reads from one block to another, both included', async () => {
+  it('reads an inclusive range of blocks', async () => {
     const { files } = open();
     const ino = from + 1n;
     await files.streamWrite(streamOf(ino, ...'abcde'));
@@ -62,7 +62,7 @@ export function storageSuite(url: () => string, schema: () => typeof StorageServ
     await expect(read(3n, 2n)).rejects.toMatchObject({ code: Code.InvalidArgument });
   });
 
-  it('refuses what is wrong, and changes nothing', async () => {
+  it('refuses invalid requests, and changes nothing', async () => {
     const { files } = open();
     const ino = from + 2n;
     const blockData = bytesOf('a');
@@ -86,7 +86,7 @@ export function storageSuite(url: () => string, schema: () => typeof StorageServ
     expect((await files.read({ ino })).blocks).toMatchObject([blockOf(0, 'a')]);
   });
 
-  it('sends more than fits into one answer only as a stream', async () => {
+  it('sends more than fits one response only as a stream', async () => {
     const { files } = open();
     const ino = from + 3n;
     const blockData = new Uint8Array(limits.numberedBlockBytesMax);

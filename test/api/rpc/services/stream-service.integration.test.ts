@@ -22,12 +22,12 @@ const bytesOf = (text: string) => new Uint8Array(Buffer.from(text));
 const textOf = ({ bytes }: FollowedRecord) => Buffer.from(bytes).toString();
 
 describe('StreamService', () => {
-  it('appends from callers that cannot stream, and tells of streams', async () => {
+  it('appends for clients that cannot stream, and reports stream events', async () => {
     const streams = createClient(StreamService, createConnectTransport({ baseUrl: served.url, httpVersion: '1.1' }));
     const events = createClient(EventService, createGrpcTransport({ baseUrl: served.url }));
     const begun = new AbortController();
     const watched = events.watchEvents({ kinds: [EventKind.STREAM] }, { signal: begun.signal })[Symbol.asyncIterator]();
-    // The first answer says where the watch begins.
+    // The first response marks the start of the watch.
     expect((await watched.next()).value).toMatchObject({ afterEventId: expect.stringMatching(/^\d+$/) });
     const streamKey = 'rpc/a';
     const first = { streamKey, contentType: 'text/plain', records: [{ data: bytesOf('one'), timestampMs: 5n }] };
@@ -52,15 +52,15 @@ describe('StreamService', () => {
     await expect(streams.getStreamStatus({ streamKey })).rejects.toMatchObject({ code: Code.NotFound });
   });
 
-  it('answers those who join now with the latest metadata at once', async () => {
+  it('sends a new subscriber the latest metadata in the first response', async () => {
     const streams = createClient(StreamService, createGrpcTransport({ baseUrl: served.url }));
     const streamKey = 'rpc/now';
     const records = [{ type: RecordType.METADATA, data: bytesOf('head') }, { data: bytesOf('data') }];
     await streams.appendRecords({ streamKey, records });
     const ended = new AbortController();
-    const answers = streams.subscribe({ streamKey }, { signal: ended.signal })[Symbol.asyncIterator]();
-    // Who is cut off behind this answer goes on at its offset, and lacks nothing.
-    expect((await answers.next()).value).toMatchObject({
+    const responses = streams.subscribe({ streamKey }, { signal: ended.signal })[Symbol.asyncIterator]();
+    // A client that disconnects after this response resumes at its offset, and misses nothing.
+    expect((await responses.next()).value).toMatchObject({
       nextOffset: 8n,
       records: [{ type: RecordType.METADATA, offset: 0n, data: bytesOf('head') }],
     });
@@ -96,7 +96,7 @@ describe('the client', () => {
         for (let i = 0; i < 50; i++) {
           sent.push(bytesOf(`${i},`.repeat(i * 100 + 1)));
           yield sent.at(-1)!;
-          // Some records come while others are being stored, some alone.
+          // Some records arrive while others are being stored, some alone.
           if (i % 5 === 0) await new Promise<void>((resolve) => (published = () => resolve()));
         }
       }
@@ -120,7 +120,7 @@ describe('the client', () => {
     });
   });
 
-  it('leaves a stream to whoever has taken it over while the connection was lost', async () => {
+  it('yields the stream to a publisher that took over during a disconnect', async () => {
     const proxy = await startCuttingProxy(served.url);
     const [client, other] = [connect(proxy.url), connect(served.url)];
     const theirs = await other.streams();
@@ -134,20 +134,20 @@ describe('the client', () => {
     await expect.poll(size).toBe(4);
     proxy.refuses = true;
     proxy.cutAll();
-    let goOn = () => {};
-    const isTheirTurn = new Promise<void>((resolve) => (goOn = resolve));
+    let resume = () => {};
+    const isTheirTurn = new Promise<void>((resolve) => (resume = resolve));
     async function* others() {
       await isTheirTurn;
       yield bytesOf('theirs');
     }
-    // They have written nothing yet when the first publisher comes back.
+    // The new publisher has written nothing yet when the first one reconnects.
     let publishing: Promise<unknown> | undefined;
     await new Promise<void>((taken) => {
       publishing = theirs.publish('client/c', others(), { onStored: () => taken() });
     });
     proxy.refuses = false;
     await expect(lost).rejects.toMatchObject({ code: 'conflict' });
-    goOn();
+    resume();
     await publishing;
     expect(await size()).toBe(10);
     for (const each of [client, other]) each.close();
@@ -163,12 +163,12 @@ describe('the client', () => {
     });
   });
 
-  it('is told when another takes over, and when a record is wrong', async () => {
+  it('fails when another publisher takes over, or a record is invalid', async () => {
     await withClient(async (streams) => {
-      let goOn = () => {};
+      let resume = () => {};
       async function* source() {
         yield bytesOf('1');
-        await new Promise<void>((resolve) => (goOn = resolve));
+        await new Promise<void>((resolve) => (resume = resolve));
         yield bytesOf('2');
       }
       const first = streams.publish('client/b', source());
@@ -179,7 +179,7 @@ describe('the client', () => {
         yield new Uint8Array(0);
       }
       await expect(streams.publish('client/b', other())).rejects.toMatchObject({ code: 'invalid_argument' });
-      goOn();
+      resume();
       await expect(first).rejects.toMatchObject({ code: 'conflict' });
       expect((await streams.status('client/b')).size).toBe(2);
       await streams.remove('client/b');

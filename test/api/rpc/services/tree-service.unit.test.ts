@@ -1,4 +1,4 @@
-// What the wire suite cannot see of TreeService: what a call costs the server, and how it ends early.
+// What the wire suite cannot observe of TreeService: the cost of a call, and its cancellation.
 
 import { Code } from '@connectrpc/connect';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -13,7 +13,7 @@ import { WatchedStore } from '../watched-store.js';
 
 const setUp = useRpcServer();
 
-/** Notes the questions asked of it. */
+/** Records its calls. */
 class AskedStore extends WatchedStore {
   readonly asked: number[] = [];
   opened = 0;
@@ -44,7 +44,7 @@ describe('a tree of 50,000 files', () => {
     tree = digest.hash;
   });
 
-  it('is checked in slices, and everybody else has a turn after each node', async () => {
+  it('is checked in slices, yielding after each node', async () => {
     const { trees } = await setUp({ store });
     await Promise.all([...Array(count).keys()].map((i) => store.write(Buffer.from(String(i)))));
     let turns = 0;
@@ -84,7 +84,7 @@ describe('a tree of 50,000 files', () => {
     store.onOpen = () => {};
   });
 
-  it('is looked into without being read as a whole', async () => {
+  it('is queried without being read whole', async () => {
     const { trees } = await setUp({ store });
     store.opened = 0;
     await trees.statTree({ tree });
@@ -96,7 +96,7 @@ describe('a tree of 50,000 files', () => {
   });
 });
 
-it('a damaged node of a tree is missing to who checks the tree', async () => {
+it('CheckTree reports a damaged node as missing', async () => {
   const store = new AskedStore();
   const written: BlobHash[] = [];
   const { digest } = await buildTree(projectItems(100), async ({ hash }, bytes) => {

@@ -9,7 +9,7 @@ import { putOne } from '../../../conformance/kv-kit.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { openMemoryKv } from '../../../support/retained.js';
 
-it('tells how far a quiet watch is, so that a client that is cut off after a long silence can go on', async () => {
+it('reports the progress of a quiet watch, so that a client can resume', async () => {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];
   const watch = (from: bigint, withProgress: boolean) => {
     const request = create(WatchKeysRequestSchema, { range: prefixRange(textKey('quiet/')), from, withProgress });
@@ -18,13 +18,13 @@ it('tells how far a quiet watch is, so that a client that is cut off after a lon
   const quiet = watch(0n, true);
   expect((await quiet.next()).value).toEqual({ revision: 1n });
   for (let i = 0; i < 3; i++) await putOne(kv, textKey('loud'));
-  let told: unknown;
+  let reported: unknown;
   const next = quiet.next().then(({ value }) => {
-    told = value;
+    reported = value;
   });
   const minuteLater = () => {
     clock.advance(limits.watchProgressMilliseconds);
-    return told;
+    return reported;
   };
   await expect.poll(minuteLater).toEqual({ revision: 4n });
   await next;
