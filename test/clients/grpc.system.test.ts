@@ -80,7 +80,7 @@ for (const { name, needs, prepare } of libraries) {
     it('learns that there is no such method', async () => {
       const { code, message } = await call('/cairn.v1.BlobService/Guess', request);
       expect(code).toBe(12);
-      expect(message).toContain('there is no method cairn.v1.BlobService/Guess');
+      expect(message).toContain('unknown method cairn.v1.BlobService/Guess');
     });
 
     it('learns that it asks for another host', async () => {

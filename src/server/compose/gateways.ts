@@ -40,10 +40,7 @@ export interface Gateways {
 export function refuseGateways({ gateways, store }: ServerConfig): void {
   if (gateways.length === 0) return;
   if (store !== undefined) {
-    throw new CairnError(
-      'failed_precondition',
-      'gateways need key records, which a custom store does not provide',
-    );
+    throw new CairnError('failed_precondition', 'gateways need key records, which a custom store does not provide');
   }
 }
 

@@ -35,7 +35,8 @@ export interface NodeCallsDeps {
 
 export function agentDepsOf({ config, store, clock, beginHold, replication }: LocalReplicaDeps): AgentDeps {
   const replicated = () => {
-    if (replication === undefined) throw new CairnError('failed_precondition', 'this node does not hold replicas for other nodes');
+    if (replication === undefined)
+      throw new CairnError('failed_precondition', 'this node does not hold replicas for other nodes');
     return replication;
   };
   return {

@@ -62,7 +62,7 @@ describe('toConnectError', () => {
     },
   );
 
-  it('reports a range outside a blob with the service\'s own code', () => {
+  it("reports a range outside a blob with the service's own code", () => {
     const { context } = contextWithLog(Code.InvalidArgument);
     expect(toConnectError(new CairnError('out_of_range', ''), context).code).toBe(Code.InvalidArgument);
   });

@@ -84,7 +84,7 @@ describe('ReadAhead', () => {
     expect(budget.takenBytes).toBe(0);
   });
 
-  it('grows further for a reader that has consumed much, using the budget\'s reserve', async () => {
+  it("grows further for a reader that has consumed much, using the budget's reserve", async () => {
     const { handle, ranges } = watchedHandle(32 << 20);
     const budget = new ByteBudget(limits.streamBudgetBytes);
     budget.take(limits.unprovenBudgetBytes);

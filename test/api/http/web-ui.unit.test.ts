@@ -22,7 +22,7 @@ const ask = async (path: string, headers: Readonly<Record<string, string>> = {})
 };
 
 describe('the web UI', () => {
-  it('allows only this server\'s scripts, and is not cached', async () => {
+  it("allows only this server's scripts, and is not cached", async () => {
     const { headers } = await ask('/', { accept: 'text/html' });
     expect(headers['content-security-policy']).toContain("default-src 'none'; script-src 'self' 'wasm-unsafe-eval';");
     expect(headers['content-security-policy']).not.toContain('unsafe-inline');

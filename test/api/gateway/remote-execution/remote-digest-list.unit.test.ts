@@ -40,7 +40,7 @@ it.each([
 it('reports a malformed digest', () => {
   for (const hash of ['A'.repeat(64), `${'a'.repeat(63)}g`, `${'a'.repeat(62)}é`]) {
     const list = parse({ blobDigests: [{ hash, sizeBytes: 1n }] })!;
-    expect(() => list.at(0)).toThrow(`${JSON.stringify(hash)} is no hash of 64 lower-case hex digits`);
+    expect(() => list.at(0)).toThrow(`invalid hash ${JSON.stringify(hash)}`);
   }
   const list = parse({ blobDigests: [{ ...digests[0]!, sizeBytes: 2n ** 52n }] })!;
   expect(() => list.at(0)).toThrow('a blob has at most');

@@ -14,14 +14,14 @@ const lookups = new TurnBudget(limits.lookupSliceCountMax);
 /** Records its calls, and how many ran concurrently. */
 class AskedStore extends MemoryStore {
   readonly asked: number[] = [];
-  underWay = 0;
+  inFlight = 0;
   inFlightMax = 0;
 
   override async stat(hashes: readonly BlobHash[]) {
     this.asked.push(hashes.length);
-    this.inFlightMax = Math.max(this.inFlightMax, ++this.underWay);
+    this.inFlightMax = Math.max(this.inFlightMax, ++this.inFlight);
     await new Promise((resolve) => setTimeout(resolve, 5));
-    this.underWay--;
+    this.inFlight--;
     return super.stat(hashes);
   }
 }

@@ -9,7 +9,7 @@ const caller = (authorization: string | undefined): Caller => ({
   certificateName: undefined,
 });
 
-it('finds a token\'s holder, and after redemption only through its session', () => {
+it("finds a token's holder, and after redemption only through its session", () => {
   const holders = new TokenHolders();
   const [mine, other] = [{}, {}];
   holders.hold('abc', caller('Bearer x'));

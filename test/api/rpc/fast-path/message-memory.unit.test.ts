@@ -1,4 +1,3 @@
-
 import { describe, expect, it } from 'vitest';
 import { MessageMemory } from '../../../../src/api/rpc/fast-path/message-memory.js';
 import { limits } from '../../../../src/base/limits.js';
@@ -34,7 +33,7 @@ describe('MessageMemory', () => {
     expect(large().buffer).not.toBe(small.buffer);
   });
 
-  it('allocates less than twice a message\'s size, and reuses it for similar sizes', () => {
+  it("allocates less than twice a message's size, and reuses it for similar sizes", () => {
     const memory = new MessageMemory();
     const first = memory.join([runOf(300_000, 1)]);
     expect(first.buffer.byteLength).toBeLessThan(600_000);

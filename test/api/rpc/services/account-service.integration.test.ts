@@ -11,7 +11,7 @@ import { Health } from '../../../../src/gen/grpc/health/v1/health_pb.js';
 import { ContentAddressableStorage } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, freshBlob, type TestBlob, uploadMessages } from '../../../conformance/wire-blobs.js';
-import { facesOfProtocols as faces } from '../../../conformance/wire-faces.js';
+import { facesOfProtocols as protocols } from '../../../conformance/wire-faces.js';
 import { basic, password, type TestAccounts, testAccounts } from '../../../support/accounts.js';
 import { type RpcServer, startRpcServer } from '../rpc-server.js';
 
@@ -50,8 +50,8 @@ describe.each([true, false])('with the fast path: %s', (withFastPath) => {
     await test.accounts.close();
   });
 
-  describe.each(faces)('$name', (protocol) => {
-    let connection: ReturnType<(typeof faces)[number]['connect']>;
+  describe.each(protocols)('$name', (protocol) => {
+    let connection: ReturnType<(typeof protocols)[number]['connect']>;
     let as: (name: string | undefined) => { headers: { authorization?: string } };
     let cas: Client<typeof ContentAddressableStorage>;
     let transport: Client<typeof Transport>;
@@ -233,10 +233,10 @@ describe('AccountService', () => {
   let test: TestAccounts;
   let server: RpcServer;
   let accounts: Client<typeof AccountService>;
-  let connection: ReturnType<(typeof faces)[number]['connect']>;
+  let connection: ReturnType<(typeof protocols)[number]['connect']>;
   beforeEach(async () => {
     ({ test, server } = await serveAccounts(true));
-    connection = faces[0]!.connect(server.baseUrl);
+    connection = protocols[0]!.connect(server.baseUrl);
     accounts = createClient(AccountService, connection.transport);
   });
   afterEach(async () => {
