@@ -43,7 +43,7 @@ it('reports a malformed digest', () => {
     expect(() => list.at(0)).toThrow(`invalid hash ${JSON.stringify(hash)}`);
   }
   const list = parse({ blobDigests: [{ ...digests[0]!, sizeBytes: 2n ** 52n }] })!;
-  expect(() => list.at(0)).toThrow('a blob has at most');
+  expect(() => list.at(0)).toThrow('a blob must not exceed');
 });
 
 it('leaves non-canonical requests to the general decoder', () => {

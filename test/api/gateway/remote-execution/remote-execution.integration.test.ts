@@ -263,7 +263,7 @@ function remoteExecutionTests(fastPath: boolean): void {
   it('names the hash function of a digest that does not match', async () => {
     const digest = digestOf(Buffer.from('other'));
     const { responses } = await storage.batchUpdateBlobs({ requests: [{ digest, data: Buffer.from('bytes') }] });
-    expect(responses[0]?.status?.message).toMatch(/^the bytes are sha256:/);
+    expect(responses[0]?.status?.message).toMatch(/^content hashes to sha256:/);
     const large = randomBytes(300_000);
     await expect(write(large, { digest: digestOf(randomBytes(300_000)) })).rejects.toThrow(
       `sha256:${digestOf(large).hash}`,

@@ -60,6 +60,6 @@ describe('EnvelopeReader', () => {
     const head = Buffer.alloc(5);
     head.writeUInt32BE(limits.requestMessageBytesMax + 1, 1);
     reader.push(head);
-    expect(() => reader.readHead()).toThrow('at most');
+    expect(() => reader.readHead()).toThrow('must not exceed');
   });
 });
