@@ -149,6 +149,6 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     const socket = connectTcp(Number(new URL(server.url).port), '127.0.0.1');
     const length = BigInt(limits.publicMessage.bytesMax + 1);
     socket.write(encodeHeader({ version: 1, type: messageTypes.AUTH_REQUEST, length, requestId: 1n }));
-    expect((await buffer(socket)).toString()).toContain(`must not exceed ${limits.publicMessage.bytesMax} bytes`);
+    expect((await buffer(socket)).toString()).toContain(`at most ${limits.publicMessage.bytesMax} bytes`);
   });
 });
