@@ -20,7 +20,10 @@ import { treeRoots } from '../names/tree/tree-roots.js';
 import { type DataKind, DataKinds, type StoreView } from '../store/gc/data-kind.js';
 import { rootRows } from '../store/gc/root-rows.js';
 
-/** Lists the rows with a prefix by name, by default the rest of the key. Neighbors of the same name are one item. */
+/**
+ * Lists the names of the rows under a prefix, by default the rest of each key. Adjacent rows with the same name are one
+ * item.
+ */
 function listRows(
   prefix: string,
   nameOf = ({ key }: KeyValue): string | undefined => keyText(key).slice(prefix.length),
@@ -121,7 +124,7 @@ const lfs: DataKind = {
     const { repository, oid } = decodeLfsObject(value);
     return `${repository}/${hashHex(oid)}`;
   }),
-  // One object, or a whole repository. The gateway writes a missing alias again from the row.
+  // Selects one object, or a whole repository. The gateway recreates a missing alias from the row.
   async select(_store, name) {
     const [, repository, oid] = /^(.+)\/([0-9a-f]{64})$/.exec(name) ?? [];
     const isOne = repository !== undefined && oid !== undefined;
@@ -134,7 +137,7 @@ const key: DataKind = {
   name: 'key',
   evictable: true,
   prefixes: [],
-  referenceIn: (note) => decodeReference(note)?.blob?.hash,
+  referenceIn: (value) => decodeReference(value)?.blob?.hash,
   async *list(store) {
     for await (const { value } of store.keyRecords()) {
       const reference = decodeReference(value);
@@ -162,7 +165,7 @@ const alias: DataKind = {
   },
 };
 
-/** Names, roles and hashes of passwords. Logins, tokens and the key that signs them are state of the servers. */
+/** Names, roles and password hashes. Logins, tokens and their signing key are server state, and belong to no kind. */
 const account: DataKind = {
   name: 'account',
   evictable: false,
@@ -171,7 +174,7 @@ const account: DataKind = {
   list: listRows('auth/account/'),
 };
 
-/** What `cairn meta put` has stored, or a later release. */
+/** Any other row, written by `cairn meta put` or by a later release. */
 const row: DataKind = {
   name: 'row',
   evictable: false,

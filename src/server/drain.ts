@@ -1,14 +1,18 @@
-// Drains ports: they accept nothing new, calls under way have some time to end, and the rest is broken off.
+// Graceful shutdown of listeners: they stop accepting requests, calls in flight get a grace period, and the remaining
+// calls are aborted.
 
 import type { ProtocolListener } from '../api/listener/protocol-listener.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 
-/** Pause between looks for connections that have become idle. */
+/** The interval at which idle connections are closed. */
 const stepMilliseconds = 20;
 
-/** Resolves when no connection is left. Calls under way have so many milliseconds, and a moment to answer `unavailable`. */
+/**
+ * Resolves when all connections are closed. Calls in flight get `milliseconds` to finish, and then a short time to
+ * respond with `unavailable`.
+ */
 export async function drainPorts(
   ports: readonly ProtocolListener[],
   shutdown: AbortController,

@@ -1,5 +1,5 @@
-// A worker thread: serves the connections that it is given, answers what it can, forwards the rest. If it dies, its
-// connections close, and the main thread starts another in its place.
+// The entry point of a request worker thread. It serves the connections that the main thread passes to it, and forwards
+// the requests that it cannot handle. If it dies, its connections close and the main thread replaces it.
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
@@ -32,11 +32,11 @@ export interface WorkerStart {
   readonly shared: SharedDeps;
   readonly numbers: SharedNumbers;
   readonly shares: BudgetShares;
-  /** Path of the owner's end of the tunnel of each address. */
+  /** The path of the main thread's forwarding socket, for each listen address. */
   readonly tunnels: readonly string[];
-  /** Path of the pipe that brings connections, each with the index of its address in the configuration. */
+  /** The path of the pipe that delivers connections, each with the index of its address in `config.listen`. */
   readonly sockets: string;
-  /** How many connections each worker has, at its index. */
+  /** The number of connections of each worker, by index. */
   readonly held: Int32Array;
 }
 
@@ -50,13 +50,13 @@ async function run(start: WorkerStart): Promise<void> {
   const ports: ProtocolListener[] = [];
   let tls: OpenedTls | undefined;
   let replication: WorkerReplication | undefined;
-  assert(parentPort !== null, 'a face worker is a thread');
+  assert(parentPort !== null, 'a request worker runs in a worker thread');
   const channel: WorkerChannel = new Channel(parentPort);
   const owner = storeProxy(channel.proxy('store'));
   const store = new SharedStore({ shared, owner, fs: nodeFileSystem, clock, random });
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
-  const connections = () => ports.reduce((sum, port) => sum + port.connections(), 0);
+  const connections = () => ports.reduce((sum, listener) => sum + listener.connections(), 0);
   const own = config.cluster === undefined ? store : new LocalReplicaProxy(store, channel, numbers);
   const composition = composeWorker({
     ...{ config, name: String(index + 1), store, own, outboards, numbers, shares },
@@ -86,13 +86,13 @@ async function run(start: WorkerStart): Promise<void> {
     tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const [at, address] of config.listen.entries()) {
       const forwarder = new Forwarder({ path: tunnels[at]!, clock, logger, anonymous: composition.anonymous });
-      const port = createProtocolListener({
+      const listener = createProtocolListener({
         ...tracedListeners(composition.listenersFor(address, forwarder), tracer),
         tls: tls?.end,
         clock,
         logger,
       });
-      ports.push(port);
+      ports.push(listener);
     }
     await receiveSockets(sockets, (socket, at) => {
       const gone = () => Atomics.sub(held, index, 1);
@@ -105,7 +105,7 @@ async function run(start: WorkerStart): Promise<void> {
   }
   channel.notifier('startup').ready();
   if (config.cluster === undefined) return;
-  // Loaded only where it is needed. Until then the owner answers.
+  // Loaded only in a cluster. Until replication is open, the main thread serves blob requests.
   const { openWorkerReplication } = await import('./backend/worker-replication.js');
   while (replication === undefined) {
     try {
@@ -115,7 +115,7 @@ async function run(start: WorkerStart): Promise<void> {
         config: config.cluster,
       });
     } catch (err) {
-      logger.warn({ err }, 'a worker cannot reach the other nodes at present: trying again');
+      logger.warn({ err }, 'a worker cannot reach the other nodes; retrying');
       await sleep(clock, limits.followRetryMilliseconds);
     }
   }

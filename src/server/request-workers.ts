@@ -1,8 +1,8 @@
-// The workers of a server, as the main thread uses them. The main thread listens, and gives each connection to the worker that has
-// the fewest; workers that have equally many take turns.
+// The main thread's pool of request workers. The main thread accepts connections, and passes each to the worker that
+// has the fewest, round-robin among ties.
 //
-// A worker that dies takes only its own connections with it. The main thread releases what the worker held and starts another in its
-// place. New connections go to the other workers meanwhile, or wait if there is none.
+// If a worker dies, only its own connections are lost. The main thread releases what the worker held and starts a
+// replacement. Meanwhile new connections go to the other workers, or wait if there is none.
 
 import type { Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
@@ -31,13 +31,13 @@ export interface FaceWorkersDeps {
   readonly tunnels: readonly string[];
   readonly logger: Logger;
   readonly clock: Clock;
-  /** The module that the threads run; a face worker unless it is given. */
+  /** The threads' entry point. Defaults to `request-worker.js`. */
   readonly script?: URL | undefined;
-  /** Called when a worker has died and its replacement fails to start again and again. */
+  /** Called when no worker is left, and a replacement has repeatedly failed to start. */
   readonly onFailure: (error: Error) => void;
 }
 
-/** Worker threads load only compiled code, so this is in dist/ also when the server runs from its sources. */
+/** Worker threads load only compiled code, so this points into dist/ even when the server runs from its sources. */
 const faceWorker = new URL(
   new URL('./request-worker.js', import.meta.url).href.replace('/src/server/', '/dist/server/'),
 );
@@ -45,7 +45,7 @@ const faceWorker = new URL(
 interface WorkerThread {
   readonly thread: Worker;
   readonly remote: Remote<WorkerServices['worker']>;
-  /** Resolves when the thread can take connections, and rejects if it fails before that. */
+  /** Resolves when the thread can accept connections, and rejects if it fails before that. */
   readonly ready: Promise<void>;
   /** Resolves with the cause when the thread has ended and all that it held is released. */
   readonly ended: Promise<Error>;
@@ -60,14 +60,14 @@ interface RunningWorker extends WorkerThread {
 export class FaceWorkers {
   /** Workers that have died since the start. */
   deathsCount = 0;
-  /** By the monotonic clock. */
+  /** In monotonic time. */
   lastDeathAt: number | undefined;
   readonly #deps: FaceWorkersDeps;
   /** Undefined at the index of a worker that is starting. */
   readonly #workers: (RunningWorker | undefined)[];
-  /** How many connections each worker has. The worker itself subtracts those that close. */
+  /** The number of connections of each worker. The worker decrements it when one closes. */
   readonly #held: Int32Array;
-  /** Connections that came while no worker was running. The listeners bound their number. */
+  /** Connections that arrived while no worker was running. The listeners bound their number. */
   readonly #waiting: { readonly socket: Socket; readonly address: number }[] = [];
   /** The counters of dead workers, so that the server's counters never decrease. */
   #retired: Promise<Snapshot> = Promise.resolve([]);
@@ -80,7 +80,7 @@ export class FaceWorkers {
     this.#held = new Int32Array(new SharedArrayBuffer(4 * deps.config.workers));
   }
 
-  /** Resolves when all workers are ready to be given connections. */
+  /** Resolves when all workers are ready for connections. */
   static async start(deps: FaceWorkersDeps): Promise<FaceWorkers> {
     const workers = new FaceWorkers(deps);
     const starts = await Promise.allSettled(workers.#workers.map((_, index) => workers.#start(index)));
@@ -115,7 +115,7 @@ export class FaceWorkers {
       ...{ index, tunnels, sockets, config: workerConfig(config), held: this.#held },
       ...{ shared: shared.deps, shares: shared.shares, numbers: sharing.numbers },
     };
-    const thread = new Worker(script, { workerData, name: `faces ${index + 1}` });
+    const thread = new Worker(script, { workerData, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);
     shared.serve(channel);
     const start = deferred();
@@ -160,18 +160,18 @@ export class FaceWorkers {
   /** Never rejects. */
   async #replace(index: number, death: Error): Promise<void> {
     const { logger, clock, onFailure } = this.#deps;
-    logger.error({ err: death.cause, worker: index + 1 }, 'a worker has died: starting another');
+    logger.error({ err: death.cause, worker: index + 1 }, 'a worker has died; starting another');
     for (let failures = 0; !this.#isStopping; failures++) {
       try {
         await this.#start(index);
         return;
       } catch (err) {
-        // With another worker the server keeps serving, and this one keeps trying.
+        // While another worker is running, the server keeps serving and keeps retrying.
         if (failures + 1 >= limits.workerStartsCountMax && this.#running().length === 0) {
           onFailure(err as Error);
           return;
         }
-        logger.error({ err, worker: index + 1 }, 'a worker cannot start: trying again');
+        logger.error({ err, worker: index + 1 }, 'a worker failed to start; retrying');
         await sleep(clock, backoff(failures, limits.workerStartPauseMilliseconds));
       }
     }
@@ -181,14 +181,14 @@ export class FaceWorkers {
     return this.#workers.filter((worker) => worker !== undefined);
   }
 
-  /** Gives a worker a connection of which nothing was read. `address` is the index of the address that it came in at. */
+  /** Passes an unread connection to a worker. `address` is the index of its listen address. */
   give(socket: Socket, address: number): void {
     const held = this.#held;
     let chosen: number | undefined;
     let fewest = Number.POSITIVE_INFINITY;
     let all = 0;
-    for (let turn = 1; turn <= held.length; turn++) {
-      const index = (this.#last + turn) % held.length;
+    for (let step = 1; step <= held.length; step++) {
+      const index = (this.#last + step) % held.length;
       const count = Atomics.load(held, index);
       all += count;
       if (count >= fewest || this.#workers[index] === undefined) continue;
@@ -213,12 +213,14 @@ export class FaceWorkers {
     return [...this.#running().map(({ snapshot }) => snapshot), await this.#retired];
   }
 
-  /** A worker that starts later reads the files by itself. */
+  /** A worker that starts later reads the files itself. */
   async reloadCertificates(): Promise<void> {
     await Promise.allSettled(this.#running().map(({ remote }) => remote.reloadCertificates()));
   }
 
-  /** Resolves when no worker has a connection left. `give` must not be called any more. The threads end with the process. */
+  /**
+   * Resolves when no worker has a connection left. Do not call `dispatch` afterwards. The threads end with the process.
+   */
   async drain(milliseconds: number): Promise<void> {
     this.#isStopping = true;
     for (const { socket } of this.#waiting.splice(0)) socket.destroy();

@@ -1,4 +1,4 @@
-// A server's life: compose, listen, drain, close. Whatever was opened is closed again when a later step fails.
+// The server's lifecycle: compose, listen, drain, close. If a step of the startup fails, the earlier ones are undone.
 
 import type { Socket } from 'node:net';
 import type { Accounts } from '../api/auth/accounts.js';
@@ -14,7 +14,7 @@ import { systemRandom } from '../base/random.js';
 import { refuseGateways } from './compose/gateways.js';
 import { type Composition, compose } from './compose/main-thread.js';
 import type { Face, ServerConfig } from './config/config.js';
-import { createLogger } from './config/logger.js';
+import { createLogger, listenerLogFields } from './config/logger.js';
 import { isOutOfReach, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainPorts } from './drain.js';
@@ -25,20 +25,20 @@ import { FaceWorkers } from './request-workers.js';
 import { listenForTunnels, type TunnelEnds } from './threads/forwarding-sockets.js';
 
 export interface RunningServer {
-  /** What it listens on, with the ports it was given, in the order of the configuration. */
+  /** The bound addresses with their actual ports, in the order of the configuration. */
   readonly listeners: readonly { readonly face: Face; readonly url: string }[];
   /**
-   * Drains and stops: reports not serving, accepts nothing more, lets calls under way end up to the drain timeout, breaks
-   * off the rest, closes the store. May be called again.
+   * Shuts down gracefully: reports not serving, stops accepting requests, waits up to the drain timeout for calls in
+   * flight, aborts the rest, and closes the store. Idempotent.
    */
   close(): Promise<void>;
-  /** Reads the files of the certificates anew, where there are any. Never rejects: what is wrong with them is logged. */
+  /** Reloads the TLS certificates, if there are any. Never rejects: failures are logged. */
   reloadCertificates(): Promise<void>;
-  /** Resolves when the server can no longer do its work and should be ended: its workers have died, and no new one starts. */
+  /** Resolves when the server should be terminated, because all its workers have died and no new one starts. */
   readonly failed: Promise<Error>;
 }
 
-/** What has to be stopped, as far as it was started. */
+/** The resources that have been started so far, and that `stop` shuts down. */
 interface Stopping {
   readonly composition: Composition;
   readonly ports: readonly ProtocolListener[];
@@ -46,13 +46,13 @@ interface Stopping {
   readonly tracing: Tracing | undefined;
   workers?: FaceWorkers;
   tunnels?: TunnelEnds;
-  /** Listeners whose connections the workers serve. */
+  /** With workers, these accept the connections of clients and pass them on. */
   readonly doors: Listener[];
 }
 
 /**
- * Resolves when every address is being served. `failed_precondition` for an address that is not loopback without accounts or
- * `insecure`, `unavailable` when it cannot listen at one; otherwise fails as opening the store does.
+ * Resolves when every address is being served. Throws `failed_precondition` for a non-loopback address without accounts
+ * or `insecure`, `unavailable` if an address cannot be bound, and any error from opening the store.
  */
 export async function startServer(config: ServerConfig): Promise<RunningServer> {
   refuseExposedPeers(config);
@@ -60,10 +60,10 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   const clock = systemClock;
   const logger = createLogger(config.logLevel);
   const ports: ProtocolListener[] = [];
-  // Workers count the connections of clients. With workers, all connections to the owner's ports come from them.
-  const connections = () => (config.workers > 0 ? 0 : ports.reduce((sum, port) => sum + port.connections(), 0));
+  // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
+  const connections = () => (config.workers > 0 ? 0 : ports.reduce((sum, each) => sum + each.connections(), 0));
   const workerSnapshots = async () => (await stopping.workers?.snapshots()) ?? [];
-  const listeners: { face: Face; url: string }[] = [];
+  const bindings: { face: Face; url: string }[] = [];
   const tracing = await openTracing({ config, logger, clock, random: systemRandom });
   const starting = new StartingPorts({ config, clock, logger });
   starting.openLater();
@@ -96,7 +96,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
       ports.push(createProtocolListener({ ...answering, tls: tls?.end, clock, logger }));
     }
     if (config.workers > 0) {
-      // What makes no sense was logged once.
+      // The main thread has already logged invalid tracing settings, so the workers need not.
       const told = tracing === undefined ? { ...config, openTelemetry: {} } : config;
       await startWorkers(told, stopping, logger, (error) => {
         logger.fatal({ err: error }, 'no worker can start');
@@ -106,11 +106,11 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     await starting.close();
     for (const [index, address] of config.listen.entries()) {
       const bound = await listenOn(stopping.doors[index] ?? ports[index]!, address);
-      listeners.push({ face: address.face, url: urlOf(config, address.host, bound) });
+      bindings.push({ face: address.face, url: urlOf(config, address.host, bound) });
     }
-    const url = nodeUrl(config, listeners);
+    const url = nodeUrl(config, bindings);
     if (isOutOfReach(config, url)) {
-      logger.warn({ url }, 'other nodes cannot reach this address: listen at another, or name one with --advertise');
+      logger.warn({ url }, 'other nodes cannot reach this address: change --listen, or set --advertise');
     }
     await composition.join(url);
   } catch (error) {
@@ -119,11 +119,11 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     await stop(stopping, 0);
     throw error;
   }
-  logger.info({ listeners }, 'listening');
+  logger.info({ listeners: bindings.map(({ face, url }) => listenerLogFields(face, url)) }, 'listening');
 
   let closing: Promise<void> | undefined;
   return {
-    listeners,
+    listeners: bindings,
     failed,
     reloadCertificates: async () => {
       await tls?.files.reload();
@@ -137,29 +137,29 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   };
 }
 
-/** Without TLS, nodes do not prove who they are. Then other machines must not reach this node, unless the operator says so. */
+/** Without TLS, peers are not authenticated, so a non-loopback peer listener requires `insecure`. */
 function refuseExposedPeers({ meta, raft, insecure }: ServerConfig): void {
   if (meta === 'raft' && raft.tls === undefined && !insecure && !isLoopback(raft.listen.host)) {
     throw new CairnError(
       'failed_precondition',
-      `${raft.listen.host} can be reached from other machines, and nodes would not know each other: ` +
-        'give --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or say --insecure to believe everybody',
+      `${raft.listen.host} can be reached from other machines, and peers would not be authenticated: ` +
+        'pass --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or --insecure to trust any peer',
     );
   }
 }
 
-/** Without accounts, everybody who can reach the server can read and delete, so the operator has to ask for that. */
+/** Without accounts, any client can read and delete, so a non-loopback listener requires `insecure`. */
 function refuseExposure({ listen, insecure, data }: ServerConfig, accounts: Pick<Accounts, 'exist'>): void {
   const exposed = listen.find(({ host }) => !isLoopback(host));
   if (exposed === undefined || insecure || accounts.exist()) return;
   throw new CairnError(
     'failed_precondition',
-    `${exposed.host} can be reached from other machines, and there are no accounts: make one with ` +
-      `${commandName()} user add NAME --role admin --data ${data}, or listen on 127.0.0.1, or say --insecure to serve everybody`,
+    `${exposed.host} can be reached from other machines, and there are no accounts: create one with ` +
+      `${commandName()} user add NAME --role admin --data ${data}, or listen on 127.0.0.1, or pass --insecure to serve any client`,
   );
 }
 
-/** Starts the workers, and makes the listeners (`doors`) whose connections they serve. */
+/** Starts the workers, and creates the listeners that pass connections to them. */
 async function startWorkers(
   config: ServerConfig,
   stopping: Stopping,
@@ -168,11 +168,11 @@ async function startWorkers(
 ): Promise<void> {
   const { sharing } = stopping.composition;
   if (sharing === undefined) {
-    throw new CairnError('failed_precondition', 'workers need blobs in the data directory: say --workers 0');
+    throw new CairnError('failed_precondition', 'workers require a local store: pass --workers 0');
   }
   stopping.tunnels = await listenForTunnels(
     config.data,
-    stopping.ports.map((port) => (socket: Socket) => port.adopt(socket)),
+    stopping.ports.map((listener) => (socket: Socket) => listener.adopt(socket)),
   );
   const { clock, tunnels } = stopping;
   const workers = await FaceWorkers.start({ config, sharing, tunnels: tunnels.paths, logger, clock, onFailure });
@@ -188,9 +188,9 @@ function urlOf({ tls }: Pick<ServerConfig, 'tls'>, host: string, port: number): 
 async function stop({ composition, ports, clock, tracing, doors, workers, tunnels }: Stopping, milliseconds: number) {
   const { serving, shutdown, http } = composition;
   serving.drain();
-  for (const door of doors) if (door.isListening) void door.close();
+  for (const listener of doors) if (listener.isListening) void listener.close();
   if (workers !== undefined) {
-    // Requests that the workers have forwarded may go on as long as the workers do.
+    // Forwarded requests get the same grace period as the workers.
     const cancel = clock.after(milliseconds, () =>
       shutdown.abort(new CairnError('unavailable', 'the server is stopping')),
     );

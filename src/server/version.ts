@@ -1,4 +1,4 @@
-// The version of this program, as its package says.
+// The version of Cairn, from `package.json`.
 
 import { createRequire } from 'node:module';
 

@@ -1,15 +1,15 @@
-// The files of the browser's page, which `npm run build` makes from `src/web`.
+// Reads the files of the web UI, which `npm run build` builds from `src/web`.
 
 import { readFile } from 'node:fs/promises';
 
 const home = new URL('../../dist/web/', import.meta.url);
 
-/** The page's document; undefined where the page was not built. */
+/** Returns the UI's HTML document, or undefined if the UI was not built. */
 export function readPageDocument(): Promise<Uint8Array | undefined> {
   return read('index.html');
 }
 
-/** A file that belongs to the page, by its name; undefined if there is none. */
+/** Returns an asset of the UI by name, or undefined if there is none. */
 export async function readPageFile(name: string): Promise<Uint8Array | undefined> {
   return /^[\w-]+(\.[\w-]+)+$/.test(name) ? read(`ui/${name}`) : undefined;
 }

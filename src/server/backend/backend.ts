@@ -1,5 +1,5 @@
-// A backend is where a server's blobs and key records are stored: on its own disk, on the replicas of a cluster, or in a
-// bucket. The rest of the server works through this interface, and never asks which one it has.
+// A backend is where a server's blobs and key records are stored: on its own disk, on the replicas of a cluster, or in
+// a bucket. The rest of the server uses this interface, and does not depend on the kind of backend.
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { MetricsDeps } from '../../api/metrics/metrics.js';
@@ -39,7 +39,7 @@ export interface Backend {
   readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes'>;
   /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */
   hasPeers(): boolean;
-  /** The space that is left for blobs. */
+  /** The free space for blobs. */
   freeBytes(): Promise<number>;
   /** Opens the outboards of `nodeStore`. */
   openOutboards(): Outboards;
@@ -86,7 +86,7 @@ export interface BackendDeps {
   readonly serving: Pick<ServingState, 'reason'>;
 }
 
-/** The key records of a store that has all of them, as opposed to a cluster. */
+/** Adapts a store that has all key records of the deployment. A node of a cluster has only some. */
 export function keyRecordsOf(records: ListableKeyRecords): BackendKeyRecords {
   const referenced = new ReferencedBlobs(records);
   return {

@@ -1,4 +1,4 @@
-// Puts together the notes of a cluster, as `compose-copies.ts` does with its blobs.
+// Builds the replicated key records of a cluster, as `cluster-store.ts` does for its blobs.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -16,23 +16,23 @@ import { type ClusterMap, refuseWhenCutOff } from '../../store/replicated/placem
 import type { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 
 export interface ClusterNotesDeps {
-  /** This node's. */
+  /** The key records on this node's disk. */
   readonly keyRecords: LocalKeyRecordStore;
   readonly map: ClusterMap;
   readonly behind: StaleMarks;
   /** The blobs of the whole cluster. */
   readonly blobs: Pick<BlobStore, 'stat'>;
   readonly clock: Clock;
-  /** `unavailable` for a node that is not known. */
+  /** Throws `unavailable` for an unknown node. */
   nodeOf(nodeId: string): NodeKeyRecords;
 }
 
 export interface ClusterNotes {
-  /** As all nodes use them. */
+  /** The local replica, which this node and its peers call. */
   readonly own: ReplicaKeyRecords;
   readonly replicated: ReplicatedKeyRecords;
   readonly groups: PartitionKeyRecords;
-  /** As `StaleNotesParts.dropStale`, for this node's. */
+  /** Implements `StaleKeyRecordsDeps.dropStale` for the local replica. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
 }
 
@@ -53,7 +53,7 @@ export function composeNotes({ keyRecords, map, behind, blobs, clock, nodeOf }: 
       own.drop(found, async () => {
         const whole = found.flatMap(({ key, blob }) => (blob === undefined ? [] : [{ key, blob }]));
         const stats = await blobs.stat(whole.map(({ blob }) => blob));
-        // They may have moved to nodes that this one has not heard of.
+        // A node that is cut off may have an outdated placement, and would report blobs that have moved as missing.
         refuseWhenCutOff(map);
         return new Set(whole.flatMap(({ key }, at) => (stats[at] === undefined ? [] : [hashKey(key)])));
       }),

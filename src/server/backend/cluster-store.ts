@@ -1,5 +1,5 @@
-// The store over all replicas of a cluster. The main thread and each worker build their own, over their view of the local
-// replica, and talk to the other nodes directly.
+// The store over all replicas of a cluster. The main thread and each worker build their own, over their view of the
+// local replica, and call the other nodes directly.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';

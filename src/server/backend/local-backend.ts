@@ -57,7 +57,9 @@ export function keyRecordCleaner(
   });
 }
 
-/** The backend for a store that the caller of `startServer` injects, as tests do. It ends with the process. */
+/**
+ * The backend for a store that the caller of `startServer` injects, as tests do. Nothing in it outlives the process.
+ */
 export function injectedBackend(store: BlobStore): Backend {
   return {
     blobs: new BatchingStore(store),

@@ -61,8 +61,8 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
 }
 
 /**
- * This server's vote in the two-phase deletes of other servers. They can ask as soon as the backend is open, before the store
- * stack exists. Until then this server has no clients, and so holds no blob.
+ * This server's vote in the two-phase deletes of other servers. They can request a vote as soon as the backend is open,
+ * before the store stack exists. Until then this server has no clients, and so holds no blob.
  */
 export class DeleteVoter {
   #stack: Pick<RetainingStore, 'findHeld'> | undefined;

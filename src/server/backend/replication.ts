@@ -1,5 +1,6 @@
-// Puts together the blobs of a cluster: this node's own store and those of the other nodes become one. Until it is decided where blobs
-// lie, a node that has some goes on by itself; a node without any takes none.
+// Wires up replication on the main thread: the replicated store, two-phase deletes, the rebalancer, repair and the
+// placement controller. Until the cluster has its first placement, a node that already stores blobs serves them
+// unreplicated, and an empty node refuses writes.
 
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { Semaphore } from '../../base/async/semaphore.js';
@@ -53,18 +54,18 @@ export interface ReplicationDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly kv: KvStore;
-  /** This node's. */
+  /** The store on this node's disk. */
   readonly store: LocalStore;
-  /** What this node has promised about its blobs, if it is a cache. */
+  /** The leases that this node has granted. Undefined unless it is a cache. */
   readonly leases: StoredLeases | undefined;
   readonly pendingDeletesCount: Int32Array;
   readonly nodes: ThisNode;
-  /** Of the Raft group that has the metadata, if one does. */
+  /** The members of the Raft group. Undefined if the metadata is in etcd. */
   readonly members: Pick<Members, 'list' | 'requireReplicas'> | undefined;
-  /** Called once, when blobs are no longer this node's alone. */
+  /** Called once, when this node switches from the unreplicated store to the replicated one. */
   readonly onReplicated: () => void;
-  /** Those of the parts that clients of this node hold, or that work under way on it needs. */
-  findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]>;
+  /** Returns the blobs that a client or a write in flight on this node holds. */
+  findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
 export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> {
@@ -72,29 +73,28 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
   readonly keepers: Pick<Cluster, 'copyCount' | 'replicasOf'>;
-  /** This node's store, as all nodes use it. */
+  /** The local replica, which this node and its peers call. */
   readonly own: LocalReplica;
   /** Registers another thread's `ReplicatedStore.settled`, until `gone` aborts. */
   addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
-  /** As `ReplicatedStore.spread`. */
   readonly spread: ReplicatedStore['spread'];
-  /** The blobs of the whole cluster. Closes this node's store. */
+  /** The blobs of the whole cluster. Closing it closes the local store. */
   readonly store: BlobStore;
-  /** The notes of the whole cluster. To be used when the blobs are replicated. */
+  /** The key records of the whole cluster. Use them only while `isReplicated` is true. */
   readonly clusterNotes: ClusterNotes;
   readonly listCandidates: BlobStore['list'];
   readonly isReplicated: boolean;
   /** False after a crash, until this node has compared its partitions with the other replicas. */
   readonly isCompared: boolean;
   readonly map: FollowedMap;
-  /** Has a hold that a client has begun here count wherever it asks for parts, until the returned function is called. */
+  /** Extends a client's hold on this node to all other online nodes, until the returned function is called. */
   shareHold(): Promise<() => void>;
   readonly sweeps: TwoPhaseDeletes;
-  /** What this node says of itself when it joins. */
+  /** The capabilities that this node registers when it joins. */
   readonly capabilities: readonly string[];
-  /** To be called when this node has joined. Resolves when it is decided where blobs lie, or that takes too long. */
+  /** Call this after the node has joined. Resolves when the cluster has a placement, or after a timeout. */
   start(member: Pick<ClusterMember, 'turn' | 'compare' | 'known' | 'whenJoined'>): Promise<void>;
-  /** To be called before the node leaves. */
+  /** Call this before the node leaves the cluster. */
   close(): Promise<void>;
 }
 
@@ -113,7 +113,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
   const agentOf = (nodeId: string) => {
     const node = nodes.find(nodeId);
-    if (node === undefined) throw new CairnError('unavailable', `nobody knows where the node ${nodeId} is`);
+    if (node === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
     return agentAt(node.url);
   };
   const clusterNotes = composeNotes({
@@ -122,7 +122,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const swept: DeleteParticipant = {
     condemn: (...sweep) => own.condemn(...sweep),
     endSweep: (...sweep) => own.endSweep(...sweep),
-    findHeld: (some) => deps.findHeld(some),
+    findHeld: (blobs) => deps.findHeld(blobs),
   };
   const sweeps = new TwoPhaseDeletes({
     ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
@@ -135,7 +135,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     },
     nodeOf: (nodeId) => (nodeId === self ? swept : agentOf(nodeId)),
   });
-  /** Undefined while there is nowhere to go. */
+  /** Undefined while the cluster has no settings, or no node that accepts replicas. */
   const aims = (): PlacementTarget | undefined => {
     const settings = settingsIn(rows);
     const candidates = dataNodes(nodes.list(), clock.now());
@@ -164,7 +164,8 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const pace = new RateLimiter(clock, () => {
     const rate = rebalancing.bytesPerSecond;
     const wanted = rate === undefined ? undefined : aims();
-    // A node that makes up for a lost replica may have to finish its other moves first, so none is throttled then.
+    // A node that rebuilds a lost replica may have to finish its other moves first, so repair lifts the throttle for
+    // all.
     if (rate === undefined || wanted === undefined || needsRepair(map.placement, wanted)) return undefined;
     const movers = nodes.list().filter(({ isOnline, roles }) => isOnline && roles.includes('datanode')).length;
     return rate / Math.max(1, movers);
@@ -173,13 +174,15 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const writesSettled: ReplicatedStore['settled'] = async (...which) => {
     await Promise.all(Array.from(writers, (settled) => settled(...which)));
   };
-  // A replica that was forgotten and comes back is no newcomer: what only it has may have been deleted.
+  // A former replica that rejoins after it was forgotten must not contribute its blobs: they may have been deleted
+  // since.
   const wasReplica = generation?.isReplica === true && settingsIn(rows) !== undefined;
   const hasOldBlobs = () => !wasReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
   const hasPlace = map.placement.groups.some(({ replicas, joining, leaving }) =>
     [...replicas, ...joining, ...leaving].includes(self),
   );
-  // A node that has a place, and was known to have nothing from before, got what it has from the others.
+  // Whether this node has blobs from before it joined. A node that is in the placement, and was registered without such
+  // blobs, received all its blobs from other nodes.
   const isHolder =
     !wasReplica &&
     (!hasPlace || hasOldBlobs()) &&
@@ -194,7 +197,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost'),
     async writesSettled(blobs) {
       const { placementRevision } = map;
-      // A node that is known to be away has none under way any more.
+      // An offline node has no writes in flight.
       const others = nodes.list().filter(({ nodeId, isOnline }) => isOnline && nodeId !== self);
       await Promise.all([
         writesSettled(blobs, placementRevision),
@@ -207,7 +210,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     kv,
     needsComparison: generation?.needsComparison ?? false,
     onInPlace: () => nodes.dropCapability(self, holdsBlobs),
-    onFailed: (err) => logger.warn({ err }, 'blobs could not be moved between nodes: trying again'),
+    onFailed: (err) => logger.warn({ err }, 'rebalancing failed; retrying'),
   });
 
   let isReplicated = false;
@@ -223,7 +226,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
 
   let sharedHoldsCount = 0;
   const openedAt = clock.monotonic();
-  /** Whether nodes that found the cluster with this one are still to come. Copies are spread at once over those that are there. */
+  /** Whether initial members have yet to register. Waiting for them lets the first placement cover all of them. */
   const awaitsFounders = () =>
     rows.get(placementKey) === undefined &&
     nodes.list().length < config.raft.founders.length &&
@@ -253,7 +256,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     own,
     map,
     store: {
-      stat: (...question) => now().stat(...question),
+      stat: (...args) => now().stat(...args),
       open: (hash) => now().open(hash),
       write: (...blob) => now().write(...blob),
       writeMany: (...blobs) => now().writeMany(...blobs),
@@ -269,12 +272,12 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       return isReplicated;
     },
     async shareHold() {
-      // A client that goes on elsewhere without it may have to send something once more.
+      // Without a shared hold, a client that continues on another node may have to upload a blob again.
       if (sharedHoldsCount === limits.holdsSharedCountMax) return () => {};
       sharedHoldsCount++;
       const ended = new AbortController();
       const others = isReplicated ? nodes.list().filter(({ nodeId, isOnline }) => isOnline && nodeId !== self) : [];
-      // Nobody stores anything through a node that does not answer.
+      // Failures are ignored: a client cannot write through a node that does not respond.
       const sharing = Promise.allSettled(others.map(({ url }) => agentAt(url).shareHold(ended.signal)));
       await Promise.race([sharing, sleep(clock, limits.holdSharedMillisecondsMax)]);
       return () => {
@@ -297,7 +300,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     ],
     async fill(group, signal, onProgress) {
       if (!map.placement.groups[group]?.replicas.includes(self)) {
-        throw new CairnError('failed_precondition', `this node keeps no copies of group ${group}`);
+        throw new CairnError('failed_precondition', `this node is not a replica of partition ${group}`);
       }
       for await (const progress of backfillPartition(moveDeps, group, signal)) onProgress(progress);
     },
@@ -317,17 +320,17 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
         state: () => stateFor(member.turn),
         compare: () => member.compare(),
         beginsPlacing: async () => deps.members?.requireReplicas(),
-        onFailed: (err) => logger.warn({ err }, 'it could not be changed where blobs lie: trying again'),
+        onFailed: (err) => logger.warn({ err }, 'placement update failed; retrying'),
       });
       map.onChange(() => {
         keeper?.look();
-        // The next change makes up for a failure.
+        // If this fails, the next change of the map retries it.
         if (member.turn !== undefined) rebalancing.endIfDone().catch(() => {});
       });
       keeper.look();
       member.whenJoined(() => {
         mover.start();
-        const onFailed = (err: unknown) => logger.warn({ err }, 'damaged copies could not be repaired: retrying');
+        const onFailed = (err: unknown) => logger.warn({ err }, 'repair of damaged replicas failed; retrying');
         repairing = repairDamage({ ...moveDeps, store: deps.store, onFailed }, stopping.signal);
         generation?.start({
           changesCount: () => own.changesCount,

@@ -1,4 +1,4 @@
-// The blobs of a cluster in a worker thread, which writes to the replicas and reads from them without the main thread.
+// Replication in a worker thread, which reads and writes the replicas without the main thread.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { KvStore } from '../../meta/kv.js';

@@ -1,4 +1,4 @@
-// Puts together what this node knows of the others, and its own part in the cluster.
+// Wires up this node's cluster membership, its background tasks, and the dependencies of ClusterService.
 
 import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -45,7 +45,7 @@ export interface ClusterComposition {
   readonly tasks: Tasks;
   readonly service: ClusterDeps;
   readonly member: ClusterMember;
-  /** To be called when this node can be reached at the address. */
+  /** Registers this node. Call it once the node is reachable at `url`. */
   join(url: string, capabilities: readonly string[]): Promise<void>;
 }
 
@@ -63,14 +63,14 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     ...{ kv, rows, nodes, clock, nodeId, stats, isAlone: config.meta === 'level' },
     callOf: (url) => stewardAt(new ClusterClient(transportOver(peers.transportTo(url)))),
     onTrouble(err) {
-      if (err === undefined) logger.info('this node takes part in its cluster again');
-      else logger.warn({ err }, 'this node cannot take part in its cluster at present');
+      if (err === undefined) logger.info('this node has rejoined its cluster');
+      else logger.warn({ err }, 'this node cannot participate in its cluster; retrying');
     },
   });
   deps.monitor.add(membershipCheck(member, rows, clock));
   const tasks = new Tasks({
     ...{ nodeId, kv, rows, clock },
-    onFailed: (err) => logger.warn({ err }, 'the progress of a task was not written'),
+    onFailed: (err) => logger.warn({ err }, 'saving the progress of a task failed'),
   });
   await tasks.forgetUnfinished();
   const recovery = new Recovery({

@@ -23,7 +23,7 @@ export interface MetadataGuardDeps {
   readonly backend: Pick<Backend, 'gc'>;
 }
 
-/** Decides whether blobs may be deleted on the word of the metadata. */
+/** Decides whether the metadata can be trusted for deleting blobs. */
 export type MetadataGuard = CollectorDeps['witness'] & Pick<MetadataRollbackGuard, 'verify' | 'refusal'>;
 
 export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<MetadataGuard> {
@@ -32,11 +32,11 @@ export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<Met
   const witness = new MetadataRollbackGuard({ kv, id: await ensureClusterId(kv, deps.random), place: knownMetadata });
   const tables = new CheckedTables({ clock: deps.clock, directories: () => metadataDirectories(config) });
   const refuseIncomplete = async (rest: () => Promise<void>) => {
-    // A row that the disk has made unreadable needs nothing any more, and so its blobs would go.
+    // A GC root in a damaged table is invisible, so the collector would delete its blobs.
     await tables.refuseDamaged(rest);
     inventory?.refuseForgetful();
   };
-  // Remembered before there are parts that could be missed.
+  // Records the current metadata before any collectable blob is written, so that a later rollback is detected.
   await witness.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
   return {
     check: (rest) => refuseIncomplete(rest).then(() => witness.check()),
@@ -48,7 +48,7 @@ export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<Met
   };
 }
 
-/** Where this machine keeps metadata in LevelDB. */
+/** Returns the LevelDB directories that hold metadata on this machine. */
 async function metadataDirectories({ data, store, meta }: MetadataGuardDeps['config']): Promise<string[]> {
   if (store !== undefined || meta === 'etcd') return [];
   if (meta === 'level') return [join(data, 'meta')];

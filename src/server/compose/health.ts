@@ -1,4 +1,4 @@
-// Chooses the health checks for the parts that this server has.
+// Registers the health checks for the components that this server has.
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
@@ -52,7 +52,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   });
 }
 
-/** The callback through which the local store and the local metadata announce that they refuse writes, and take them again. */
+/** Returns the callback through which the local store and metadata report that they refuse or accept writes again. */
 export function diskReporter(
   monitor: HealthMonitor,
 ): (source: string, reason: ErrorCode | undefined, message?: string) => void {

@@ -1,5 +1,6 @@
-// How the server is put together, from the store up to the request listeners, a step a paragraph. Nothing listens yet, and nothing
-// here has a default: see `config.ts`. Whatever a step opens is closed in the reverse order, also when a later step fails.
+// The composition root of the main thread: builds the server from the backend up to the request handlers, one step per
+// paragraph. It opens no listener, and has no defaults (see `config/config.ts`). Resources are closed in reverse order,
+// also when a later step fails.
 
 import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
@@ -32,28 +33,28 @@ export interface ComposeDeps {
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
-  /** Undefined where no traces are wanted. */
+  /** Undefined if tracing is off. */
   readonly tracer: CallTracer | undefined;
-  /** Connections open now, on all ports. */
+  /** The number of open connections, on all listeners. */
   connections(): number;
   /** The metrics of all workers. */
   workerSnapshots(): Promise<readonly Snapshot[]>;
   /** Workers that have died since the start. */
   workerDeaths(): number;
-  /** By the monotonic clock. */
+  /** In monotonic time. Undefined if no worker has died. */
   lastWorkerDeathAt(): number | undefined;
-  /** Told which peers the server waits for. */
+  /** Called with the peers that the server is waiting for. */
   onWaiting(peers: readonly string[]): void;
 }
 
 export interface Composition extends Pick<Faces, 'http' | 'shutdown' | 'listenersFor'> {
-  /** What workers are given and may ask; undefined over a store that cannot be shared. */
+  /** The state and services for workers. Undefined if the backend has no local store to share. */
   readonly sharing: Sharing | undefined;
   readonly accounts: Pick<Accounts, 'exist'>;
-  /** To be called when this node can be reached at the address. */
+  /** Joins the cluster. Call it once the node is reachable at `url`. */
   join(url: string): Promise<void>;
   readonly serving: ServingState;
-  /** Closes the store and all that stands on it. */
+  /** Closes the store and everything that is built on it. */
   close(): Promise<void>;
 }
 
@@ -164,7 +165,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...{ retention, retentionCalls, files, gateways },
   });
 
-  // On a drain, readers and publishers of streams move to other nodes, and this node stops taking part in the cluster.
+  // On a drain, readers and publishers of streams move to other nodes, and this node leaves its cluster.
   const leaveWhenDraining = () => {
     if (serving.status !== 'draining') {
       serving.changed.addEventListener('abort', leaveWhenDraining);

@@ -1,5 +1,5 @@
-// Puts together what is built on the metadata: the cluster of this one machine, files, the file API over both, and the names
-// of trees.
+// Builds the services on top of blobs and metadata: files, trees, blocks, streams and upload sessions, their HTTP
+// routes, and this node's cluster membership.
 
 import { join } from 'node:path';
 import type { Route } from '../../api/http/router.js';
@@ -54,9 +54,9 @@ export interface FilesDeps {
   readonly budget: ByteBudget;
   readonly nodes: OpenedNodes;
   readonly backend: Backend;
-  /** Fails while what is new is not taken. */
+  /** Throws during maintenance. */
   refuseWrites(): void;
-  /** Connections of clients, of all threads. */
+  /** The number of client connections, over all threads. */
   connections(): Promise<number>;
   readonly health: ClusterHealthSource;
   readonly monitor: Pick<HealthMonitor, 'add'>;
@@ -84,12 +84,12 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
     ...{ store, retention, kv, clock, random, nodeId: config.nodeId },
     rows: await FollowedRows.open({
       ...{ kv, clock, prefix: streamKeys.tailsPrefix },
-      onFailed: (err) => logger.warn({ err }, 'live streams cannot be followed at present'),
+      onFailed: (err) => logger.warn({ err }, 'watching live streams failed; retrying'),
     }),
     announce: (change, key) => streamEvent(change, key, clock.now()),
     standsInFor: (nodeId) => cluster.member.turn !== undefined && !opened.nodes.find(nodeId)?.isOnline,
-    onFailed: (err) => logger.warn({ err }, 'a stream that is over has not become a blob yet'),
-    // Nothing is known of a store that the caller has handed in.
+    onFailed: (err) => logger.warn({ err }, 'converting an ended stream to a blob failed'),
+    // The disk space of an injected store is unknown.
     diskSpace: async () => (config.store === undefined ? diskSpaceOf(config.data) : { totalBytes: 0, freeBytes: 0 }),
   });
   closers.add(() => streams.close());
@@ -108,7 +108,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
     ...fileDeps,
     staging,
     isShared: backend.hasPeers,
-    report: (err) => logger.warn({ err }, 'upload sessions that have expired were not swept'),
+    report: (err) => logger.warn({ err }, 'removing expired upload sessions failed'),
   });
   closers.add(() => uploads.close());
   const document = config.ui ? await readPageDocument() : undefined;
@@ -121,7 +121,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
     numberedFiles: new NumberedFiles({ store, retention, kv, clock, random }),
     streams,
     apiRoutes: [
-      // The first route for a path counts: without the page, `/` says what this is.
+      // The first matching route wins. Without the web UI, `/` serves the start page.
       ...(document === undefined ? [] : browserPageRoutes({ document, readFile: readPageFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
@@ -130,7 +130,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
   };
 }
 
-/** With a store that the caller has handed in, the staged ends of unfinished uploads are kept in memory. */
+/** The staging area holds the tails of unfinished uploads. With an injected store it is in memory. */
 async function openStaging({ data, store }: FilesDeps['config']): Promise<StagingArea> {
   if (store !== undefined) return new MemoryStaging();
   return StagingFiles.open(nodeFileSystem, join(data, 'staging'));

@@ -1,4 +1,4 @@
-// What this node tells of itself with each heartbeat.
+// The statistics that this node reports with each heartbeat.
 
 import { cpus, freemem, totalmem } from 'node:os';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -6,16 +6,16 @@ import type { NodeStats } from '../../cluster/heartbeats.js';
 
 export interface NodeStatsDeps {
   readonly store: Pick<BlobStore, 'usage'>;
-  /** Bytes that the disk below the store has left. */
+  /** The free space for blobs. */
   freeBytes(): Promise<number>;
-  /** What a cache may keep, however large the disk is. */
+  /** The size limit of a cache, which caps the reported capacity. */
   readonly bytesMax: number | undefined;
-  /** Connections of clients, of all threads. */
+  /** The number of client connections, over all threads. */
   connections(): Promise<number>;
   readonly streams: { readonly publishedCount: number };
 }
 
-/** Each call tells the use of the processors since the one before. */
+/** Each call of the returned function reports the CPU usage since the previous call. */
 export function nodeStats(deps: NodeStatsDeps): () => Promise<NodeStats> {
   const { store, freeBytes, bytesMax = Number.POSITIVE_INFINITY, connections, streams } = deps;
   let before = processorTimes();

@@ -1,4 +1,4 @@
-// Asks the other nodes of the cluster how many readers a live stream has there.
+// Counts the readers of a live stream on the other nodes of the cluster.
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -9,13 +9,12 @@ import type { OpenedNodes } from '../open/follow-nodes.js';
 
 export interface ReadersElsewhereDeps {
   readonly opened: Pick<OpenedNodes, 'nodes' | 'peers'>;
-  /** This node. */
   readonly nodeId: string;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Nodes that do not answer soon count none. */
+/** A node that fails or times out counts as having no readers. */
 export function readersElsewhere({ opened, nodeId, clock, random }: ReadersElsewhereDeps) {
   return async (key: string): Promise<number> => {
     const others = opened.nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
@@ -26,8 +25,8 @@ export function readersElsewhere({ opened, nodeId, clock, random }: ReadersElsew
       const streams = new StreamClient({ transport: transportOver(opened.peers.transportTo(url)), clock, random });
       return (await streams.status(key, { signal: late.signal })).readers;
     });
-    const asked = await Promise.allSettled(counts);
+    const results = await Promise.allSettled(counts);
     cancel();
-    return asked.reduce((sum, answer) => sum + (answer.status === 'fulfilled' ? answer.value : 0), 0);
+    return results.reduce((sum, result) => sum + (result.status === 'fulfilled' ? result.value : 0), 0);
   };
 }

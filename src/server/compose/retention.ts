@@ -51,12 +51,15 @@ export interface RetentionComposition {
   /** The stack's delete guard, which also commits GC roots. */
   readonly retaining: RetainingStore;
   readonly holds: Holds;
-  /** Starts the collector, and returns what RetentionService calls. Only a server for which `scansAll` holds runs full scans. */
+  /**
+   * Starts the collector, and returns what RetentionService calls. The collector runs full scans only while `scansAll`
+   * returns true.
+   */
   startCollector(scansAll: () => boolean): RetentionCalls;
 }
 
 const unclassifiedAdvice =
-  'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and stay until `cairn gc --evict-unclassified`';
+  'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and are kept until `cairn gc --evict-unclassified`';
 
 export async function composeRetention(deps: RetentionDeps): Promise<RetentionComposition> {
   const { config, logger, kv, clock, backend, cache, numbers, monitor } = deps;

@@ -1,5 +1,6 @@
-// Puts a worker together: the lane, and blobs, the bytes of files and short uploads over plain HTTP, on the owner's store, which the worker
-// reads by itself, or on the stores of all nodes that have copies of the blobs. It forwards all other requests to the owner.
+// The composition root of a worker thread. A worker serves the RPC fast path and, over plain HTTP, blobs, file contents
+// and short uploads. It reads the main thread's store directly, or calls the replicas in a cluster. It forwards all
+// other requests to the main thread.
 
 import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
@@ -71,16 +72,16 @@ export type WorkerConfig = Pick<
   | 'openTelemetry'
   | 'nodeId'
 > & {
-  /** Undefined for a node that keeps no copies for others. */
+  /** Undefined unless the node can be a replica. */
   readonly cluster: WorkerReplicationDeps['config'] | undefined;
 };
 
 export interface ComposeWorkerDeps {
   readonly config: WorkerConfig;
-  /** Tells this worker's calls from those of other threads, in the log. */
+  /** The prefix of this worker's call ids, which distinguishes them from other threads' in the log. */
   readonly name: string;
   readonly store: SharedStore;
-  /** The same store as other nodes use it. */
+  /** The local replica, for calls of other nodes. */
   readonly own: BlobStore;
   readonly outboards: Outboards;
   readonly numbers: SharedNumbers;
@@ -98,9 +99,9 @@ export interface WorkerComposition {
   readonly metrics: Metrics;
   readonly anonymous: AnonymousRequests;
   readonly shutdown: AbortController;
-  /** Resolves when nothing is written any more that requests have begun. */
+  /** Resolves when the writes that requests have started are finished. */
   settled(): Promise<void>;
-  /** To be called once, with the blobs of the whole cluster. Until then the owner answers what is asked of them. */
+  /** Call this at most once. On a replicated node, the worker forwards blob requests to the main thread until then. */
   useReplication(replication: WorkerReplication): void;
   listenersFor(
     address: ListenAddress,
@@ -108,7 +109,7 @@ export interface WorkerComposition {
   ): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
-/** What answers clients. */
+/** The handlers for client requests, over one store stack. */
 interface Answerers {
   readonly lane: FastPath;
   readonly http: HttpHandler;
@@ -235,9 +236,9 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
         lmof: face === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
           const serveOnFastPath = fastPathFor(request.headers, request.url)?.matchRequest(request, response);
-          const answer = serveOnFastPath ?? httpFor(request)?.handler;
-          if (answer === undefined) forwarder.request(request, response);
-          else if (enters(request, response)) answer(request, response);
+          const serve = serveOnFastPath ?? httpFor(request)?.handler;
+          if (serve === undefined) forwarder.request(request, response);
+          else if (enters(request, response)) serve(request, response);
         },
         streams: takesStream,
         gets: face === 'grpc' ? undefined : plainGets({ originCheck, cors, serving, httpNow: () => answerers()?.http }),
@@ -252,12 +253,12 @@ function isBlobPath(path: string | undefined): boolean {
   return path === '/blobs' || path?.startsWith('/blobs/') === true || path?.startsWith('/blobs?') === true;
 }
 
-/** Whether the bytes of a file are wanted. */
+/** Whether the request reads the contents of a file. */
 function isFileRead({ method, url = '' }: NodeRequest): boolean {
   return (method === 'GET' || method === 'HEAD') && /^\/api\/v1\/files\/f_[0-9a-f]{16}(\?|$)/.test(url);
 }
 
-/** To pass such a request on would cost more than to store its file. */
+/** Forwarding such a request would cost more than storing its file. */
 function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
   return method === 'POST' && /^\/api\/v1\/files(\?|$)/.test(url) && isShortForm(headers);
 }
@@ -265,8 +266,9 @@ function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
 const tokenHeaders = ['authorization', 'x-cairn-transport-token'];
 
 /**
- * Asks the owner, which has the tokens and the accounts, unless the answer is known. Without accounts, and with optional tokens,
- * every call is admitted, and the owner only has to count a token the first time that a session presents it.
+ * Admits RPCs by calling the main thread, which has the transport tokens and the accounts. Without accounts and with
+ * optional tokens, every call is admitted, so the worker calls the main thread only the first time that a session
+ * presents a token, to have it counted.
  */
 function mainThreadAdmission(
   channel: WorkerChannel,

@@ -1,5 +1,5 @@
-// Reads the server's certificates from their files, and again when the files change: on request, and by a look at them now and
-// then, since programs that renew certificates seldom tell the server. When new files are not good, the old certificates stay.
+// Loads the server's TLS certificates, and reloads them on request or when polling finds that a file has changed, since
+// renewal tools rarely notify the server. If the new files are invalid, the old certificates stay in use.
 
 import { X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
@@ -16,7 +16,7 @@ export interface CertificateFilesDeps {
   readonly files: TlsFiles;
   readonly clock: Clock;
   readonly logger: ReturnType<typeof createLogger>;
-  /** Called with the new certificates after each change, if they are good. */
+  /** Called after each successful reload. */
   readonly onChange: (certificates: Certificates) => void;
 }
 
@@ -32,7 +32,7 @@ export class CertificateFiles {
     this.#lookLater();
   }
 
-  /** Reads the files, and begins to watch them. `failed_precondition` when they are missing or do not fit together. */
+  /** Reads the files and starts polling them. Throws `failed_precondition` if they are missing or do not match. */
   static async open(deps: CertificateFilesDeps): Promise<{ files: CertificateFiles; certificates: Certificates }> {
     const seen = await stamp(deps.files);
     const certificates = await read(deps.files);
@@ -40,7 +40,7 @@ export class CertificateFiles {
     return { files: new CertificateFiles(deps, seen), certificates };
   }
 
-  /** Reads the files anew. Never rejects: what is wrong is logged. */
+  /** Never rejects: failures are logged. */
   async reload(): Promise<void> {
     const { files, logger, onChange } = this.#deps;
     try {
@@ -48,9 +48,9 @@ export class CertificateFiles {
       const certificates = await read(files);
       onChange(certificates);
       warnOfTheEnd(certificates, this.#deps);
-      logger.info({ certificate: files.cert }, 'certificates were read anew');
+      logger.info({ certificate: files.cert }, 'certificates reloaded');
     } catch (error) {
-      logger.error({ err: error }, 'certificates could not be read anew: the old ones stay');
+      logger.error({ err: error }, 'reloading the certificates failed; keeping the old ones');
     }
   }
 
@@ -64,14 +64,14 @@ export class CertificateFiles {
   }
 
   async #look(): Promise<void> {
-    // A file that is being replaced may be missing for a moment.
+    // A file may be missing briefly while it is being replaced.
     const now = await stamp(this.#deps.files).catch(() => this.#seen);
     if (now !== this.#seen) await this.reload();
     if (!this.#isClosed) this.#lookLater();
   }
 }
 
-/** A text that changes when one of the files does. */
+/** Returns a fingerprint that changes when any of the files does. */
 async function stamp({ cert, key, clientCa }: TlsFiles): Promise<string> {
   const paths = [cert, key, ...(clientCa === undefined ? [] : [clientCa])];
   const stats = await Promise.all(paths.map((path) => about(path, () => stat(path, { bigint: true }))));
@@ -85,7 +85,7 @@ async function read(files: TlsFiles): Promise<Certificates> {
     content(files.key),
     files.clientCa === undefined ? undefined : content(files.clientCa),
   ]);
-  // OpenSSL's message may be shown: it is about the form of the files, and quotes nothing of them.
+  // OpenSSL's message is safe to show: it describes the format of the files, and does not quote their contents.
   await about(`${files.cert} with ${files.key}`, () => createSecureContext({ cert, key }));
   if (clientCa !== undefined) await about(files.clientCa!, () => new X509Certificate(clientCa));
   return { cert, key, clientCa };
@@ -105,6 +105,6 @@ function warnOfTheEnd({ cert }: Certificates, { clock, files, logger }: Certific
   if (end - clock.now() > limits.certificateEndMilliseconds) return;
   logger.warn(
     { certificate: files.cert, validTo: new X509Certificate(cert).validTo },
-    'the certificate ends soon, or has',
+    'the certificate has expired or expires soon',
   );
 }

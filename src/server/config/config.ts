@@ -1,5 +1,5 @@
-// What a server can be told, and every default. Nothing below this room has defaults of its own. `parse-settings.ts` reads settings
-// that are text.
+// The server's configuration and all its defaults. Lower layers have no defaults of their own. `parse-settings.ts`
+// parses settings from text.
 
 import { availableParallelism } from 'node:os';
 import type { Role } from '../../api/auth/principal.js';
@@ -10,41 +10,43 @@ import { type Chunking, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { canPassSockets } from '../threads/socket-pipe.js';
 
-/** The part of the interface a listener offers; `all` is the ordinary port with everything on it. */
+/** The protocols that a listener serves. `all`, the default, serves every protocol on one port. */
 export type Face = 'all' | 'grpc' | 'http';
 
 export interface ListenAddress {
   readonly face: Face;
   /** A name or an IP literal, IPv6 without brackets. */
   readonly host: string;
-  /** 0 takes any free port. */
+  /** 0 picks a free port. */
   readonly port: number;
 }
 
 export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'trace' | 'silent';
 
-/** Paths of files in PEM. */
+/** Paths of PEM files. */
 export interface TlsFiles {
-  /** The certificate, followed by the intermediate ones. */
+  /** The certificate, followed by its intermediate certificates. */
   readonly cert: string;
   readonly key: string;
-  /** Authorities of clients' certificates; undefined: clients need none. */
+  /** The CA bundle for verifying client certificates. If undefined, clients need none. */
   readonly clientCa: string | undefined;
 }
 
-/** How a node finds the other nodes that keep the metadata with it, and is found by them. */
+/** How this node and the other members of its Raft group reach each other. */
 export interface RaftConfig {
-  /** Where this node accepts connections of other nodes. */
+  /** The address of the peer listener. */
   readonly listen: PeerAddress;
-  /** The nodes that found a group together, this one included; empty: this node alone. Ignored once there is a group. */
+  /**
+   * The members that bootstrap a group, including this node; if empty, this node alone. Ignored once the group exists.
+   */
   readonly founders: readonly { readonly name: string; readonly address: string }[];
-  /** Members of a group to join instead of founding one. */
+  /** Addresses of members of an existing group, to join it instead of bootstrapping one. */
   readonly join: readonly string[];
-  /** A copy of `raft/SECRET` of a member, to join a group that has accounts. */
+  /** A copy of a member's `raft/SECRET`, required to join a group that has accounts. */
   readonly joinSecretFile?: string | undefined;
-  /** Where other nodes reach this one. Undefined: at its address among the founders, or where it listens. */
+  /** The address at which peers reach this node. Defaults to its entry in the initial members, or else to `listen`. */
   readonly advertise: string | undefined;
-  /** Mutual TLS between nodes; undefined: in plain text. */
+  /** Mutual TLS between nodes. If undefined, they use plaintext. */
   readonly tls: PeerTlsFiles | undefined;
 }
 
@@ -53,94 +55,98 @@ export interface PeerAddress {
   readonly port: number;
 }
 
-/** Paths of files in PEM: this node's certificate and key, and the authority of all nodes' certificates. */
+/** Paths of PEM files: this node's certificate and key, and the CA that signs the certificates of all nodes. */
 export interface PeerTlsFiles {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
 }
 
-/** Blobs in an object store, which all nodes with the same metadata share. */
+/** An object store for the blobs, shared by all nodes that have the same metadata. */
 export interface BucketConfig {
   /** `s3://BUCKET/FOLDER` */
   readonly url: string;
-  /** What objects may take up on this machine's disk. */
+  /** The size of the read cache on the local disk. */
   readonly cacheBytesMax: number;
-  /** To be used instead of the object store at the address. The server closes it. */
+  /** Replaces the object store at `url`. The server closes it. */
   readonly objects?: ObjectStore | undefined;
 }
 
 export interface ServerConfig {
   readonly listen: readonly ListenAddress[];
-  /** Directory of the store and its metadata; made when it is missing. */
+  /** The data directory, with the store and its metadata. It is created if it is missing. */
   readonly data: string;
-  /** Name of this node in its cluster. */
+  /** The name of this node in its cluster. */
   readonly nodeId: string;
   /**
-   * What this node does in its cluster, beside serving the faces. `master`: it votes on the metadata of a raft group;
-   * `data`: it keeps blobs; `both`.
+   * Every node serves clients. In addition, `master` votes in the Raft group, `data` stores blobs, and `both` does
+   * both.
    */
   readonly role: 'master' | 'data' | 'both';
-  /** What fails together with this node, such as its rack: copies are kept in different zones. Empty: nothing is known. */
+  /** The failure domain of this node, such as its rack. Replicas are placed in different zones. Empty if unknown. */
   readonly zone: string;
-  /** Where the metadata lives: in `data`; with a group of nodes (`raft`); in the etcd cluster whose members are at `etcd`. */
+  /** The metadata engine: LevelDB in `data`, a Raft group of nodes, or the etcd cluster at the endpoints in `etcd`. */
   readonly meta: 'level' | 'raft' | 'etcd';
   readonly raft: RaftConfig;
   readonly etcd: readonly string[];
-  /** What the keys of this cluster begin with in etcd. */
+  /** The prefix of this cluster's keys in etcd. */
   readonly etcdPrefix: string;
-  /** What an answered write has reached. */
+  /** How durable a write is when it is acknowledged. */
   readonly durability: Durability;
-  /** How files are cut into chunks. Files that are stored already keep theirs. */
+  /** How new files are split into chunks. Stored files keep their chunks. */
   readonly chunking: Chunking;
-  /** Memory for where blobs are, about 64 bytes for each; beyond it the disk is asked. */
+  /** Memory for the blob index, about 64 bytes per blob. Beyond this limit, lookups read the disk. */
   readonly indexMemoryBytes: number;
-  /** Bounds the store, and how long blobs stay at least that somebody was told of. Undefined: they stay until they are deleted. */
+  /** Runs the server as a cache, with this size limit and lease duration. If undefined, blobs are never evicted. */
   readonly cache: { readonly bytesMax: number; readonly keepSeconds: number } | undefined;
-  /** The protocols of build tools that are spoken, too. */
+  /** The build tool protocols to serve. */
   readonly gateways: readonly GatewayName[];
-  /** Pause between rounds of what the store does by itself: writing its index, compacting its log. */
+  /** The interval of the store's background work: index checkpoints and log compaction. */
   readonly maintenanceIntervalMilliseconds: number;
-  /** Slices of one question about missing blobs that are looked up at once. */
+  /** How many slices of one query for missing blobs are looked up concurrently. */
   readonly negotiateConcurrency: number;
-  /** Move blobs by the lane; otherwise by the general handler, which answers the same and is slower. */
+  /** Whether blob transfers use the RPC fast path. The general handler gives the same responses, but is slower. */
   readonly lane: boolean;
-  /** Who speaks HTTP/2 with clients: this program, or Node. */
+  /** The HTTP/2 implementation for clients: Cairn's own, or Node's. */
   readonly http2: 'own' | 'node';
-  /** Threads that take connections and move blobs; 0: the main thread does all. */
+  /**
+   * The number of worker threads that accept connections and transfer blobs. With 0, the main thread does everything.
+   */
   readonly workers: number;
-  /** How many transfers a client is advised to run at once. */
+  /** The number of concurrent transfers that the server recommends to clients. */
   readonly recommendedConcurrency: number;
-  /** Whether moving blobs needs a token from GetTransportDetails. */
+  /** Whether blob transfers require a token from GetTransportDetails. */
   readonly transportTokens: 'optional' | 'required';
-  /** IP literal and port that clients are sent to for blobs; undefined: where their connection came in. */
+  /**
+   * The IP literal and port that clients are given for blob transfers. Defaults to the address that they connected to.
+   */
   readonly advertise: { readonly ip: string; readonly port: number } | undefined;
-  /** Origins whose pages may call this server; `*` for all. */
+  /** The origins that CORS allows; `*` allows all. */
   readonly corsOrigins: readonly string[];
-  /** Host names beside the loopback ones that a server bound to loopback answers to, as behind a proxy. */
+  /** Additional host names that a server on loopback accepts, as it needs to behind a proxy. */
   readonly allowedHosts: readonly string[];
-  /** Serve every address by TLS, with certificates from these files; undefined: in plain text. */
+  /** The certificates for serving TLS on all listeners. If undefined, the listeners use plaintext. */
   readonly tls: TlsFiles | undefined;
-  /** The role of accounts that register themselves; undefined: none may. */
+  /** The role of self-registered accounts. If undefined, registration is disabled. */
   readonly registrationRole: Role | undefined;
-  /** Serve other addresses than loopback even without accounts, and other nodes even without TLS, to all who can reach them. */
+  /** Allows serving non-loopback addresses without accounts, and peers without TLS. */
   readonly insecure: boolean;
-  /** Serve the page that people use the server with in a browser. */
+  /** Whether to serve the web UI. */
   readonly ui: boolean;
   readonly logLevel: LogLevel;
   /** Calls that take longer are logged. */
   readonly slowCallMilliseconds: number;
-  /** The variables of OpenTelemetry, `OTEL_…`, which say where traces are sent, if anywhere. */
+  /** The `OTEL_…` environment variables, which configure the export of traces. */
   readonly openTelemetry: Readonly<Record<string, string>>;
-  /** Time for calls under way after the server was asked to stop. */
+  /** How long calls in flight may continue after a shutdown begins. */
   readonly drainMilliseconds: number;
-  /** Where blobs are kept instead of in `data`. */
+  /** Stores blobs in a bucket instead of in `data`. */
   readonly bucket: BucketConfig | undefined;
   /** A store to serve instead of the one in `data`. The server closes it. */
   readonly store: BlobStore | undefined;
 }
 
-/** The given settings, with defaults for the rest. */
+/** Fills in the defaults for missing settings. */
 export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig {
   return {
     listen: [{ face: 'all', host: '127.0.0.1', port: 9000 }],
@@ -188,8 +194,8 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
 }
 
 /**
- * Worker threads of a server that runs by itself and was not told how many: as many as the machine has processors, when it has
- * more than one, up to `defaultWorkersCountMax`. None where Node cannot hand them connections.
+ * The default number of worker threads for `cairn serve`: one per processor, up to `defaultWorkersCountMax`. It is 0 on
+ * a single processor, and if Node cannot pass connections to threads.
  */
 export function defaultWorkers(processors: number = availableParallelism()): number {
   return processors > 1 && canPassSockets() ? Math.min(processors, limits.defaultWorkersCountMax) : 0;

@@ -1,6 +1,6 @@
-// The server's log: one JSON object a line on standard error, since standard output is the command's answer; text on a terminal.
-// When the log cannot be written, as on a full disk, the server goes on: some lines are held and tried again, the rest are
-// counted, and the count is logged.
+// The server's log: one JSON object per line, or text on a terminal. It goes to standard error, since standard output
+// carries the command's result. If writing fails, as on a full disk, the server keeps running: the logger buffers some
+// lines for a retry, drops the rest, and later logs how many it dropped.
 
 import { isatty } from 'node:tty';
 import { destination, type Logger, pino } from 'pino';
@@ -10,13 +10,13 @@ import type { LogLevel } from './config.js';
 import { logText } from './log-text.js';
 
 export function createLogger(level: LogLevel, fd = 2, clock: Pick<Clock, 'after'> = systemClock): Logger {
-  // A reader that has stopped reading must not stop the server either.
+  // A stalled reader must not block the server either.
   const stream = destination({ fd, sync: true, maxLength: limits.logHeldBytesMax, retryEAGAIN: () => false });
   const lines = isatty(fd) ? { write: (line: string) => stream.write(logText(line)) } : stream;
   const logger = pino({ level, base: null }, lines);
   let lostLines = 0;
   let isWaiting = false;
-  // pino's own listener ends the log for good when its reader goes away, but another reader may come.
+  // pino's listener closes the log permanently when the reader disconnects, but another reader may attach.
   stream.removeAllListeners('error');
   stream.on('error', () => {
     if (isWaiting) return;
@@ -33,9 +33,14 @@ export function createLogger(level: LogLevel, fd = 2, clock: Pick<Clock, 'after'
     if (lostLines === 0) return;
     const count = lostLines;
     lostLines = 0;
-    logger.error({ lines: count }, 'lines of this log are lost: it could not be written');
-    // This line may be lost itself, when the disk has become full again.
+    logger.error({ lines: count }, 'log lines were dropped because the log could not be written');
+    // This line may itself be dropped, if the disk has filled up again.
     if (lostLines > 0) lostLines = count;
   });
   return logger;
+}
+
+/** A listener as the log describes it. `face` is the released name of the field for its protocol. */
+export function listenerLogFields(protocol: string, url: string) {
+  return { face: protocol, url };
 }

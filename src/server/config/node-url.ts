@@ -1,4 +1,4 @@
-// Where the other nodes of the cluster reach this one.
+// The URL at which the other nodes of the cluster reach this one.
 
 import { hostname } from 'node:os';
 import { isLoopback } from '../../api/listener/origin-check.js';
@@ -12,8 +12,8 @@ interface Listening {
 const anyAddress = ['0.0.0.0', '[::]'];
 
 /**
- * The address of the first listener that takes RPCs. One that listens on all addresses of the machine is reached at that of
- * `--advertise`, or where the other members of its group reach it, or by the machine's name.
+ * Returns the URL of the first listener that serves RPCs. `--advertise` overrides its host and port. Otherwise a
+ * wildcard address is replaced by the host that the node advertises to its Raft group, or by the machine's host name.
  */
 export function nodeUrl(
   { advertise, raft }: Pick<ServerConfig, 'advertise' | 'raft'>,
@@ -29,7 +29,7 @@ export function nodeUrl(
   return url.origin;
 }
 
-/** Whether this node tells an address of this machine alone, while others of its cluster are on other machines. */
+/** Whether `url` is a loopback address although a peer or an etcd endpoint is on another machine. */
 export function isOutOfReach({ meta, raft, etcd }: Pick<ServerConfig, 'meta' | 'raft' | 'etcd'>, url: string): boolean {
   const isHere = (each: string) => isLoopback(new URL(each).hostname.replace(/^\[|\]$/g, ''));
   if (meta === 'level' || !isHere(url)) return false;

@@ -1,4 +1,4 @@
-// Chooses the guard for an address: one for loopback, another where other machines can reach the server.
+// Chooses the host and origin check for a listener, depending on whether it is bound to loopback.
 
 import {
   exposedOriginCheck,

@@ -1,4 +1,4 @@
-// Settings of a server as people write them, in flags and in files. What makes no sense is `invalid_argument`.
+// Parsers for server settings in flags and configuration files. They throw `invalid_argument` for invalid text.
 
 import { type GatewayName, gatewayNames } from '../../api/gateway/gateway-deps.js';
 import { CairnError } from '../../base/errors.js';
@@ -6,27 +6,27 @@ import { limits } from '../../base/limits.js';
 import { type Chunking, createCutter, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ListenAddress, PeerAddress, RaftConfig } from './config.js';
 
-const addressPattern = /^(?:(?<face>[a-z]+)=)?(?:\[(?<ipv6>[0-9a-fA-F:.]+)\]|(?<host>[^:[\]=]+)):(?<port>\d{1,5})$/;
+const addressPattern = /^(?:(?<protocol>[a-z]+)=)?(?:\[(?<ipv6>[0-9a-fA-F:.]+)\]|(?<host>[^:[\]=]+)):(?<port>\d{1,5})$/;
 
-/** Reads `[face=]HOST:PORT`, with IPv6 as `[::1]:9000`. */
+/** Parses `[protocol=]HOST:PORT`, with IPv6 as `[::1]:9000`. */
 export function parseListenAddress(text: string): ListenAddress {
   const found = addressPattern.exec(text)?.groups;
-  const face = found?.face ?? 'all';
+  const face = found?.protocol ?? 'all';
   const host = found?.ipv6 ?? found?.host;
   const port = Number(found?.port);
   if (host === undefined || port > 65_535 || (face !== 'all' && face !== 'grpc' && face !== 'http')) {
-    throw noSuch(text, 'address to listen on: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT or http=HOST:PORT');
+    throw noSuch(text, 'listen address: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT or http=HOST:PORT');
   }
   return { face, host, port };
 }
 
-/** Length of fixed chunks when none is given. */
+/** The default size of fixed chunks. */
 const fixedChunkBytes = 64 * 2 ** 20;
 
-/** Reads `fastcdc` or `fixed`, optionally with a colon and the chunks' average or fixed length. */
+/** Parses `fastcdc` or `fixed`, optionally followed by a colon and the average or fixed chunk size. */
 export function parseChunking(text: string): Chunking {
   const found = /^(fastcdc|fixed)(?::(\d{1,15})(KiB|MiB|GiB)?)?$/.exec(text);
-  if (found === null) throw noSuch(text, 'way to cut files: expected fastcdc, fastcdc:512KiB, fixed or fixed:64MiB');
+  if (found === null) throw noSuch(text, 'chunking method: expected fastcdc, fastcdc:512KiB, fixed or fixed:64MiB');
   const [, kind, count, unit] = found;
   const bytes = count === undefined ? undefined : bytesOf(count, unit);
   const chunking: Chunking =
@@ -37,10 +37,10 @@ export function parseChunking(text: string): Chunking {
   return chunking;
 }
 
-/** Reads a number of bytes, with a binary unit if need be: `512MiB`. */
+/** Parses a number of bytes with an optional binary unit, such as `512MiB`. */
 export function parseBytes(text: string): number {
   const [, count, unit] = /^(\d{1,9})(KiB|MiB|GiB|TiB)?$/.exec(text) ?? [];
-  if (count === undefined) throw noSuch(text, 'size: expected a number, or one like 512MiB');
+  if (count === undefined) throw noSuch(text, 'size: expected a number of bytes with an optional unit, such as 512MiB');
   return bytesOf(count, unit);
 }
 
@@ -50,17 +50,17 @@ function bytesOf(count: string, unit = ''): number {
   return Number(count) * unitBytes[unit as keyof typeof unitBytes];
 }
 
-/** Reads an origin as browsers write it, or `*`. */
+/** Parses an origin in the form that browsers send, or `*`. */
 export function parseOrigin(text: string): string {
   const isWeb = /^https?:/i.test(text);
   const isOrigin = isWeb
     ? URL.canParse(text) && new URL(text).origin === text
     : /^(?:\*|null|[a-z][a-z0-9+.-]*:\/\/[^/?#@\s]+)$/.test(text);
   if (isOrigin) return text;
-  throw noSuch(text, 'origin as browsers write it: expected https://HOST, https://HOST:PORT or *');
+  throw noSuch(text, 'origin: expected https://HOST, https://HOST:PORT or *');
 }
 
-/** Reads names of gateways with commas between them, or `all`. */
+/** Parses a comma-separated list of gateways, or `all`. */
 export function parseGateways(text: string): GatewayName[] {
   if (text === 'all') return [...gatewayNames];
   return [...new Set(text.split(','))].map((name) => {
@@ -72,22 +72,22 @@ export function parseGateways(text: string): GatewayName[] {
 
 export function parseNodeName(text: string): string {
   if (/^[\w.-]+$/.test(text)) return text;
-  throw noSuch(text, 'name of a node');
+  throw noSuch(text, 'node name: expected letters, digits, "-", "_" and "."');
 }
 
 export function parseZone(text: string): string {
   if (/^[\w.-]+$/.test(text) && text.length <= limits.nodeTextCharactersMax) return text;
-  throw noSuch(text, 'name of a zone: letters, digits, "-", "_" and "."');
+  throw noSuch(text, 'zone name: expected letters, digits, "-", "_" and "."');
 }
 
-/** Reads `HOST:PORT`, with IPv6 as `[::1]:9100`. */
+/** Parses `HOST:PORT`, with IPv6 as `[::1]:9100`. */
 export function parsePeerAddress(text: string): PeerAddress {
   const { face, host, port } = parseListenAddress(text);
-  if (face !== 'all') throw noSuch(text, 'HOST:PORT');
+  if (face !== 'all') throw noSuch(text, 'peer address: expected HOST:PORT');
   return { host, port };
 }
 
-/** Reads `NAME=HOST:PORT,…`. */
+/** Parses `NAME=HOST:PORT,…`. */
 export function parseInitialMembers(text: string): RaftConfig['founders'] {
   const founders = text.split(',').map((one) => {
     const [name = '', address = ''] = one.split('=');
@@ -95,11 +95,11 @@ export function parseInitialMembers(text: string): RaftConfig['founders'] {
     return { name: parseNodeName(name), address };
   });
   if (new Set(founders.map(({ name }) => name)).size < founders.length) {
-    throw new CairnError('invalid_argument', 'a node is among the peers twice');
+    throw new CairnError('invalid_argument', 'the list of peers names a node twice');
   }
   return founders;
 }
 
 function noSuch(text: string, what: string): CairnError {
-  return new CairnError('invalid_argument', `${JSON.stringify(text)} is no ${what}`);
+  return new CairnError('invalid_argument', `${JSON.stringify(text)} is not a valid ${what}`);
 }

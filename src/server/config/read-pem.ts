@@ -1,10 +1,10 @@
-// Reads certificates and keys of nodes.
+// Reads the certificates and keys for TLS between nodes.
 
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 
-/** `invalid_argument` for a file that cannot be read. */
+/** Throws `invalid_argument` if the file cannot be read. */
 export function readPem(path: string): string {
   try {
     return decodeText(readFileSync(path));

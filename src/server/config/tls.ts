@@ -1,4 +1,4 @@
-// TLS as configured: certificates from files, read anew when they change.
+// Sets up TLS for the listeners, with certificates that are reloaded when their files change.
 
 import { type Certificates, createTlsEnd, type TlsEnd } from '../../api/listener/tls-server.js';
 import type { Clock } from '../../base/clock.js';

@@ -1,6 +1,6 @@
-// The health of a whole deployment, as any one of its nodes reports it. The metadata learns of a dead node only after many
-// heartbeats, and never of a full disk, so a report asks every node for its own conditions. While this node is cut off from the
-// metadata, its knowledge of nodes and replicas is stale, and they are reported as unknown.
+// The health of a whole deployment, as any one of its nodes reports it. The metadata records a dead node only after
+// many missed heartbeats, and never a full disk, so a report queries every node for its own conditions. While this node
+// is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
@@ -26,7 +26,7 @@ export interface ClusterHealthDeps {
   readonly isOnBucket: boolean;
   /** Undefined unless blobs are replicated over the nodes' disks. */
   map(): ClusterView['map'];
-  /** The own conditions and the time of the node at this address. Rejects if it does not respond. */
+  /** Fetches the conditions and the current time of the node at `url`. Rejects if the node does not respond. */
   healthAt(
     url: string,
     signal: AbortSignal,
@@ -40,7 +40,7 @@ const staleView: Omit<Condition, 'part'> = {
   code: 'cut_off',
   state: 'unknown',
   message: 'this node is cut off from the metadata, so it does not know the state of the cluster',
-  advice: 'restore the metadata first, or ask another node',
+  advice: 'restore the metadata first, or query another node',
 };
 
 export class ClusterHealth implements ClusterHealthSource {
@@ -59,7 +59,7 @@ export class ClusterHealth implements ClusterHealthSource {
     return this.#reportOf(await this.#ask());
   }
 
-  /** Asks no other node and probes no bucket. For metrics, which are scraped from every node. */
+  /** Queries no other node and probes no bucket. For metrics, which are scraped from every node. */
   async localReport(): Promise<HealthReport> {
     const { nodeId, nodes, monitor } = this.#deps;
     const online = nodes.list().filter(({ isOnline }) => isOnline);
@@ -151,7 +151,7 @@ export class ClusterHealth implements ClusterHealthSource {
       part: 'nodes',
       code: 'clock_skew',
       state: 'degraded',
-      advice: 'synchronize the clocks, as with NTP',
+      advice: 'synchronize the clocks, for example with NTP',
     } as const;
     try {
       const { conditions, time = clock.now() } = await healthAt(url, signal);

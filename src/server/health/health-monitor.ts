@@ -1,21 +1,22 @@
-// Runs the health checks of one server, and keeps its readiness in step with their results. To report something new, add a check
-// in `compose-health.ts`, and its code to docs/HEALTH.md. A check never runs twice at a time; one that hangs or throws is unknown.
+// Runs the health checks of one server, and updates its readiness from their results. A check never runs concurrently
+// with itself; one that hangs or throws reports the state `unknown`. To add a condition, register a check in
+// `compose/health.ts`, and list its code in docs/reference/conditions.md.
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import type { Condition, HealthPart } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 
-/** A condition as its check reports it. The monitor adds the part and the node. */
+/** A condition as its check reports it. The monitor adds the component (`part`) and the node. */
 export type Finding = Omit<Condition, 'part'>;
 
 export interface HealthCheck {
   readonly part: HealthPart;
-  /** Every node finds the same, as with a bucket, so the findings name no node. */
+  /** True if every node gets the same result, as with a bucket. The findings then name no node. */
   readonly isShared?: boolean;
-  /** A check that can refuse writes also runs this often. Others run only for a report. */
+  /** The polling interval, for a check that can make the server refuse writes. Other checks run only for a report. */
   readonly everyMilliseconds?: number;
-  /** `isAsked`: an operator waits for the result, so the check may spend a request to be sure. */
+  /** `isOnDemand` is true if an operator is waiting for the result, so the check may send a probe request. */
   read(isAsked: boolean): readonly Finding[] | Promise<readonly Finding[]>;
 }
 
@@ -56,7 +57,7 @@ export class HealthMonitor {
     poll();
   }
 
-  /** For a part that announces its changes. Readiness follows each call of the returned function immediately. */
+  /** For a component that pushes its findings. Each call of the returned function updates readiness immediately. */
   reporter(part: HealthPart): (findings: readonly Finding[]) => void {
     const source: Source = { check: { part, read: () => source.findings }, findings: [] };
     this.#sources.push(source);
@@ -71,7 +72,7 @@ export class HealthMonitor {
     await sleep(clock, limits.healthWaitMillisecondsMax, done.signal);
     return this.#sources.flatMap(({ check: { part, isShared }, findings, running }) => {
       const isStale = running !== undefined && clock.monotonic() - running.since > limits.healthStaleMilliseconds;
-      const current = isStale && findings.length === 0 ? [unknown(part, 'does not finish')] : findings;
+      const current = isStale && findings.length === 0 ? [unknown(part, 'timed out')] : findings;
       return current.map((finding) => ({ part, ...(!isShared && { node: nodeId }), ...finding }));
     });
   }
@@ -110,6 +111,6 @@ export class HealthMonitor {
 }
 
 function unknown(part: HealthPart, outcome: string): Finding {
-  const message = `the check of the ${part} ${outcome}`;
+  const message = `the ${part} health check ${outcome}`;
   return { code: 'check_failed', state: 'unknown', message, advice: "read the server's log" };
 }

@@ -17,21 +17,22 @@ const noLeader: Finding = {
   ...refusal,
   code: 'no_leader',
   message: 'the Raft group has no leader that this node can reach: writes are refused',
-  advice: 'start or reconnect its members until a majority runs; if a majority is lost for good, see docs/FAILURES.md',
+  advice:
+    'start or reconnect its members until a majority is running; if the majority is permanently lost, see docs/operating/cluster.md#recover-from-a-lost-quorum',
 };
 
 const etcdUnreachable: Finding = {
   ...refusal,
   code: 'etcd_unreachable',
   message: 'etcd does not respond, or has no leader: writes are refused',
-  advice: 'start or reconnect the members of etcd until a majority runs',
+  advice: 'start or reconnect the members of etcd until a majority is running',
 };
 
 /** For a Raft member that has stopped because its log and another member's have different committed entries. */
 export function diverged(message: string): Finding {
   const advice =
-    'stop all nodes, and replace none. Run `cairn cluster recover --data DIR --yes` on the one whose directory is no old copy, ' +
-    'and let the others join it with empty directories';
+    'stop all nodes, and do not replace any. Run `cairn cluster recover --data DIR --yes` on a node whose directory was not ' +
+    'restored from an old copy, and let the others join it with empty directories';
   return { ...refusal, code: 'metadata_diverged', message, advice };
 }
 
@@ -54,8 +55,8 @@ export function quorumCheck(
 }
 
 /**
- * Finds an etcd that responds but is of no use. The probe is a transaction whose write never happens: etcd refuses it all the same
- * when its quota is full, and otherwise it reads the cluster's id.
+ * Detects an etcd that responds but is unusable. The probe is a transaction whose write branch never runs: etcd still
+ * rejects it if its quota is full, and otherwise the probe reads the cluster id.
  */
 export function etcdCheck(
   kv: Pick<KvStore, 'txn'>,
@@ -92,7 +93,7 @@ export function etcdCheck(
   };
 }
 
-/** Finds a node that was removed, that has the name of another one, or whose heartbeats keep failing. */
+/** Detects that this node was removed, that another node uses its name, or that its heartbeats keep failing. */
 export function membershipCheck(
   member: Pick<ClusterMember, 'trouble'>,
   rows: Pick<FollowedRows, 'isCurrent'>,
@@ -110,7 +111,7 @@ export function membershipCheck(
       }
       if (clock.monotonic() - trouble.since < limits.heartbeatTroubleMilliseconds) return [];
       const advice = 'check that the nodes can reach each other at the addresses that `cairn cluster nodes` prints';
-      return [{ code: 'heartbeats_fail', state: 'degraded', message: `heartbeats fail: ${message}`, advice }];
+      return [{ code: 'heartbeats_fail', state: 'degraded', message: `heartbeats are failing: ${message}`, advice }];
     },
   };
 }

@@ -1,4 +1,4 @@
-// Health checks of what one server has by itself: its process, its disk, its cache and its scrubber.
+// Health checks of a server's local components: its process, disk, cache and scrubber.
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -11,9 +11,9 @@ import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Evictor } from '../../store/gc/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
-const freeSpace = 'free space on its file system, or delete what is not needed (`cairn du` shows what takes the space)';
+const freeSpace = 'free space on its file system, or delete unneeded data (`cairn du` shows what uses the space)';
 
-/** For the error with which the local store or the local metadata refuses writes. */
+/** Maps the error with which the local store or metadata refuses writes to a finding. */
 export function diskFailure(code: ErrorCode): Finding {
   const failure = { code, state: 'failing', refusesWrites: true } as const;
   if (code === 'no_space') return { ...failure, message: 'the disk is full: writes are refused', advice: freeSpace };
@@ -28,7 +28,7 @@ export function diskFailure(code: ErrorCode): Finding {
 export function serverCheck(deps: {
   readonly serving: Pick<ServingState, 'status'>;
   readonly clock: Pick<Clock, 'monotonic'>;
-  /** By the monotonic clock; undefined if no worker has died. */
+  /** In monotonic time. Undefined if no worker has died. */
   lastWorkerDeathAt(): number | undefined;
 }): HealthCheck {
   return {
@@ -48,7 +48,7 @@ export function serverCheck(deps: {
   };
 }
 
-/** `store` is undefined where the blobs are not on this disk. */
+/** `store` is undefined if the blobs are not on this disk. */
 export function diskSpaceCheck(
   serving: Pick<ServingState, 'reason'>,
   directory: string,
@@ -61,14 +61,14 @@ export function diskSpaceCheck(
       const wanted = Math.max(limits.scarceDiskBytes, ((usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskDivisor);
       if (freeBytes >= wanted || serving.reason === 'no_space') return [];
       const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
-      // The store keeps taking small blobs until they, too, find no space.
+      // The store keeps accepting small blobs until the disk has no space for them either.
       const state = freeBytes < limits.exhaustedDiskBytes ? 'failing' : 'degraded';
       return [{ code: 'little_space', state, message, advice: freeSpace }];
     },
   };
 }
 
-/** A cache that is as full as it is meant to be is ok. */
+/** A cache at its size limit is healthy, as long as it can evict. */
 export function cacheCheck(evictor: Pick<Evictor, 'obstacle'>): HealthCheck {
   return {
     part: 'cache',
@@ -77,32 +77,32 @@ export function cacheCheck(evictor: Pick<Evictor, 'obstacle'>): HealthCheck {
       if (obstacle === undefined) return [];
       const state = obstacle.isFull ? 'failing' : 'degraded';
       if (obstacle.error !== undefined) {
-        const message = `eviction fails: ${obstacle.error.message}`;
-        return [{ code: 'eviction_fails', state, message, advice: 'remove that cause; eviction resumes by itself' }];
+        const message = `eviction is failing: ${obstacle.error.message}`;
+        return [{ code: 'eviction_fails', state, message, advice: 'fix the cause; eviction resumes automatically' }];
       }
       if (!obstacle.isFull) return [];
-      const message = 'the cache refuses new blobs: all that it holds is leased, or referenced by a name';
+      const message = 'the cache refuses new blobs: all its blobs are leased, or referenced by a name';
       const advice = 'raise --max-size, shorten --keep, or delete names (`cairn du` shows what they reference)';
       return [{ code: 'cache_full', state, message, advice }];
     },
   };
 }
 
-/** After a crash the store may be a slightly older copy, which only a comparison with the other replicas shows. */
-export function comparisonCheck(copies: { readonly isCompared: boolean }): HealthCheck {
+/** After a crash the store may have lost recent writes, which only a comparison with the other replicas detects. */
+export function comparisonCheck(replica: { readonly isCompared: boolean }): HealthCheck {
   const message = 'the node did not stop cleanly, and has yet to compare its blobs with the other replicas';
-  const advice = 'wait: it does so by itself while the other nodes run';
+  const advice = 'wait: the node compares them automatically while the other nodes are running';
   return {
     part: 'replicas',
-    read: () => (copies.isCompared ? [] : [{ code: 'comparing', state: 'degraded', message, advice }]),
+    read: () => (replica.isCompared ? [] : [{ code: 'comparing', state: 'degraded', message, advice }]),
   };
 }
 
 export function scrubCheck(deps: {
   readonly clock: Pick<Clock, 'now'>;
-  /** In a bucket, which is scrubbed only on demand. */
+  /** A bucket is scrubbed only on demand. */
   readonly isInBucket: boolean;
-  /** Whether other nodes may have good copies. */
+  /** Whether other nodes may have intact replicas. */
   readonly isReplicated?: () => boolean;
   state(): ScrubState;
 }): HealthCheck {
@@ -116,7 +116,7 @@ export function scrubCheck(deps: {
       if (damaged > 0) {
         const message = `${count(damaged, 'blob is', 'blobs are')} damaged`;
         const first = deps.isReplicated?.()
-          ? 'wait: the node repairs them from a good replica, if there is one. If not, '
+          ? 'wait: the node repairs them from an intact replica, if there is one. If not, '
           : '';
         const advice = `${first}\`cairn scrub\` lists the damage: store the same bytes again, or restore them from a backup`;
         found.push({ code: 'damaged_blobs', state: 'degraded', message, advice });
@@ -127,7 +127,7 @@ export function scrubCheck(deps: {
         found.push({ code: 'unreadable_blobs', state: 'degraded', message, advice });
       }
       if (!isInBucket && checkedSince > 0 && clock.now() - checkedSince > 2 * limits.scrubRoundMilliseconds) {
-        const message = 'some blobs have not been scrubbed for twice the intended time';
+        const message = 'some blobs have not been scrubbed for twice the scrub interval';
         found.push({ code: 'scrub_overdue', state: 'unknown', message, advice: 'run `cairn scrub --now`' });
       }
       return found;

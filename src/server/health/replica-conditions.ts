@@ -9,21 +9,21 @@ import { drainProgress } from '../../store/replicated/placement/drain-progress.j
 import { lostGroups } from '../../store/replicated/placement/lost-partitions.js';
 import { majority } from '../../store/replicated/placement/placement.js';
 
-/** What one node knows of its cluster at a moment. */
+/** One node's current view of its cluster. */
 export interface ClusterView {
   readonly nodes: readonly ClusterNode[];
   /** Undefined unless blobs are replicated over the nodes' disks. */
   readonly map:
     | Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange' | 'withOldBlobs'>
     | undefined;
-  /** The replication factor; 1 for a server that has always been alone. */
+  /** The replication factor; 1 for a server that has never had peers. */
   readonly replicasWanted: number;
   responds(nodeId: string): boolean;
-  /** Whether the node responds, has a disk that takes writes, and is not in maintenance. */
+  /** Whether the node responds, has a writable disk, and is not in maintenance. */
   takesWrites(nodeId: string): boolean;
 }
 
-/** A node's name as an argument of a command. */
+/** Quotes a node's name as a shell argument. */
 function word(name: string): string {
   return /^\w[\w.:@-]*$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
 }
@@ -40,7 +40,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
         ...about,
         code: isOnline ? 'node_unreachable' : 'node_offline',
         message: isOnline ? `the node does not respond at ${url}` : 'the node is offline',
-        advice: `start it; if it or its disk is gone for good, run \`cairn cluster replace ${name}\``,
+        advice: `start it; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
       });
     }
     if (state === 'maintenance') {
@@ -49,7 +49,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
         ...about,
         code: 'maintenance',
         state: nodes.some((node) => view.takesWrites(node.nodeId)) ? 'degraded' : 'failing',
-        message: 'the node is in maintenance, and takes no new blobs',
+        message: 'the node is in maintenance, and accepts no new blobs',
         advice,
       });
     } else if (state === 'draining' && held > 0) {
@@ -60,7 +60,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
         ...about,
         code: 'node_draining',
         message,
-        advice: obstacle === undefined ? advice : `the drain waits: ${obstacle}`,
+        advice: obstacle === undefined ? advice : `the drain is blocked: ${obstacle}`,
       });
     } else if (state === 'draining' && responds(nodeId)) {
       const advice = `stop it and run \`cairn cluster replace ${name}\`, or keep it with \`cairn cluster drain ${name} off\``;
@@ -70,14 +70,14 @@ export function nodeConditions(view: ClusterView): Condition[] {
   });
 }
 
-/** Voters of the Raft group that no node stands behind. They count towards the majority, and never vote. */
+/** Reports Raft voters that have no node. They raise the size of a majority, but never vote. */
 export function voterConditions({ nodes }: ClusterView, voters: readonly string[]): Condition[] {
   const orphans = voters.filter(
     (name, at) => voters.indexOf(name) < at || !nodes.some(({ nodeId }) => nodeId === name),
   );
   return orphans.map((name) => ({
     ...{ part: 'metadata', code: 'orphaned_voter', state: 'degraded' },
-    message: `the Raft group has a voter ${name} that is no node of the cluster, so it survives fewer failures`,
+    message: `the Raft voter ${name} is not a node of the cluster, so the group tolerates fewer failures`,
     advice: `start it, or remove it with \`cairn cluster leave ${word(name)}\``,
   }));
 }
@@ -92,14 +92,15 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
   const add = (condition: Omit<Condition, 'part'>) => found.push({ part: 'replicas', ...condition });
 
   if (map.placementRevision === 0) {
-    const message = 'no node has been chosen yet to hold blobs: writes are refused';
+    const message = 'no partition has been assigned to a node yet: writes are refused';
     add({ code: 'no_placement', state: 'failing', message, advice: 'start the other nodes of the cluster' });
     return found;
   }
   const lost = new Set(lostGroups({ map }, isKnown));
   if (lost.size > 0) {
-    const message = `${share(lost.size)} may have lost blobs with the nodes that are gone, and refuse writes`;
-    const advice = '`cairn cluster accept-loss` estimates the loss, and `cairn cluster accept-loss --yes` resumes';
+    const message = `${share(lost.size)} may have lost blobs with the removed nodes, and refuse writes`;
+    const advice =
+      '`cairn cluster accept-loss` estimates the loss, and `cairn cluster accept-loss --yes` resumes writes';
     add({ code: 'partitions_lost', state: 'failing', message, advice });
   }
   const withoutQuorum = groups.filter(
@@ -107,7 +108,7 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
   );
   if (withoutQuorum.length > 0) {
     const message = `${share(withoutQuorum.length)} have no quorum of replicas, and refuse writes`;
-    add({ code: 'no_write_quorum', state: 'failing', message, advice: 'bring back the nodes that are named here' });
+    add({ code: 'no_write_quorum', state: 'failing', message, advice: 'bring back the nodes that this report names' });
   }
   const repairing = groups.filter(
     ({ replicas, joining }, index) =>
@@ -115,7 +116,7 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
   );
   if (repairing.length > 0 || map.withOldBlobs.length > 0) {
     const message = `${repairing.length > 0 ? share(repairing.length) : 'some partitions'} have a replica that lacks blobs`;
-    const advice = 'wait: a node that runs and takes writes fetches what it lacks by itself';
+    const advice = 'wait: a running, writable node fetches its missing blobs automatically';
     add({ code: 'stale_replicas', state: 'degraded', message, advice });
   }
   const fewest = Math.min(...new Set(groups.map(({ replicas }) => replicas.filter(isKnown).length)));
@@ -123,7 +124,7 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
     const candidates = nodes.filter(({ roles, state }) => roles.includes('datanode') && state !== 'draining').length;
     const advice =
       candidates >= replicasWanted
-        ? 'wait: the other nodes make the missing replicas'
+        ? 'wait: the other nodes create the missing replicas'
         : `add ${count(replicasWanted - candidates, 'node', 'nodes')}, or accept less redundancy with ` +
           `\`cairn cluster replicas ${Math.max(1, candidates)}\``;
     const message = `some blobs have only ${fewest} of ${replicasWanted} replicas`;
@@ -134,7 +135,7 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
 
 function drainObstacle({ nodes, map, replicasWanted, responds }: ClusterView, nodeId: string): string | undefined {
   if (map === undefined) return undefined;
-  // At the time 0 no node counts as lost yet, which changes nothing about whether it can take blobs.
+  // At time 0 no node counts as lost yet, which does not affect whether it can accept blobs.
   const facts = { placement: map.placement, nodes: dataNodes(nodes, 0), replicas: replicasWanted };
   return drainProgress({ nodeId, isOnline: responds(nodeId) }, facts).waitsBecause;
 }

@@ -1,4 +1,4 @@
-// Health checks of what stops GC and eviction until an operator acts.
+// Health checks of conditions that suspend GC and eviction until an operator acts.
 
 import type { CairnError } from '../../base/errors.js';
 import type { UnclassifiedBlobs } from '../../names/reference/unclassified-blobs.js';
@@ -12,9 +12,9 @@ export function metadataTrustCheck(distrust: (isAsked: boolean) => Promise<Cairn
     async read(isAsked) {
       if ((await distrust(isAsked)) === undefined) return [];
       const message =
-        'the metadata has gone back in time or was replaced: newer names are missing, and nothing is collected or evicted';
+        'the metadata was rolled back or replaced: newer names are missing, and garbage collection and eviction are suspended';
       const advice =
-        'put the right metadata back if it exists; then run `cairn gc --trust-metadata` against this node, which deletes what the metadata does not name';
+        'restore the correct metadata if it exists; then run `cairn gc --trust-metadata` against this node, which deletes the collectable blobs that the metadata does not reference';
       return [{ code: 'metadata_distrusted', state: 'degraded', message, advice }];
     },
   };
@@ -26,8 +26,8 @@ export function collectionCheck(collector: Pick<Collector, 'lastingFailure'>): H
     read() {
       const failure = collector.lastingFailure;
       if (failure === undefined) return [];
-      const message = `garbage collection keeps failing, so deleted data still takes space: ${failure.message}`;
-      const advice = 'remove that cause, then run `cairn gc` against this node';
+      const message = `garbage collection keeps failing, so deleted data still uses space: ${failure.message}`;
+      const advice = 'fix the cause, then run `cairn gc` against this node';
       return [{ code: 'gc_fails', state: 'degraded', message, advice }];
     },
   };

@@ -1,6 +1,7 @@
-// The ports of a server that takes long to start, because it waits for its peers or replays a long log. They tell a supervisor that
-// the process is alive, and an operator what it waits for; every other request gets 503. A quick start never opens them, so clients
-// of a restarting server see a refused connection, after which they can safely try another address.
+// Temporary listeners for a server that is slow to start, because it is waiting for its peers or replaying a long log.
+// They serve the liveness probe and report what the server is waiting for; every other request gets 503. A quick start
+// never opens them, so clients of a restarting server see a refused connection, after which they can safely try another
+// address.
 
 import type { RequestListener } from '../../api/common/request-listener.js';
 import { createProtocolListener, type ProtocolListener } from '../../api/listener/protocol-listener.js';
@@ -20,7 +21,7 @@ export interface StartingPortsDeps {
 }
 
 export class StartingPorts {
-  /** Names or addresses of the peers that this server waits for. */
+  /** The names or addresses of the peers that this server is waiting for. */
   awaited: readonly string[] = [];
   readonly #deps: StartingPortsDeps;
   readonly #ports: ProtocolListener[] = [];
@@ -34,7 +35,7 @@ export class StartingPorts {
 
   openLater(): void {
     this.#cancel = this.#deps.clock.after(limits.startingListenMilliseconds, () => {
-      // The server reports a busy address or a bad certificate when it opens its real ports.
+      // The server reports a busy address or a bad certificate when it opens its real listeners.
       this.#opening = this.#open().catch((err) => this.#deps.logger.warn({ err }, 'cannot listen while starting'));
     });
   }
@@ -44,10 +45,10 @@ export class StartingPorts {
     this.#cancel();
     await this.#opening;
     this.#tls?.files.close();
-    for (const port of this.#ports.splice(0)) {
-      port.drain();
-      port.destroy();
-      await port.closed();
+    for (const listener of this.#ports.splice(0)) {
+      listener.drain();
+      listener.destroy();
+      await listener.closed();
     }
   }
 
@@ -55,8 +56,8 @@ export class StartingPorts {
     const { config, clock, logger } = this.#deps;
     this.#tls = config.tls && (await openTls(config.tls, clock, logger));
     const budget = new ByteBudget(limits.streamBudgetBytes);
-    // No client knows a port that the system has yet to choose.
-    for (const { host, port: number } of config.listen.filter(({ port }) => port !== 0)) {
+    // Port 0 is skipped: no client can know a port that the system has yet to choose.
+    for (const { host, port } of config.listen.filter(({ port }) => port !== 0)) {
       const originCheck = guardsFor(config)(host);
       const handler: RequestListener = (request, response) => {
         const [status, body] = this.#responseTo(request.url, originCheck(request) === undefined);
@@ -64,9 +65,9 @@ export class StartingPorts {
         response.writeHead(status, status === 200 ? headers : { ...headers, [errorCodeHeader]: 'unavailable' });
         response.end(JSON.stringify(body));
       };
-      const port = createProtocolListener({ handler, tls: this.#tls?.end, clock, logger, budget });
-      this.#ports.push(port);
-      await port.listen({ host, port: number });
+      const listener = createProtocolListener({ handler, tls: this.#tls?.end, clock, logger, budget });
+      this.#ports.push(listener);
+      await listener.listen({ host, port });
     }
   }
 

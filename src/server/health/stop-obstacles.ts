@@ -1,4 +1,5 @@
-// Whether a node may be stopped now: afterwards every blob must still be readable, and every write must still find its quorums.
+// Decides whether a node can be stopped safely: afterwards every blob must still be readable, and every write must
+// still reach a quorum.
 
 import { count } from '../../base/quantities.js';
 import { majority } from '../../store/replicated/placement/placement.js';
@@ -9,15 +10,15 @@ export interface StopView extends ClusterView {
   readonly voters: readonly string[] | undefined;
   /** Whether all nodes serve the blobs of one bucket. */
   readonly isOnBucket: boolean;
-  /** Whether the node responds, and takes part in the metadata. */
+  /** Whether the node responds, and its metadata is healthy. */
   votes(nodeId: string): boolean;
 }
 
-/** What would fail without the node. Empty if it may be stopped. */
+/** Describes what would fail without the node. Empty if it is safe to stop. */
 export function stopObstacles(view: StopView, nodeId: string): string[] {
   const { nodes, map, voters, isOnBucket, takesWrites, votes } = view;
   const isOther = (name: string) => name !== nodeId;
-  const names = (some: Iterable<string>) => [...new Set(some)].sort().join(', ');
+  const names = (nodeIds: Iterable<string>) => [...new Set(nodeIds)].sort().join(', ');
   if (nodes.length === 1) return [`${nodeId} is the only server`];
   const obstacles: string[] = [];
 

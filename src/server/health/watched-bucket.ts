@@ -1,5 +1,5 @@
-// An object store that remembers which kinds of request have failed, and the health check that reports them. A server that is not
-// ready gets no traffic, so a probe, not the next request of a client, finds out that the bucket works again.
+// An `ObjectStore` decorator that records which kinds of request have failed, and the health check that reports them. A
+// server that is not ready gets no traffic, so the check probes the bucket to detect its recovery.
 
 import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
@@ -11,7 +11,7 @@ import type { Finding, HealthCheck } from './health-monitor.js';
 
 type Access = 'writes' | 'reads' | 'deletes';
 
-/** Errors that tell of the bucket. Others tell of the caller, or of the bytes that it sends. */
+/** The error codes that indicate a problem with the bucket, as opposed to the caller or its data. */
 const bucketErrors = new Set(['storage', 'no_space', 'unavailable', 'unimplemented']);
 
 export interface WatchedBucket {
@@ -39,14 +39,14 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
       await watched('writes', request);
       writtenAt = clock.monotonic();
     } catch (error) {
-      // A bucket near its quota takes a small object and refuses a large one.
+      // A bucket near its quota accepts small objects and rejects large ones, so the probe must be as large.
       probeBytes = Math.min(2 ** Math.ceil(Math.log2(Math.max(1, sizeBytes))), limits.bucketProbeBytesMax);
       throw error;
     }
   }
 
   async function probe(): Promise<void> {
-    // A name always means the same bytes.
+    // Objects are immutable, so each size has its own name.
     const name = `probes/${probeBytes}`;
     const attempt = (access: Access, request: Promise<unknown>) =>
       watched(access, request).then(
@@ -80,13 +80,13 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
       everyMilliseconds: limits.healthCheckMilliseconds,
       async read(isAsked) {
         const isOld = clock.monotonic() - writtenAt > limits.bucketProbeMilliseconds;
-        // A key without the right to delete is a lasting state, which is not worth a probe every second.
+        // Missing delete permission is a lasting state, which is not worth a probe every second.
         const isBroken = failures.has('writes') || failures.has('reads');
         if (isBroken || (isAsked && (isOld || failures.size > 0))) {
           probing ??= probe().finally(() => {
             probing = undefined;
           });
-          // A probe of a bucket that is down takes long, and must not delay the report of what has failed already.
+          // Probing an unreachable bucket is slow, and must not delay the report of known failures.
           await Promise.race([probing, sleep(clock, limits.healthWaitMillisecondsMax / 2)]);
         }
         if (failures.size === 0 && probing !== undefined) await probing;
@@ -103,15 +103,15 @@ function accessFinding(access: Access, error: CairnError): Finding {
     message: `${access} fail in the ${error.message}`,
     advice:
       errorCode(error) === 'unavailable'
-        ? 'restore the connection to the object store; the server resumes by itself'
-        : "check the key's permissions and the bucket's quota; the server resumes by itself",
+        ? 'restore the connection to the object store; the server resumes automatically'
+        : "check the key's permissions and the bucket's quota; the server resumes automatically",
     ...(access === 'writes' && { refusesWrites: true }),
   };
 }
 
-/** Reports where the bucket and the metadata were last found to differ. */
+/** Reports the differences between the bucket and the metadata that the last inventory found. */
 export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'isSuperseded'>): HealthCheck {
-  const advice = 'run `cairn rebuild` with the flags of a server and a --data that no server uses';
+  const advice = "run `cairn rebuild` with a server's flags, and a --data that no server uses";
   return {
     part: 'bucket',
     isShared: true,
@@ -123,18 +123,19 @@ export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'is
         found.push({
           code: 'forgotten_objects',
           state: 'failing',
-          message: 'the metadata is older than the bucket, or a copy of the metadata that uses it: writes are refused',
+          message:
+            'the metadata is older than the bucket, or is a copy of the metadata that the bucket belongs to: writes are refused',
           advice: `unless another deployment uses this bucket, ${advice}`,
           refusesWrites: true,
         });
       } else if (forgotten > 0) {
         const objects = count(forgotten, 'object', 'objects');
-        const message = `the metadata is older than the bucket, and does not know ${objects}; none of them is deleted`;
+        const message = `the metadata is older than the bucket, and does not list ${objects}; none of them will be deleted`;
         found.push({ code: 'forgotten_objects', state: 'failing', message, advice });
       }
       if (missing > 0) {
-        const message = `the bucket lacks ${count(missing, 'object', 'objects')} that the metadata names`;
-        const ways = `${advice}, which gives their blobs up; if you can undelete them, do that and scrub instead`;
+        const message = `the bucket lacks ${count(missing, 'object', 'objects')} that the metadata lists`;
+        const ways = `${advice}, which drops their blobs from the index; if you can undelete them, do that and scrub instead`;
         found.push({ code: 'missing_objects', state: 'failing', message, advice: ways });
       }
       return found;

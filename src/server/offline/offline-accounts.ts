@@ -1,5 +1,5 @@
-// The accounts of a data directory that no server has open. This is how the first admin is made, and how an admin who is locked
-// out gets in again. A user who may write to the directory may do everything here.
+// Account administration on a data directory that no server has open. This is how the first admin is created, and how a
+// locked-out admin regains access. Write access to the directory is the only authorization.
 
 import type { Account } from '../../api/auth/account-store.js';
 import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
@@ -26,8 +26,8 @@ import { createLogger } from '../config/logger.js';
 import { isOfGroup, openMetadata } from '../open/open-metadata.js';
 
 /**
- * Does some work on the accounts of a directory. `failed_precondition` while a server has it open, or when it holds something
- * else than a store, or belongs to a raft group; `not_found` when there is none and it is not to be made.
+ * Runs `work` on the accounts of a directory. Throws `failed_precondition` if a server has it open, if it is not a
+ * store, or if it belongs to a Raft group; `not_found` if it has no metadata and `make` is false.
  */
 export async function withOfflineAccounts<T>(
   { data, make }: { readonly data: string; readonly make: boolean },
@@ -36,11 +36,11 @@ export async function withOfflineAccounts<T>(
   if (await isOfGroup(data)) {
     throw new CairnError(
       'failed_precondition',
-      `${data} has its accounts from a raft group, where only an admin can change them, on a running server`,
+      `the accounts of ${data} belong to a Raft group: an admin must change them through a running server`,
     );
   }
   if (!make && !(await nodeFileSystem.list(data)).includes('meta')) {
-    throw new CairnError('not_found', `${data} is no data directory with accounts`);
+    throw new CairnError('not_found', `${data} is not a data directory with accounts`);
   }
   const directory = await openStoreFile({ fs: nodeFileSystem, directory: data, random: systemRandom });
   try {
@@ -97,8 +97,8 @@ class OfflineAccounts implements AccountAdmin {
   }
 
   async createToken({ account, label = '', operations = [], seconds = 0 }: NewToken) {
-    const wish = { name: required(account), label, operations, seconds };
-    const { text, token } = await mintToken(this.deps, systemClock, everybody, wish);
+    const request = { name: required(account), label, operations, seconds };
+    const { text, token } = await mintToken(this.deps, systemClock, everybody, request);
     return { ...token, expiresAt: token.expiresAt, token: text };
   }
 
@@ -122,7 +122,7 @@ class OfflineAccounts implements AccountAdmin {
   }
 }
 
-/** There is no caller whose own account could be meant. */
+/** Offline there is no logged-in account to default to. */
 function required(name: string | undefined): string {
   if (name === undefined) throw new CairnError('invalid_argument', 'with --data, name the account');
   return name;

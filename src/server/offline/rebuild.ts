@@ -1,5 +1,5 @@
-// Makes the index of a stopped store anew from its log alone: the store is opened, under its lock, with an index that
-// begins empty, and closed again. For blobs in a bucket, the metadata is what is made anew.
+// `cairn rebuild`: rebuilds the index of a stopped store from its log, by opening the store with an empty index and
+// closing it again. For a bucket, it rebuilds the metadata's list of objects.
 
 import type { StoreUsage } from '../../base/blob-store.js';
 import { systemClock } from '../../base/clock.js';
@@ -14,12 +14,12 @@ import { openDataDirectory, refuseBucket } from '../open/data-directory.js';
 import { withBucket } from './with-bucket.js';
 
 /**
- * What the store holds afterwards. `failed_precondition` when a server has it open, or its blobs are elsewhere, `not_found` when
- * the directory is no store.
+ * Returns the store's usage afterwards. Throws `failed_precondition` if a server has the directory open or its blobs
+ * are in a bucket, and `not_found` if it is not a data directory.
  */
 export async function rebuildIndex(data: string): Promise<StoreUsage> {
   if (!(await nodeFileSystem.list(data)).includes('CAIRN')) {
-    throw new CairnError('not_found', `${data} is no data directory of a Cairn store`);
+    throw new CairnError('not_found', `${data} is not a Cairn data directory`);
   }
   await refuseBucket(data);
   const config = serverConfig({ data });
@@ -34,18 +34,18 @@ export async function rebuildIndex(data: string): Promise<StoreUsage> {
 }
 
 export interface RebuiltBucket extends StoreUsage {
-  /** Blobs that the metadata did not know. */
+  /** The number of blobs that the metadata did not list. */
   readonly found: number;
   readonly foundBytes: number;
-  /** Blobs that it knew, and that are not in the bucket any more. */
+  /** The number of listed blobs that are no longer in the bucket. */
   readonly lost: number;
-  /** Otherwise the metadata may have forgotten names, too, and nothing is collected until somebody says that all are there. */
+  /** If false, the metadata may have lost names too, and GC is suspended until an operator trusts it again. */
   readonly isTrusted: boolean;
 }
 
 /**
- * Has the metadata name all that a bucket has. Servers may go on meanwhile, if the metadata knows the bucket.
- * `purge`: also erases the bytes of deleted blobs.
+ * Makes the metadata list the bucket's contents. Servers may keep running if the metadata belongs to the bucket.
+ * `purge` also erases the bytes of deleted blobs.
  */
 export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Promise<RebuiltBucket> {
   return withBucket(config, { takesBucket: true }, async ({ store, knownMetadata }) => {

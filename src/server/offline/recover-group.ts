@@ -1,5 +1,5 @@
-// Makes one node of a Raft group that has lost its majority a new group of its own, and forgets the other members, so that no
-// write waits for their replicas. No server may have the node's data directory open.
+// Disaster recovery for a Raft group that has lost its majority: turns one node into a new single-member group, and
+// forgets the other members, so that no write waits for their replicas. No server may have the data directory open.
 
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.js';
@@ -12,23 +12,23 @@ import { serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
 import { openDataDirectory } from '../open/data-directory.js';
 
-/** `failed_precondition` when a server has it open, `not_found` when it holds no node of a group. */
+/** Throws `failed_precondition` if a server has the directory open, and `not_found` if it has no Raft state. */
 export function recoverGroup(data: string): Promise<Recovered> {
   return withStoppedNode(data, (deps) => recoverAlone({ ...deps, txnFor: ({ name }) => forgetNodeTxn(name) }));
 }
 
-/** As `lastEntryOf`. Fails as `recoverGroup` does. */
+/** See `lastEntryOf`. Throws like `recoverGroup`. */
 export function lastRaftEntry(data: string): ReturnType<typeof lastEntryOf> {
   return withStoppedNode(data, lastEntryOf);
 }
 
 async function withStoppedNode<T>(data: string, work: (deps: RecoverDeps) => Promise<T>): Promise<T> {
   if (!(await nodeFileSystem.list(data)).includes('raft')) {
-    throw new CairnError('not_found', `${data} holds no node of a raft group`);
+    throw new CairnError('not_found', `${data} does not belong to a node of a Raft group`);
   }
   const config = serverConfig({ data });
   const deps = { logger: createLogger('warn'), clock: systemClock, random: systemRandom };
-  // The store is opened for the sake of its lock, which a running server would hold.
+  // The store is opened only to take its lock, which a running server would hold.
   const store = await openDataDirectory({ config, ...deps });
   try {
     return await work({ ...deps, fs: privateFileSystem, directory: join(data, 'raft') });

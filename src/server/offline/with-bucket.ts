@@ -1,4 +1,4 @@
-// Lets a command work on a bucket as one of its servers, beside the others.
+// Opens a bucket for an offline command, as a guest beside the running servers.
 
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -8,17 +8,17 @@ import type { ServerConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
 import { type OpenBucketDeps, type OpenedBucket, openBucket } from '../open/open-bucket.js';
 
-/** `failed_precondition` while a server uses the same data directory. */
+/** Throws `failed_precondition` if a server uses the same data directory. */
 export async function withBucket<T>(
   config: ServerConfig,
   options: Pick<OpenBucketDeps, 'takesBucket'>,
   work: (opened: OpenedBucket) => Promise<T>,
 ): Promise<T> {
   const { bucket } = config;
-  if (bucket === undefined) throw new CairnError('invalid_argument', 'say which object store it is: --store');
+  if (bucket === undefined) throw new CairnError('invalid_argument', '--store is required');
   const opened = await openBucket({
     ...{ config, bucket, logger: createLogger(config.logLevel), clock: systemClock, random: systemRandom },
-    // Nobody relies on this process.
+    // A guest has no clients, and so no holds or leases.
     ...{ findHeld: async () => [], use: noUse, isGuest: true, setReadOnly() {}, ...options },
   });
   try {

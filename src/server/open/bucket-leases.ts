@@ -1,4 +1,5 @@
-// The promises of a server before a bucket, and those that others have left to it.
+// The leases of a cache server that is backed by a bucket, including those that it inherits from servers that have
+// stopped.
 
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
@@ -9,7 +10,7 @@ export class BucketUse implements BlobUse {
   readonly #shared: SharedLeases;
   readonly #leases: Leases;
   #hasBegun = false;
-  /** For each server that is gone, and has left nothing yet, until when it may have promised something. */
+  /** For each stopped server that has not handed over its leases, the time until which they may last. */
   #unknown: readonly { readonly until: number }[] = [];
 
   constructor(shared: SharedLeases) {
@@ -32,7 +33,7 @@ export class BucketUse implements BlobUse {
   }
 
   begin(isKnown: boolean): void {
-    // A server that joins once more minds what it has promised itself, and others may have come and gone meanwhile.
+    // A server that rejoins keeps its own leases, but other servers may have come and gone in the meantime.
     if (this.#hasBegun && !isKnown) this.onNodeGone();
     if (!this.#hasBegun && isKnown) this.#shared.cells.fill(0);
     this.#hasBegun = true;

@@ -1,4 +1,4 @@
-// Keeps a new cluster from taking a prefix in etcd that is inside or around the prefix of another cluster.
+// Prevents a new cluster from using an etcd prefix that overlaps the prefix of another cluster.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -14,15 +14,17 @@ export interface EtcdPrefixDeps {
   readonly clock: Clock;
 }
 
-/** Fails with `failed_precondition` for a new cluster. One that exists already is only warned: its data has to stay reachable. */
+/**
+ * Throws `failed_precondition` for a new cluster. An existing one only logs a warning: its data must stay reachable.
+ */
 export async function checkEtcdPrefix(kv: KvStore, deps: EtcdPrefixDeps): Promise<void> {
   const isNew = !(await hasClusterAt(kv, ''));
   if (isNew) await refuseInnerCluster(kv);
   const outer = await findOuterPrefix(deps);
   if (outer === undefined) return;
   const message =
-    `--etcd-prefix ${deps.config.etcdPrefix} is inside ${outer}, the prefix of another cluster, which takes these keys ` +
-    'for its own: give each cluster a prefix that does not begin with that of the other';
+    `--etcd-prefix ${deps.config.etcdPrefix} is inside ${outer}, the prefix of another cluster, which would treat these keys ` +
+    "as its own: give each cluster a prefix that does not begin with the other's";
   if (isNew) throw new CairnError('failed_precondition', message);
   deps.logger.warn(message);
 }

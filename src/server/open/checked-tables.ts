@@ -1,5 +1,5 @@
-// Reads the tables of databases that are in use, once a day each, and finds those that the disk has changed. LevelDB does not look
-// at their checksums, so a damaged row could be taken for one that was deleted.
+// Verifies the checksums of the table files of open LevelDB databases, each once a day. LevelDB does not verify them on
+// reads, so a damaged row could be mistaken for a deleted one.
 
 import { basename } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.js';
@@ -16,14 +16,16 @@ export interface CheckedTablesDeps {
 
 export class CheckedTables {
   readonly #deps: CheckedTablesDeps;
-  /** When each table was last found whole, by path. */
+  /** When each table was last found intact, by path. */
   #checkedAt = new Map<string, number>();
 
   constructor(deps: CheckedTablesDeps) {
     this.#deps = deps;
   }
 
-  /** Throws `corrupt` if a table is damaged. Awaits `rest` after each that was read. Concurrent calls may read a table twice. */
+  /**
+   * Throws `corrupt` if a table is damaged. Awaits `rest` after each table. Concurrent calls may read a table twice.
+   */
   async refuseDamaged(rest: () => Promise<void>): Promise<void> {
     const { clock, directories } = this.#deps;
     const checkedAt = new Map<string, number>();
@@ -33,7 +35,7 @@ export class CheckedTables {
         const isDue = clock.monotonic() - last >= limits.tableCheckMilliseconds;
         if (isDue) {
           await this.#refuse(path);
-          // A retry after a damaged table does not read this one again.
+          // Recorded now, so that a retry after a later damaged table does not read this one again.
           this.#checkedAt.set(path, clock.monotonic());
           await rest();
         }
@@ -52,7 +54,7 @@ export class CheckedTables {
       const advice = 'stop the server and run `cairn fsck`';
       throw new CairnError('corrupt', `the metadata is damaged: ${basename(path)}: ${damage}: ${advice}`);
     } catch (error) {
-      // LevelDB has replaced the table meanwhile.
+      // ENOENT means that a compaction has replaced the table.
       if (systemCode(error) !== 'ENOENT') throw error;
     }
   }

@@ -1,9 +1,9 @@
-// Closes what was opened one after the other: the last first, and the others also when one of them cannot be closed.
+// A stack of cleanup functions. They run one at a time in reverse order, and a failure does not skip the rest.
 
 export class Closers {
   readonly #steps: (() => Promise<void> | void)[] = [];
 
-  /** To be called as soon as something is open, with what closes it. */
+  /** Call this as soon as a resource is open. */
   add(close: () => Promise<void> | void): void {
     this.#steps.push(close);
   }
@@ -15,7 +15,7 @@ export class Closers {
     return later;
   }
 
-  /** Rejects with the first failure when everything has been closed. Closes nothing twice. */
+  /** Runs each function at most once. Rejects with the first failure, after all have run. */
   async close(): Promise<void> {
     const failures: unknown[] = [];
     for (const close of this.#steps.splice(0).reverse()) {

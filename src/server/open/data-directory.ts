@@ -1,4 +1,4 @@
-// Opens the store in a data directory on this machine's disk, as the configuration says.
+// Opens the local store in a data directory.
 
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,33 +21,33 @@ export interface DataDirectoryDeps {
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
-  /** Called once, when the store takes no more writes. */
+  /** Called once, when a failed sync makes the store read-only. */
   readonly onSyncFailure?: (() => void) | undefined;
-  /** Told when the disk is full, and when it has room again. */
+  /** Called when the disk fills up, and when it has free space again. */
   readonly onFull?: ((isFull: boolean) => void) | undefined;
-  /** By default one whose files other users can read, as the umask allows. */
+  /** The default creates files that other users can read, as far as the umask allows. */
   readonly fs?: FileSystem | undefined;
   readonly quota?: Quota | undefined;
   /** Changes how the index is opened. */
   readonly adaptIndex?: (home: IndexHome) => IndexHome;
 }
 
-/** What a server keeps on this disk whose blobs are in an object store. */
+/** The local directory of a server that is backed by a bucket. */
 export function bucketDirectory(data: string): string {
   return join(data, 'bucket');
 }
 
-/** For what looks at blobs on this disk alone. `failed_precondition` if those of the directory's server are in an object store. */
+/** Guards commands that work on local blobs: throws `failed_precondition` if the directory's blobs are in a bucket. */
 export async function refuseBucket(data: string): Promise<void> {
   const hasFiles = async (directory: string) => (await nodeFileSystem.list(directory)).length > 0;
   if ((await hasFiles(join(data, 'log'))) || !(await hasFiles(bucketDirectory(data)))) return;
   throw new CairnError(
     'failed_precondition',
-    `the blobs of ${data} are in an object store: say which with --store, and all other flags of its server`,
+    `the blobs of ${data} are in an object store: pass --store, and all other flags of its server`,
   );
 }
 
-/** Whether the file system, or the directory's mode, keeps this process from writing there. */
+/** Whether the file system or the directory's mode prevents this process from writing there. */
 export function isReadOnly(data: string): Promise<boolean> {
   return access(data, constants.W_OK).then(
     () => false,
@@ -55,7 +55,7 @@ export function isReadOnly(data: string): Promise<boolean> {
   );
 }
 
-/** `failed_precondition` when another process has the directory open, or a newer program wrote it. */
+/** Throws `failed_precondition` if another process has the directory open, or a newer release wrote it. */
 export function openDataDirectory({ config, logger, adaptIndex, fs, ...deps }: DataDirectoryDeps): Promise<LocalStore> {
   const index = levelIndexHome(join(config.data, 'index'));
   return openLocalStore({

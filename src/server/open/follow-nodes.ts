@@ -1,4 +1,4 @@
-// What a thread of this node knows of the others, and its connections to them.
+// One thread's view of the cluster's nodes, kept current by a metadata watch, and its connections to them.
 
 import type { Random } from '../../base/random.js';
 import { Nodes } from '../../cluster/nodes.js';
@@ -24,12 +24,12 @@ export interface OpenedNodes {
   close(): Promise<void>;
 }
 
-/** Fails as the metadata does. */
+/** Rejects if the metadata cannot be read. */
 export async function followNodes(deps: FollowNodesDeps): Promise<OpenedNodes> {
   const { logger, kv, clock, random, token, durability, tls, tracer } = deps;
   const rows = await FollowedRows.open({
     ...{ kv, clock, prefix: 'cluster/' },
-    onFailed: (err) => logger.warn({ err }, 'changes of the cluster cannot be followed at present'),
+    onFailed: (err) => logger.warn({ err }, "watching the cluster's metadata failed; retrying"),
   });
   const nodes = new Nodes({ kv, rows, clock, random });
   const peers = new Peers({

@@ -1,4 +1,4 @@
-// The file `generation` in a data directory: see `replication/store-generation.ts`.
+// The file `generation` in a data directory: see `store/replicated/placement/store-generation.ts`.
 
 import { join } from 'node:path';
 import { crc32Text } from '../../base/node/crc32.js';

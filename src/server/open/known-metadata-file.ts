@@ -1,4 +1,5 @@
-// The file `metadata-known` in a data directory: which metadata the parts of its store belong to, and how far that had come.
+// The file `metadata-known` in a data directory: the id and revision of the metadata that references this store's
+// collectable blobs. `MetadataRollbackGuard` uses it to detect a rollback.
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';

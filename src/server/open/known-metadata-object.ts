@@ -1,5 +1,5 @@
-// Remembers in a bucket which metadata its parts belong to, and how far that had come, so that servers without anything on their disks
-// know it, too. An object cannot change, so each says it by its name: `known/REVISION-ID`. The greatest counts.
+// The equivalent of `metadata-known` for a bucket. It is stored in the bucket, so that servers with empty disks can
+// read it. Objects are immutable, so the value is in the name, `known/REVISION-ID`, and the greatest name wins.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -25,17 +25,18 @@ export function knownMetadataObject(
       const name = (await readNames()).sort().at(-1);
       if (name === undefined) return undefined;
       const [, revision, id] = /^known\/(\d{16})-(.+)$/.exec(name) ?? [];
-      if (id === undefined) throw new CairnError('corrupt', `the bucket has an object ${name} that is not Cairn's`);
+      if (id === undefined)
+        throw new CairnError('corrupt', `the bucket has an object ${name} that Cairn did not write`);
       return { id, revision: Number(revision) };
     },
     async write(known, isUsual) {
       const at = clock.monotonic();
       const isSameStill = known.id === written?.id && known.revision >= written.revision;
-      // Requests cost money, and a revision that is an hour old tells enough.
+      // Requests cost money, and a revision that is an hour old is recent enough.
       if (isUsual && isSameStill && at - written!.at < limits.bucketKnownMilliseconds) return;
       const name = nameOf(known);
       const others = (await readNames()).filter((other) => other !== name);
-      // Some servers keep no empty objects.
+      // Some object stores do not keep empty objects.
       await objects.put(name, [Buffer.from('\n')]);
       if (others.length > 0) await objects.delete(others);
       written = { ...known, at };

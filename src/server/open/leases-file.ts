@@ -1,5 +1,5 @@
-// The file `leases` in a data directory: which promises ran when the server stopped, by its own time, and so also which blobs were
-// used least lately. It is there only while no server runs: one that dies leaves none.
+// The file `promises` in a data directory: the cache's leases at shutdown, in the server's lease time, which also give
+// the LRU order. A starting server removes the file, so there is none after a crash.
 
 import { join } from 'node:path';
 import { limits } from '../../base/limits.js';
@@ -19,7 +19,7 @@ interface SavedPromises {
   readonly cells: Uint32Array;
 }
 
-/** Goes on with the promises in the file, and removes it. Changes nothing where there is none, or one that is damaged. */
+/** Loads the leases from the file, and removes it. Leaves the leases unchanged if the file is missing or damaged. */
 export async function takePromises(directory: string, { now, cells }: SharedLeases): Promise<void> {
   const saved = await readPromises(directory, cells.length);
   if (saved !== undefined) {
@@ -29,7 +29,7 @@ export async function takePromises(directory: string, { now, cells }: SharedLeas
   await nodeFileSystem.remove(pathIn(directory));
 }
 
-/** Undefined where there is no file, or one that is damaged. */
+/** Returns undefined if the file is missing or damaged. */
 export async function readPromises(
   directory: string,
   cellsCount: number = limits.leaseCellsCount,
@@ -45,7 +45,7 @@ export async function savePromises(directory: string, leases: SharedLeases): Pro
   await replaceFile(nodeFileSystem, pathIn(directory), encodePromises(leases));
 }
 
-/** Undefined for bytes that are damaged, or those of another number of cells. */
+/** Returns undefined if the bytes are damaged, or have another number of cells. */
 export function decodePromises(encoded: Uint8Array, cellsCount: number): SavedPromises | undefined {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
   const isWhole = bytes.length === bytesFor(cellsCount) && bytes.readUInt32LE(0) === version;
@@ -66,7 +66,7 @@ export function encodePromises({ now, cells }: SharedLeases): Buffer {
   return bytes;
 }
 
-/** For millions of numbers a `Buffer` needs several times as long. */
+/** For millions of cells, a `DataView` is several times faster than the methods of `Buffer`. */
 function viewOfCells(bytes: Buffer): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset + headBytes);
 }

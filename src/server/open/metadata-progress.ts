@@ -1,8 +1,10 @@
-// The file `metadata-reached` in a data directory: the newest revision of the metadata that this server has acknowledged. A start
-// compares it with the metadata before anything is written there, and so notices every older copy of `meta/` or `raft/`.
+// The file `metadata-reached` in a data directory: the newest metadata revision that this server has acknowledged. At
+// startup the server compares it with the metadata before writing there, and so detects any older copy of `meta/` or
+// `raft/`.
 //
-// Each transaction overwrites the file in place before it is acknowledged, without a sync: that survives the death of the process and
-// costs microseconds. After a power loss the file may be some seconds old or torn, which hides a rollback and never invents one.
+// Each transaction overwrites the file in place before it is acknowledged, without a sync. That survives a process
+// crash and costs microseconds. After a power loss the file may be stale or torn, which can hide a rollback but never
+// report a false one.
 
 import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +18,7 @@ import type { OpenedMetadata } from './open-metadata.js';
 
 const pathIn = (data: string) => join(data, 'metadata-reached');
 
-/** Of the same length for every revision. */
+/** The result has the same length for every revision. */
 function encode(revision: number): string {
   const digits = String(revision).padStart(16, '0');
   return `${digits} ${crc32Text(Buffer.from(digits))}\n`;
@@ -33,14 +35,14 @@ export function readReachedRevision(data: string): number | undefined {
   }
 }
 
-/** For a directory that no server has open, and whose metadata is replaced on purpose. */
+/** Call this when the metadata is replaced on purpose. No server may have the directory open. */
 export function forgetReachedRevision(data: string): Promise<void> {
   return nodeFileSystem.remove(pathIn(data));
 }
 
 /**
- * Suspends GC and eviction if the metadata has gone back in time, and returns the same metadata with its progress recorded from now on.
- * `onFailed` is called once if it cannot be recorded.
+ * Suspends GC and eviction if the metadata was rolled back, and returns a wrapper that records each new revision.
+ * `onFailed` is called once if recording fails.
  */
 export async function trackProgress(
   data: string,
@@ -71,7 +73,7 @@ export async function trackProgress(
   return { ...metadata, kv: tracked, close: () => metadata.close().finally(() => file.close()) };
 }
 
-/** Never throws: a full disk must not keep the server from starting, nor fail a transaction that is committed. */
+/** Never throws: a full disk must not prevent the server from starting, nor fail a committed transaction. */
 class ProgressFile {
   #fd: number | undefined;
   #revision = -1;

@@ -1,4 +1,4 @@
-// Opens the blobs of a bucket, and the metadata that gives them their order. The data directory has nothing of them that could be lost.
+// Opens a bucket's store, and the metadata that holds its commit log. The data directory only caches blobs.
 
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -30,15 +30,15 @@ import { tracedObjects } from './traced-engines.js';
 
 export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   readonly bucket: BucketConfig;
-  /** Gets the check of the bucket, once the store is open. */
+  /** Receives the bucket's health check once the store is open. */
   readonly monitor?: Pick<HealthMonitor, 'add'>;
-  /** Those of the parts that clients of this node hold, or that work under way on it needs. */
-  findHeld(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
-  /** As in `LiveSessionParts`. */
+  /** Returns the blobs that a client or a write in flight on this node holds. */
+  findHeld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  /** Undefined unless the server is a cache. */
   readonly use: BlobUse | undefined;
-  /** As there. */
+  /** A guest has no clients, and only does maintenance. */
   readonly isGuest?: boolean;
-  /** As in `StoreIdParts`. */
+  /** See `StoreIdDeps`. */
   readonly takesBucket?: boolean;
 }
 
@@ -64,7 +64,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     if ((await nodeFileSystem.list(join(data, 'log'))).length > 0) {
       throw new CairnError(
         'failed_precondition',
-        `${data} has blobs of its own, which nobody would see: name another --data, or leave out --store`,
+        `${data} has local blobs, which --store would hide: use another --data, or omit --store`,
       );
     }
     const metadata = await openMetadata({
@@ -75,8 +75,8 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     if (await areBlobsOnNodes(metadata.kv)) {
       throw new CairnError(
         'failed_precondition',
-        'this metadata belongs to servers with blobs on their own disks, which would not start again: use other metadata, ' +
-          'such as another --etcd-prefix, or leave out --store',
+        'this metadata belongs to servers with blobs on their own disks, which could no longer start: use other metadata, ' +
+          'such as another --etcd-prefix, or omit --store',
       );
     }
     const directory = bucketDirectory(data);
@@ -85,7 +85,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     const store = await openBucketStore({
       ...{ kv: metadata.kv, objects, clock, random, directory, fs: nodeFileSystem, nodeName: config.nodeId },
       index: levelIndexHome(join(directory, 'index')),
-      // Others need the disk, too.
+      // Leaves half of the free space to other users of the disk.
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
@@ -105,14 +105,14 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   }
 }
 
-/** `invalid_argument` for what a store of this kind cannot do. */
+/** Throws `invalid_argument` for settings that a bucket does not support. */
 function refuseUnfit({ workers }: OpenStoresDeps['config']): void {
   if (workers > 0) {
-    throw new CairnError('invalid_argument', 'with --store, one thread does everything: leave out --workers');
+    throw new CairnError('invalid_argument', '--store does not support worker threads: omit --workers');
   }
 }
 
-/** Where keys, region and endpoint are looked for. */
+/** The sources of the object store's credentials, region and endpoint. */
 export const surroundings = {
   variables: process.env,
   homeDirectory: homedir(),

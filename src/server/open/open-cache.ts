@@ -1,4 +1,4 @@
-// Puts together what makes the store a cache: promises of how long blobs stay, and the eviction of those used least lately.
+// Sets up what makes the server a cache: leases, and LRU eviction.
 
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -13,9 +13,9 @@ import { savePromises, takePromises } from './leases-file.js';
 export interface Cache {
   readonly evictor: Evictor;
   readonly leases: SharedLeases;
-  /** Starts the eviction. The store must be open: until then the directory may be somebody else's. */
+  /** Starts eviction. The store must be open: until then another process may hold the directory's lock. */
   start(stores: Parameters<Evictor['start']>[0]): Promise<void>;
-  /** For blobs that several servers share: what clients of this one have used. */
+  /** For a shared bucket: the blobs that this server's clients have used. */
   readonly use: BlobUse;
   close(): Promise<void>;
 }
@@ -27,19 +27,19 @@ export interface CacheDeps {
   readonly random: Random;
 }
 
-/** Undefined for a store that keeps everything, as one that the caller has handed in does. */
+/** Returns undefined unless the server is a cache. An injected store never is. */
 export function openCache({ config, logger, clock, random }: CacheDeps): Cache | undefined {
   const { cache, data, store, bucket, meta } = config;
   if (cache === undefined || store !== undefined) return undefined;
   const { keepSeconds, bytesMax } = cache;
   const leases = shareLeases(keepSeconds);
-  // Otherwise the others know more than a file that this server has left.
+  // On a shared bucket, the other servers have newer leases than this server's file.
   const isAlone = bucket === undefined || meta === 'level';
   const evictor = new Evictor({
     ...{ clock, random, bytesMax },
     leases: new Leases(leases),
-    onEvicted: (evicted) => logger.info(evicted, 'evicted the blobs used least lately'),
-    onFailed: (err) => logger.warn({ err }, 'no blobs were evicted'),
+    onEvicted: (evicted) => logger.info(evicted, 'evicted the least recently used blobs'),
+    onFailed: (err) => logger.warn({ err }, 'eviction failed'),
   });
   return {
     evictor,
@@ -52,7 +52,7 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
     async close() {
       await evictor.close();
       await savePromises(data, leases).catch((err: unknown) =>
-        logger.warn({ err }, 'the next start evicts nothing for a while'),
+        logger.warn({ err }, 'saving the leases failed; the next start will delay eviction'),
       );
     },
   };

@@ -31,11 +31,11 @@ export interface MetadataDeps {
   readonly logger: Logger;
   readonly clock: Clock;
   readonly tracer?: Tracer | undefined;
-  /** Frees some space on the disk of the data directory, for writes that cannot wait. */
+  /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
-  /** Told why the metadata on this machine takes no writes, and without a reason when it takes them again. */
+  /** Called with a reason when the local metadata refuses writes, and without one when it accepts them again. */
   readonly setReadOnly?: ((reason: ErrorCode | undefined, message?: string) => void) | undefined;
-  /** Told repeatedly which peers a Raft group waits for, and of none at the end. */
+  /** While a Raft group has no leader, called repeatedly with the unresponsive peers; then with an empty list. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
 }
 
@@ -50,7 +50,7 @@ export interface OpenedMetadata {
 export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> {
   const { config, logger, clock, tracer, makeSpace, setReadOnly = () => {} } = deps;
   if (config.meta === 'etcd') {
-    // The operators of etcd decide how its history is compacted, since other programs may use it.
+    // Cairn does not compact etcd's history: other programs may use it, so that is left to its operators.
     const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
     try {
       await checkEtcdPrefix(kv, deps);
@@ -65,8 +65,8 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
     for (const name of ['meta', 'raft']) await warnIfOpen(logger, join(config.data, name));
   const onTrouble = (err: CairnError | undefined) => {
     setReadOnly(err?.code);
-    if (err === undefined) logger.info('the metadata takes writes again');
-    else logger.error({ err }, 'a write to the metadata has failed: it is opened again before it takes another');
+    if (err === undefined) logger.info('the metadata accepts writes again');
+    else logger.error({ err }, 'a metadata write failed; the database will be reopened before the next write');
   };
   const { kv, members } =
     config.meta === 'raft'
@@ -82,7 +82,7 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
         )
       : await openLocal(config, { clock, makeSpace, onTrouble });
   const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
-    logger.warn({ err: error }, 'the history of the metadata was not compacted'),
+    logger.warn({ err: error }, "compacting the metadata's history failed"),
   );
   return {
     kv: tracedKv(kv, tracer),
@@ -94,16 +94,13 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
   };
 }
 
-/** With a store that the caller has handed in, the metadata is kept in memory alone. */
+/** With an injected store, the metadata is only in memory. */
 async function openLocal(
   { data, store, nodeId, role }: MetadataDeps['config'],
   level: LevelDbOptions,
 ): Promise<Omit<OpenedMetadata, 'close'>> {
   if (role === 'data') {
-    throw new CairnError(
-      'invalid_argument',
-      'a data node has its metadata from others: join a raft group, or use etcd',
-    );
+    throw new CairnError('invalid_argument', 'a data node has no metadata of its own: join a Raft group, or use etcd');
   }
   if (store !== undefined) {
     return { kv: new LevelKv(await KvState.open(new MemoryRowDb()), nodeId), members: undefined };
@@ -112,30 +109,30 @@ async function openLocal(
   if (await isOfGroup(data)) {
     throw new CairnError(
       'failed_precondition',
-      `the metadata of ${data} is that of a raft group: give --meta raft, or move ${join(data, 'raft')} away to begin with none`,
+      `the metadata of ${data} belongs to a Raft group: pass --meta raft, or move ${join(data, 'raft')} away to start with empty metadata`,
     );
   }
   return { kv: await LevelKv.open({ directory, nodeId, level }), members: undefined };
 }
 
-/** Whether the metadata of this machine is that of a raft group, and no other. */
+/** Whether the directory has Raft state and no single-server metadata. */
 export async function isOfGroup(data: string): Promise<boolean> {
   return !(await hasLocal(data)) && (await nodeFileSystem.list(join(data, 'raft/state'))).length > 0;
 }
 
-/** Whether this machine keeps metadata alone, or has done so and no group has taken it over. */
+/** Whether the directory has single-server metadata (`meta/`) that no Raft group has taken over. */
 async function hasLocal(data: string): Promise<boolean> {
   return (await nodeFileSystem.list(data)).includes('meta');
 }
 
-/** Throws `failed_precondition` if this machine has metadata and etcd has none: all names would seem to be lost. */
+/** Throws `failed_precondition` if the directory has metadata and etcd has none: all names would appear to be lost. */
 async function refuseForgetting({ data, store }: MetadataDeps['config'], kv: KvStore): Promise<void> {
   if (store !== undefined || !(await hasLocal(data))) return;
   if ((await kv.range(prefixRange(textKey('')), { limit: 1 })).items.length > 0) return;
   throw new CairnError(
     'failed_precondition',
-    `etcd has no metadata yet, and nobody would see that of ${data}: start with --meta level and save it with ` +
-      `\`cairn meta export\`, move ${join(data, 'meta')} away, start with --meta etcd and give it to \`cairn meta import\``,
+    `etcd has no metadata yet, and the metadata in ${data} would be ignored: start with --meta level and save it with ` +
+      `\`cairn meta export\`, move ${join(data, 'meta')} away, then start with --meta etcd and run \`cairn meta import\``,
   );
 }
 
@@ -148,7 +145,7 @@ async function openGroup(
   const { listen, founders, join: addresses, tls } = raft;
   const self = founders.find(({ name }) => name === nodeId);
   if (founders.length > 0 && self === undefined) {
-    throw new CairnError('invalid_argument', `the node ${nodeId} is not among its peers`);
+    throw new CairnError('invalid_argument', `node ${nodeId} is not listed in --peers`);
   }
   const advertise = raft.advertise ?? self?.address;
   const options = {
@@ -164,13 +161,13 @@ async function openGroup(
   const directory = join(data, 'raft');
   const metadata = (await hasLocal(data)) ? join(data, 'meta') : undefined;
   if (metadata !== undefined && !(await nodeFileSystem.list(join(directory, 'state'))).includes('CURRENT')) {
-    // The group is yet to be founded, and will take this over.
+    // The group is about to be bootstrapped, and will take over this metadata.
     const kv = await LevelKv.open({ directory: metadata, nodeId, level });
     await becomeFirstOfMany(kv).finally(() => kv.close());
   }
   const { makeSpace } = level;
   const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeSpace, ...listeners });
   if (await hasLocal(data))
-    logger.warn({ directory: metadata }, 'this metadata is not that of the group, and is not used');
+    logger.warn({ directory: metadata }, "this directory is ignored: the node uses its Raft group's metadata");
   return thread;
 }

@@ -1,5 +1,5 @@
-// Opens the two things that a server keeps: blobs and metadata. Opening them takes some room on the disk. Where it is full and
-// nothing is held back, as in a directory that an older release has filled, the index of blobs is removed to make room for the
+// Opens a server's local store and metadata. Opening them needs some disk space. If the disk is full and has no
+// reserve, as in a directory that an older release has filled, the blob index is deleted to free space for the
 // metadata.
 
 import type { BlobStore } from '../../base/blob-store.js';
@@ -22,8 +22,8 @@ export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'cloc
   readonly config: ServerConfig;
   readonly tracer?: Tracer | undefined;
   readonly quota?: Quota | undefined;
-  /** Told why a part takes no writes, and without a reason when it takes them again. */
-  setReadOnly(part: string, reason: ErrorCode | undefined, message?: string): void;
+  /** Called with a reason when a component refuses writes, and without one when it accepts them again. */
+  setReadOnly(source: string, reason: ErrorCode | undefined, message?: string): void;
   readonly onWaiting?: MetadataDeps['onWaiting'];
 }
 
@@ -32,12 +32,12 @@ export interface OpenedStores {
   readonly metadata: OpenedMetadata;
 }
 
-/** For a server: refuses a half-restored directory, and notices metadata that has gone back in time. */
+/** Like `openStores`, but refuses a half-restored directory and detects a rollback of the metadata. */
 export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStores> {
   const { config, logger } = deps;
   await refuseUnfinishedRestore(config.data);
   const opened = await openStores(deps);
-  const onFailed = (err: unknown) => logger.warn({ err }, 'the revision of the metadata was not recorded');
+  const onFailed = (err: unknown) => logger.warn({ err }, 'recording the metadata revision failed');
   try {
     return { ...opened, metadata: await trackProgress(config.data, opened.metadata, onFailed) };
   } catch (error) {
@@ -50,8 +50,11 @@ export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
   let isOpen = false;
   const opened = await open(deps).catch((err) => {
     if (errorCode(err) !== 'no_space') throw err;
-    deps.logger.warn({ err }, 'the disk is full: starting without the index, which is made anew when there is room');
-    // Until there is room enough for the index, the room that is left is for deletions.
+    deps.logger.warn(
+      { err },
+      'the disk is full: starting without the index, which will be rebuilt when there is free space',
+    );
+    // Until there is enough space for the index, the remaining space is kept for deletions.
     const hasSpace = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= limits.levelOpeningBytes;
     return open(deps, (home) => lateIndexHome(home, async () => isOpen && hasSpace()));
   });

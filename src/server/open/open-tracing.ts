@@ -1,4 +1,4 @@
-// Opens what tells a collector of OpenTelemetry about calls, where its variables name one. Elsewhere nothing of it is loaded.
+// Sets up OpenTelemetry tracing if the environment names a collector. Otherwise the tracing code is not loaded.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RequestListeners } from '../../api/common/request-listener.js';
@@ -20,11 +20,11 @@ export interface TracingDeps {
 
 export interface Tracing {
   readonly tracer: CallTracer;
-  /** Sends the last spans. */
+  /** Flushes the remaining spans. */
   close(): Promise<void>;
 }
 
-/** Undefined where no traces are wanted. The variables are those of a whole machine, so a server starts whatever they say. */
+/** Returns undefined if tracing is off. The variables may be set machine-wide, so invalid ones only log a warning. */
 export async function openTracing({ config, logger, clock, random }: TracingDeps): Promise<Tracing | undefined> {
   if (!Object.keys(config.openTelemetry).some((name) => name.endsWith('_ENDPOINT'))) return undefined;
   const { readTraceSettings } = await import('../../lib/trace/trace-settings.js');
@@ -32,7 +32,7 @@ export async function openTracing({ config, logger, clock, random }: TracingDeps
   try {
     settings = readTraceSettings(config.openTelemetry);
   } catch (err) {
-    logger.warn({ err }, 'calls are not traced');
+    logger.warn({ err }, 'invalid OpenTelemetry settings; tracing is off');
   }
   if (settings === undefined) return undefined;
   const [{ CallTracer }, { SpanExporter }] = await Promise.all([
@@ -43,15 +43,15 @@ export async function openTracing({ config, logger, clock, random }: TracingDeps
   const exporter = new SpanExporter({
     ...{ settings: { ...settings, source }, version, clock, random },
     onTrouble(err, lost) {
-      if (err !== undefined) logger.warn({ err }, 'traces cannot be sent at present');
-      else logger.info({ lost }, 'traces are sent again');
+      if (err !== undefined) logger.warn({ err }, 'exporting traces failed');
+      else logger.info({ lost }, 'exporting traces works again');
     },
   });
   const tracer = new CallTracer({ clock, random, sampling: settings.sampling, record: exporter.add });
   return { tracer, close: () => exporter.close() };
 }
 
-/** The same listeners, which have each call followed. */
+/** Wraps the request handlers so that each call is traced. */
 export function tracedListeners<Listeners extends RequestListeners>(
   listeners: Listeners,
   tracer: CallTracer | undefined,
@@ -69,7 +69,7 @@ export function tracedListeners<Listeners extends RequestListeners>(
   };
 }
 
-/** What nodes and monitors ask all the time, and nobody wants to read about. */
+/** Calls between nodes, probes and metrics scrapes are traced only if they carry a trace context. */
 function isRoutine(headers: IncomingHttpHeaders, path: string | undefined): boolean {
   if (headers.traceparent !== undefined) return false;
   return isForNodes(headers, path) || /^\/(healthz|livez|metrics|grpc\.health\.v1\.Health\/)/.test(path ?? '');

@@ -1,5 +1,5 @@
-// The connections of this node to the others of its cluster. Each is made when it is first needed, and closed when its address
-// belongs to no node any more.
+// The pool of connections to the other nodes. Each is opened on first use, and closed when its address no longer
+// belongs to a node.
 
 import type { BlobSource, Durability, WriteOptions, WriteResult } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -13,9 +13,9 @@ import { AgentClient } from '../../client/services/agent-client.js';
 
 export interface PeersDeps extends PeerTransportOptions {
   readonly clock: Clock;
-  /** The URL of a node's ordinary port; undefined for a node that is not known. */
+  /** Returns undefined for an unknown node. */
   urlOf(nodeId: string): string | undefined;
-  /** What an answered write has reached, on every node. */
+  /** How durable a write is when it is acknowledged. It is the same on every node. */
   readonly durability: Durability;
 }
 
@@ -33,14 +33,17 @@ export class Peers {
     this.#deps = deps;
   }
 
-  /** The node's own blobs. Calls fail within seconds when it does not answer. `unavailable` for a node that is not known. */
+  /**
+   * The node's local replica. Calls fail within seconds if it does not respond. Throws `unavailable` for an unknown
+   * node.
+   */
   storeOf(nodeId: string): RemoteStore {
     const url = this.#deps.urlOf(nodeId);
-    if (url === undefined) throw new CairnError('unavailable', `nobody knows where the node ${nodeId} is`);
+    if (url === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
     return this.#peerAt(url).store;
   }
 
-  /** For calls of other services than those for blobs. */
+  /** For calls other than blob transfers. */
   transportTo(url: string): ClientTransport {
     return this.#peerAt(url).transport;
   }
@@ -70,7 +73,7 @@ export class Peers {
   }
 }
 
-/** Sends a stream without a digest as it comes, where a `RemoteStore` would collect it in memory. */
+/** Streams a blob of unknown digest to the peer, where `RemoteStore` would buffer it in memory. */
 class PeerStore extends RemoteStore {
   readonly #transport: ClientTransport;
   readonly #durability: Durability;

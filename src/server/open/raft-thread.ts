@@ -1,4 +1,4 @@
-// A node of a Raft group in a thread of its own, as the rest of the server uses it: the metadata, and the group's members.
+// Starts a Raft node in its own thread, and gives the main thread proxies for the metadata and the group's members.
 
 import { Worker } from 'node:worker_threads';
 import type { KvStore } from '../../meta/kv.js';
@@ -16,17 +16,17 @@ export interface RaftThread {
 export interface RaftThreadDeps {
   readonly data: RaftWorkerData;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'info' | 'warn' | 'fatal'>;
-  /** Frees some space on the disk of the data directory, for writes that cannot wait. */
+  /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
-  /** Called once, when the node takes no more writes, or its thread has ended without being asked to. */
+  /** Called once, when the node stops accepting writes or its thread exits unexpectedly. */
   readonly onFailed: (failure?: RaftFailure) => void;
-  /** As in `RaftNodeParts`. */
+  /** See `RaftNodeDeps`. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
-  /** The module that the thread runs; a node of a group unless it is given. */
+  /** The thread's entry point. Defaults to `raft-worker.js`. */
   readonly script?: URL | undefined;
 }
 
-/** Resolves when the node takes part in its group. */
+/** Resolves when the node has joined its group. */
 export async function startRaftThread({
   data,
   logger,
@@ -47,7 +47,7 @@ export async function startRaftThread({
     makeSpace: async () => makeSpace?.(),
     waiting: (peers) => onWaiting?.(peers),
     failed(failure) {
-      logger.fatal(failure, 'the metadata of this node has failed: see `cairn status`');
+      logger.fatal(failure, "this node's metadata has failed: see `cairn status`");
       fail(failure);
     },
   });
@@ -60,7 +60,7 @@ export async function startRaftThread({
       resolve();
     });
   });
-  worker.on('error', (err) => logger.fatal({ err }, 'the thread of the metadata has failed'));
+  worker.on('error', (err) => logger.fatal({ err }, 'the Raft thread has failed'));
   const close = () => {
     closing ??= node
       .close()

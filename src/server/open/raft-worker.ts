@@ -1,5 +1,5 @@
-// The thread of a node's Raft: its log, its applied state, its port for the other nodes and its clock. Nothing that clients ask
-// for can delay a heartbeat here.
+// The entry point of the Raft thread, which owns the Raft log, the state machine, the peer listener and the timers.
+// Client load on the other threads cannot delay its heartbeats.
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../../base/clock.js';
@@ -13,7 +13,7 @@ import { type KvService, kvService } from '../threads/kv-proxy.js';
 
 export interface RaftWorkerData {
   readonly directory: string;
-  /** The database of the metadata that this machine has kept alone so far, if there is one. */
+  /** The directory of the node's single-server metadata, if it has any. */
   readonly metadata: string | undefined;
   readonly options: RaftNodeOptions;
 }
@@ -47,7 +47,7 @@ const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
 const host = channel.notifier('host');
 
 channel.expose('node', {
-  /** Resolves when the node takes part, and can be asked. */
+  /** Resolves when the node has joined its group and can serve reads. */
   async open() {
     const node = await RaftNode.open(
       {
@@ -81,7 +81,7 @@ channel.expose('node', {
   },
 });
 
-/** When all nodes start at once, they have to elect a leader first. */
+/** When all nodes start together, they must elect a leader first. */
 async function untilReadable(node: RaftNode): Promise<void> {
   while (!stop.signal.aborted) {
     try {
@@ -94,6 +94,6 @@ async function untilReadable(node: RaftNode): Promise<void> {
 }
 
 function log(level: 'info' | 'warn', { err, ...fields }: { readonly err?: unknown }, message: string): void {
-  // An error does not reach another thread whole, so its text is sent.
+  // Structured cloning drops the properties of an error, so its text is sent instead.
   host.log(level, { ...fields, ...(err !== undefined && { reason: String(err) }) }, message);
 }

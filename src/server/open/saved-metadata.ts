@@ -1,5 +1,5 @@
-// The metadata of a bucket in the bucket itself: the newest object under `saved/`, a snapshot of all rows. What the metadata has let
-// go since it was saved last is deleted after the next time, so that the saved one can always be gone back to.
+// Stores a backup repository's metadata in its bucket: the newest object under `saved/` is a snapshot of all rows.
+// Deletions of objects are deferred until after the next save, so that the last snapshot always remains usable.
 
 import { join } from 'node:path';
 import { Semaphore } from '../../base/async/semaphore.js';
@@ -15,12 +15,12 @@ import type { RowDb } from '../../meta/row-db.js';
 
 const folder = 'saved/';
 
-/** `failed_precondition` for a bucket of backups. Other metadata than theirs would take most of its objects for left over. */
+/** Throws `failed_precondition` if the bucket is a backup repository: a server would treat its objects as orphans. */
 export async function refuseBackups(objects: Pick<ObjectStore, 'list'>): Promise<void> {
   for await (const _saved of objects.list(folder)) {
     throw new CairnError(
       'failed_precondition',
-      'the bucket has backups, which only `cairn backup` and `cairn restore` can use: name another folder',
+      'the bucket holds backups, which only `cairn backup` and `cairn restore` can use: choose another folder',
     );
   }
 }
@@ -28,16 +28,16 @@ export async function refuseBackups(objects: Pick<ObjectStore, 'list'>): Promise
 export interface SavedMetadataDeps {
   readonly objects: ObjectStore;
   readonly db: RowDb;
-  /** Has room for a copy of the metadata. */
+  /** A scratch directory with space for a copy of the metadata. */
   readonly directory: string;
 }
 
 export class SavedMetadata {
-  /** The bucket for whoever uses it by this metadata. Closing it does nothing. */
+  /** The bucket, with deferred deletions, for the store that uses this metadata. Closing it does nothing. */
   readonly objects: ObjectStore;
   readonly #deps: SavedMetadataDeps;
   readonly #turns = new Semaphore(1);
-  /** Names that this process knows of, also of those that may appear after their `put` has failed. */
+  /** The snapshots that this process has seen or written, including those whose `put` failed but may still succeed. */
   readonly #known = new Set<string>();
   #released: string[] = [];
   #number = 0;
@@ -52,7 +52,7 @@ export class SavedMetadata {
       list: (...call) => objects.list(...call),
       deleteUnfinished: (...call) => objects.deleteUnfinished(...call),
       delete: async (names) => {
-        // Any others are found among what their sessions have left.
+        // Objects beyond the limit are later found as orphans of their sessions.
         const room = limits.bucketGarbageCountMax - this.#released.length;
         this.#released = this.#released.concat(names.slice(0, Math.max(0, room)));
       },
@@ -60,7 +60,7 @@ export class SavedMetadata {
     };
   }
 
-  /** Fills the empty database with what was saved last. False if there is none. */
+  /** Loads the newest snapshot into the empty database. Returns false if there is none. */
   async load(): Promise<boolean> {
     const { objects, db, directory } = this.#deps;
     let newest: { readonly name: string; readonly sizeBytes: number } | undefined;
@@ -87,7 +87,7 @@ export class SavedMetadata {
     return true;
   }
 
-  /** Saves the metadata as it is now. `conflict` when another process has saved its own meanwhile. */
+  /** Saves the current metadata. Throws `conflict` if another process has saved a snapshot in the meantime. */
   save(): Promise<void> {
     return this.#turns.run(() => this.#save());
   }
@@ -97,7 +97,10 @@ export class SavedMetadata {
     const earlier: string[] = [];
     for await (const { name } of objects.list(folder)) earlier.push(name);
     if (!earlier.every((name) => this.#known.has(name))) {
-      throw new CairnError('conflict', 'another process writes backups to the same place: only its own count');
+      throw new CairnError(
+        'conflict',
+        'another process is writing backups to the same repository: only its backups are kept',
+      );
     }
     const released = this.#released;
     this.#released = [];
@@ -118,7 +121,7 @@ export class SavedMetadata {
     await objects.delete([...earlier, ...released]);
   }
 
-  /** Returns a function that ends it. `onFailed` is told why it was not done; the next time makes up for it. */
+  /** Saves periodically, until the returned function is called. After a failure, the next save catches up. */
   saveRegularly(clock: Clock, onFailed: (error: unknown) => void): () => Promise<void> {
     const stopping = new AbortController();
     const saving = (async () => {

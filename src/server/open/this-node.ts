@@ -26,30 +26,29 @@ export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId'> {
 
 export interface ThisNode extends OpenedNodes {
   readonly token: NodeToken;
-  /** Undefined where this node keeps no replicas. */
+  /** Undefined unless this node can be a replica. */
   readonly generation: StoreGeneration | undefined;
 }
 
-/** Knows the other nodes, and how to reach them. */
 export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
   const { config, logger, kv, clock, random, tracer } = deps;
-  // The first settings are made with it.
+  // This also creates the initial cluster settings.
   const clusterId = await ensureClusterId(kv, random);
   const storeId = await readStoreId({ fs: nodeFileSystem, directory: config.data });
   const hasBlobs = config.meta !== 'level' && config.bucket === undefined;
   let generation: StoreGeneration | undefined;
   if (hasBlobs && storeId !== undefined) {
     if (await recordStoreId(kv, config.nodeId, storeId)) {
-      logger.warn('this node has lost the blobs that it had: it gets copies from the others');
+      logger.warn('this node has lost its blobs; it will be backfilled from the other replicas');
     }
     generation = await StoreGeneration.open({
       ...{ kv, clock, clusterId, storeId, nodeId: config.nodeId, file: generationFile(config.data) },
       onRolledBack: (generations) =>
         logger.warn(
           generations,
-          'the data directory is an old copy, or a clone of it has run: this node is no replica until it is backfilled',
+          'the data directory is an old copy, or a clone of it has run: this node is not a replica until it is backfilled',
         ),
-      onFailed: (err) => logger.warn({ err }, 'the generation of the store could not be recorded: retrying'),
+      onFailed: (err) => logger.warn({ err }, "recording the store's generation failed; retrying"),
     });
   }
   const token = new NodeToken({ ...deps, nodeId: config.nodeId });

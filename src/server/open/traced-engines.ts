@@ -1,4 +1,4 @@
-// What calls wait for beside this node's own disk and the other nodes, each with its own name in traces.
+// Tracing decorators for the metadata and the object store, which record a span for each request.
 
 import { type Tracer, traced } from '../../base/tracer.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';

@@ -1,4 +1,5 @@
-// The file `restore-unfinished` exists in a data directory while a restore fills it. Such a directory is not served.
+// The marker file `restore-unfinished` exists in a data directory during a restore. A server refuses to start on such a
+// directory.
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -18,6 +19,6 @@ export async function finishRestore(data: string): Promise<void> {
 
 export async function refuseUnfinishedRestore(data: string): Promise<void> {
   if (!(await fs.list(data)).includes(unfinishedRestoreFile)) return;
-  const message = `a restore into ${data} has not finished: run \`cairn restore PLACE --data ${data}\` again, which resumes it`;
+  const message = `a restore into ${data} has not finished: run \`cairn restore REPOSITORY --data ${data}\` again to resume it`;
   throw new CairnError('failed_precondition', message);
 }

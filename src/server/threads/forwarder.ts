@@ -1,6 +1,6 @@
-// Passes requests on to the owner's thread, and its answers back, whatever they are: a worker need not know what it does not
-// answer itself. Each connection of a client has one of its own to the owner, made when it is first needed, so that the
-// owner tells clients apart and applies its limits to each. Back-pressure goes through; so does the end of either side.
+// A worker's reverse proxy to the main thread, for the requests that the worker does not handle itself. Each client
+// connection gets its own connection to the main thread, opened on first use, so that the main thread can distinguish
+// clients and apply its limits to each. Backpressure and the closing of either side are propagated.
 
 import {
   Agent,
@@ -24,20 +24,20 @@ import type { Logger } from '../../base/logger.js';
 import { openTunnel } from './forwarding-sockets.js';
 
 /**
- * Headers that are not forwarded: those about one connection alone (RFC 9110 section 7.6.1), and `trailer`, since no trailers of HTTP/1.1
- * are forwarded either.
+ * Headers that are not forwarded: hop-by-hop headers (RFC 9110 section 7.6.1), and `trailer`, since HTTP/1.1 trailers
+ * are not forwarded either.
  */
 const hopByHop = new Set(['connection', 'keep-alive', 'proxy-connection', 'upgrade', 'trailer', anonymousHeader]);
 
 export interface ForwarderDeps {
-  /** The owner's end of the tunnel. */
+  /** The path of the main thread's forwarding socket. */
   readonly path: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly anonymous: AnonymousRequests;
   /**
-   * A connection of HTTP/1.1 through the tunnel is closed from here when it is idle for so long, which must be before the owner would:
-   * a request that met the owner's end would not be answered.
+   * The idle timeout of HTTP/1.1 connections to the main thread. It must be shorter than the main thread's own, or a
+   * request could race with the close and get no response.
    */
   readonly idleMilliseconds?: number;
 }
@@ -51,7 +51,7 @@ export class Forwarder {
     this.#deps = deps;
   }
 
-  /** Forwards a request that has not been answered yet. */
+  /** The response must not have been started. */
   request(request: NodeRequest, response: NodeResponse): void {
     request.on('error', () => {});
     response.on('error', () => {});
@@ -112,7 +112,7 @@ export class Forwarder {
   #sessionFor(client: Socket): ClientHttp2Session {
     const known = this.#sessions.get(client);
     if (known !== undefined && !known.destroyed && !known.closed) return known;
-    const session = connect('http://owner', {
+    const session = connect('http://main-thread', {
       createConnection: () => openTunnel(this.#deps.path, client),
       settings: {
         enablePush: false,
@@ -148,7 +148,7 @@ export class Forwarder {
       }),
     );
     onward.on('error', () => {
-      // Without an answer the client finds its connection closed, as when the server ends.
+      // Without a response, the client sees its connection close, as if the server had stopped.
       if (!response.writableEnded) response.destroy();
     });
     if (request.headers.expect !== undefined) onward.flushHeaders();
@@ -160,7 +160,7 @@ export class Forwarder {
     if (agent === undefined) {
       const timeout = this.#deps.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
       const made = new Agent({ keepAlive: true, maxSockets: 1, timeout });
-      // The agent makes its connections by this method, which its types do not declare.
+      // The agent opens connections through this method, which its types do not declare.
       Object.assign(made, { createConnection: () => openTunnel(this.#deps.path, client) });
       client.once('close', () => made.destroy());
       this.#agents.set(client, made);
@@ -169,7 +169,7 @@ export class Forwarder {
     return agent;
   }
 
-  /** Forwards a connection as it is. */
+  /** Forwards a whole connection, byte for byte. */
   connection(client: Socket): { run(): Promise<void>; drain(): void } {
     const onward = openTunnel(this.#deps.path, client);
     return {
@@ -186,7 +186,7 @@ export class Forwarder {
           onward.pipe(client);
         }),
       drain() {
-        // The owner answers the requests that it has received, and ends the connection.
+        // The main thread responds to the requests that it has received, and closes the connection.
         client.unpipe(onward);
         client.resume();
         onward.end();
@@ -198,7 +198,7 @@ export class Forwarder {
 function forwardEnd(from: ClientHttp2Stream, to: Http2Response): void {
   const isWhole = () => from.rstCode === constants.NGHTTP2_NO_ERROR && to.headersSent;
   from.on('end', () => {
-    // Trailers are reported a little later.
+    // Node emits the trailers slightly later.
     nextTurn(() => {
       if (isWhole()) to.end();
     });
@@ -210,15 +210,15 @@ function forwardEnd(from: ClientHttp2Stream, to: Http2Response): void {
 
 function answerFrom(answer: IncomingMessage, response: ServerResponse): void {
   if (answer.headers.connection === 'close') response.shouldKeepAlive = false;
-  // The client's connection has a transfer encoding of its own: HTTP/1.0 knows no chunks.
+  // The client's connection has its own transfer encoding: HTTP/1.0 does not support chunked.
   const headers = endToEnd(answer.rawHeaders, 'transfer-encoding');
   response.writeHead(answer.statusCode!, answer.statusMessage, headers);
   answer.pipe(response);
-  // The owner's own timeout does not cover the bytes that have left it.
+  // The main thread's timeout does not cover bytes that it has already sent to the worker.
   response.setTimeout(limits.stalledBodyMillisecondsMax, () => {
     if (response.writableLength > 0) response.destroy();
   });
-  // The first byte of a live stream may be long in coming. The head of other answers leaves with their bytes.
+  // The first byte of a live stream may take long, so flush the headers unless they went out with the body.
   nextTurn(() => {
     if (!response.writableEnded) response.flushHeaders();
   });
@@ -227,13 +227,13 @@ function answerFrom(answer: IncomingMessage, response: ServerResponse): void {
   });
 }
 
-/** Headers that tell the owner of a request by HTTP/1.0: its version, and a Host where it has none. */
+/** Headers that mark an HTTP/1.0 request for the main thread: its version, and a Host if it has none. */
 function headersOfOldRequest({ httpVersion, headers }: IncomingMessage): string[] {
   if (httpVersion !== '1.0') return [];
   return ['via', '1.0 worker', ...(headers.host === undefined ? ['host', hostOfOldRequests] : [])];
 }
 
-/** The headers to forward, as names and values by turns. */
+/** Returns the headers to forward, as alternating names and values. */
 function endToEnd(rawHeaders: readonly string[], leftOut?: string): string[] {
   const kept: string[] = [];
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {

@@ -1,7 +1,6 @@
-// Local sockets by which workers pass on what they do not answer themselves, to the thread that owns the store and the metadata.
-// A connection begins with one line of JSON about both ends of the client's connection, so that the owner sees what it would
-// have seen itself. Then come the bytes of the client's connection, decrypted. The sockets lie in a directory that no other user
-// may enter.
+// The Unix domain sockets over which workers forward requests to the main thread. As in the PROXY protocol, a
+// connection starts with a preamble: one line of JSON with the endpoints of the client's connection. The client's
+// decrypted bytes follow. The sockets are in a directory that no other user can enter.
 
 import { rm } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
@@ -11,13 +10,13 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { makeSocketDirectory } from './socket-directory.js';
 
-/** Both ends of a client's connection. */
+/** The endpoints of a client's connection. */
 interface Ends {
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
   readonly localAddress: string | undefined;
   readonly localPort: number | undefined;
-  /** Whether TLS has verified a certificate, and its subject's common name. */
+  /** Whether TLS has verified a client certificate. `commonName` is that of its subject. */
   readonly authorized: boolean;
   readonly commonName: string | readonly string[] | undefined;
 }
@@ -25,7 +24,7 @@ interface Ends {
 type ClientSocket = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'> &
   Partial<Pick<TLSSocket, 'authorized' | 'getPeerCertificate'>>;
 
-/** Opens a connection to the owner that stands for the connection of a client. */
+/** Opens a connection to the main thread on behalf of a client. */
 export function openTunnel(path: string, client: ClientSocket): Socket {
   const { remoteAddress, remotePort, localAddress, localPort, authorized = false } = client;
   const commonName = authorized ? client.getPeerCertificate?.().subject?.CN : undefined;
@@ -36,14 +35,14 @@ export function openTunnel(path: string, client: ClientSocket): Socket {
 }
 
 export interface TunnelEnds {
-  /** Where a worker reaches the port of each address, in the order given. */
+  /** The path of each receiver's socket, in the order of the receivers. */
   readonly paths: readonly string[];
   close(): Promise<void>;
 }
 
 /**
- * Hands connections of each tunnel to its receiver, as if their clients had connected to it. `data` is the data directory of
- * the server.
+ * Listens on one forwarding socket per receiver, and passes it each connection as if the client had connected directly.
+ * `data` is the server's data directory.
  */
 export async function listenForTunnels(
   data: string,
@@ -52,7 +51,7 @@ export async function listenForTunnels(
   const directory = await makeSocketDirectory(data);
   const servers = receivers.map((receive) =>
     createServer({ allowHalfOpen: true }, (socket) => {
-      // The receiver listens for errors itself.
+      // The receiver handles errors itself.
       socket.on('error', () => {});
       readEnds(socket, (ends) => receive(disguised(socket, ends)));
     }),
@@ -96,7 +95,7 @@ function readEnds(socket: Socket, done: (ends: Ends) => void): void {
   socket.on('readable', onReadable);
 }
 
-/** The same socket, with the addresses and the certificate of the client's connection. */
+/** Gives the socket the addresses and the certificate of the client's connection. */
 function disguised(socket: Socket, { commonName, ...ends }: Ends): Socket {
   const shown = { ...ends, isTunnel: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
   for (const [name, value] of Object.entries(shown)) Object.defineProperty(socket, name, { value });

@@ -1,13 +1,13 @@
-// Where the local sockets of workers lie: in a directory of their own, which no other user may enter.
+// Creates a private directory for the Unix domain sockets between threads.
 
 import { join } from 'node:path';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
 
-/** Longest path of a local socket on macOS and the BSDs, without the NUL; Linux takes four more bytes. */
+/** The longest path of a Unix domain socket on macOS and the BSDs, without the NUL. Linux allows four more bytes. */
 const socketPathBytesMax = 103;
 const socketNameBytesMax = 8;
 
-/** The caller has to remove the directory. What a crash leaves of it in the data directory is removed at the next start. */
+/** The caller must remove the directory. If it is in the data directory, the next start removes it after a crash. */
 export function makeSocketDirectory(data: string): Promise<string> {
   return makeScratchDirectory({
     lastResort: join(data, 'temp'),

@@ -1,7 +1,7 @@
-// Passes accepted connections from the thread that listens to a thread that serves them. Node cannot move a socket between
-// threads, but its cluster module moves them between processes, over a special kind of local socket. Both ends of that may as
-// well be in one process. Node documents none of this, so only this file uses it. The sender keeps its descriptor of a
-// connection until the receiver says that it has its own, since not every system keeps a descriptor that is under way.
+// Passes accepted connections from the listening thread to a worker. Node cannot move a socket between threads, but its
+// cluster module passes descriptors between processes over an IPC pipe, and both ends of that pipe can be in one
+// process. These internals are undocumented, so only this file uses them. The sender keeps its descriptor open until
+// the receiver acknowledges the connection, since not every system keeps a descriptor alive while it is in flight.
 
 import { rm } from 'node:fs/promises';
 import { createServer, Socket, type SocketConstructorOpts } from 'node:net';
@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { assert, CairnError } from '../../base/errors.js';
 import { makeSocketDirectory } from './socket-directory.js';
 
-/** Node's internal handle of a local socket. Its methods answer 0, or an error number of the system. */
+/** Node's internal handle of a Unix domain socket. Its methods return 0, or a system error number. */
 interface PipeHandle {
-  /** The connection that came with the bytes that were read just now. */
+  /** The connection that arrived with the last read. */
   pendingHandle?: object | null;
   onread: () => void;
   open(fd: number): number;
@@ -26,11 +26,11 @@ interface Bindings {
   readonly newPipe: () => PipeHandle;
   readonly newConnectRequest: (done: (status: number) => void) => object;
   readonly newWriteRequest: () => object;
-  /** How many bytes were read just now; below 0 when no more will come. */
+  /** The size of the last read; negative at the end of the stream. */
   readonly bytesRead: () => number;
 }
 
-/** Undefined where this Node does not have these bindings, or does not let us use them. */
+/** Returns undefined if this Node lacks the bindings, or denies access to them. */
 function loadBindings(): Bindings | undefined {
   const { binding } = process as unknown as { binding?(name: string): Record<string, never> };
   type Make = new (kind?: number) => object;
@@ -39,7 +39,10 @@ function loadBindings(): Bindings | undefined {
     const { WriteWrap, streamBaseState, kReadBytesOrError } = binding!('stream_wrap') as Record<string, unknown>;
     const { IPC } = constants as { readonly IPC: number };
     const state = streamBaseState as Int32Array;
-    assert(state instanceof Int32Array && typeof WriteWrap === 'function', 'Node has what its cluster needs');
+    assert(
+      state instanceof Int32Array && typeof WriteWrap === 'function',
+      'Node has the bindings of its cluster module',
+    );
     return {
       newPipe: () => new (Pipe as Make)(IPC) as PipeHandle,
       newConnectRequest: (done) => Object.assign(new (PipeConnectWrap as Make)(), { oncomplete: done }),
@@ -58,10 +61,13 @@ export function canPassSockets(): boolean {
   return loaded !== undefined;
 }
 
-/** `unimplemented` where connections cannot be passed on. */
+/** Throws `unimplemented` if this Node cannot pass connections. */
 function bindings(): Bindings {
   if (!canPassSockets() || loaded === undefined || loaded === 'not loaded') {
-    throw new CairnError('unimplemented', 'this Node cannot pass connections to other threads: say --workers 0');
+    throw new CairnError(
+      'unimplemented',
+      'this version of Node cannot pass connections to other threads: pass --workers 0',
+    );
   }
   return loaded;
 }
@@ -75,7 +81,7 @@ export interface SocketPipe {
   close(): Promise<void>;
 }
 
-/** Opens a pipe for connections to one other thread. `data` is the data directory of the server. */
+/** Opens a pipe for passing connections to one other thread. `data` is the server's data directory. */
 export async function openSocketPipe(data: string): Promise<SocketPipe> {
   bindings();
   const directory = await makeSocketDirectory(data);
@@ -96,10 +102,10 @@ export async function openSocketPipe(data: string): Promise<SocketPipe> {
 }
 
 export class SocketSender {
-  /** The socket that owns the pipe's descriptor. It is kept here, since the descriptor closes with it. */
+  /** The socket that owns the pipe's descriptor. It must stay referenced, since the descriptor closes with it. */
   readonly #accepted: Socket;
   readonly #pipe: PipeHandle;
-  /** Connections that were sent, and are not known to have been received; the earliest first. */
+  /** Connections that were sent but not yet acknowledged, oldest first. */
   readonly #underWay: Socket[] = [];
 
   constructor(accepted: Socket) {
@@ -108,15 +114,15 @@ export class SocketSender {
     this.#pipe = newPipe();
     this.#pipe.open(handleOf(accepted).fd);
     this.#pipe.onread = () => {
-      // The receiver sends a byte for each connection that it has.
+      // The receiver acknowledges each connection with one byte.
       for (let left = bytesRead(); left > 0; left--) this.#underWay.shift()?.destroy();
     };
     this.#pipe.readStart();
   }
 
-  /** Sends a connection of which nothing was read, with a number below 128. When that fails, destroys it and answers false. */
+  /** Sends an unread connection with a tag below 128. On failure, destroys the connection and returns false. */
   send(socket: Socket, note: number): boolean {
-    // The receiver learns of an error that closes the connection meanwhile.
+    // If an error closes the connection in the meantime, the receiver sees it.
     socket.on('error', () => {});
     const error = this.#pipe.writeUtf8String(bindings().newWriteRequest(), String.fromCharCode(note), handleOf(socket));
     if (error === 0) this.#underWay.push(socket);
@@ -124,7 +130,7 @@ export class SocketSender {
     return error === 0;
   }
 
-  /** Call it when the receiver has died. Closes the pipe, and the connections that the receiver had not taken. */
+  /** Call this when the receiver has died. Closes the pipe and all unacknowledged connections. */
   close(): void {
     // Both handles have the same descriptor. A second close could hit a file that another thread has opened meanwhile.
     this.#accepted.unref();
@@ -140,9 +146,9 @@ export class SocketSender {
 }
 
 /**
- * Resolves when it has connected to the sender. From then on `receive` is called with each connection and its number, and
- * without the connection when that was lost, as when the process has no descriptor left for it. `unavailable` when there is no
- * sender at the path.
+ * Resolves once it has connected to the sender, and rejects with `unavailable` if there is none at `path`. `receive` is
+ * then called with each connection and its tag. The socket is undefined if the connection was lost, for example because
+ * the process ran out of descriptors.
  */
 export function receiveSockets(
   path: string,
@@ -150,12 +156,12 @@ export function receiveSockets(
 ): Promise<void> {
   const { newPipe, newConnectRequest, newWriteRequest, bytesRead } = bindings();
   const pipe = newPipe();
-  // The byte that was read is the number.
+  // The byte that was read is the tag.
   pipe.onread = (buffer?: ArrayBuffer) => {
     const handle = pipe.pendingHandle ?? undefined;
     pipe.pendingHandle = null;
     if (bytesRead() <= 0) return;
-    // The system never delivers a byte that carries a descriptor together with the bytes behind it.
+    // The system never coalesces a byte that carries a descriptor with the bytes after it.
     assert(bytesRead() === 1 && buffer !== undefined, 'connections come one at a time');
     pipe.writeUtf8String(newWriteRequest(), '.');
     receive(handle && new Socket({ handle, allowHalfOpen: true } as SocketConstructorOpts), new Uint8Array(buffer)[0]!);
@@ -166,7 +172,7 @@ export function receiveSockets(
         pipe.readStart();
         resolve();
       } else {
-        reject(new CairnError('unavailable', `nobody hands out connections at ${path}`));
+        reject(new CairnError('unavailable', `cannot connect to the socket pipe at ${path}`));
       }
     });
     pipe.connect(request, path);

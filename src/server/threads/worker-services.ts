@@ -30,7 +30,7 @@ interface MainThreadServices {
   readonly store: StoreService;
   readonly files: FilesService;
   readonly auth: AuthService;
-  /** The last three exist only in a cluster. */
+  /** This and the next two services exist only in a cluster. */
   readonly replica: ReplicaService;
   readonly kv: KvService;
   readonly cluster: {
@@ -65,7 +65,7 @@ export interface Sharing {
   readonly files: SharedFiles;
   readonly authorizer: Authorizer;
   readonly admit: Admission;
-  /** As `NodeGateParts.verify`. */
+  /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
   /** Undefined unless the backend is replicated. */
   readonly cluster: SharedCluster | undefined;
@@ -84,7 +84,7 @@ export interface SharedWithWorker {
   readonly shares: BudgetShares;
   /** Exposes the main thread's services. The caller must do so before it yields, or the worker misses changes. */
   serve(channel: MainThreadChannel): void;
-  /** Releases what a dead worker held: memory of the budgets, temporary files, writes and watches. */
+  /** Releases what a dead worker held: its share of the memory budgets, temporary files, writes and watches. */
   release(): Promise<void>;
 }
 

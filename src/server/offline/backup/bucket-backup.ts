@@ -1,6 +1,7 @@
-// Backups in a bucket. Only metadata knows which objects of a bucket count, and this one has no server that would keep it. So it is
-// saved in the bucket as well: now and then, and at the end. What was saved last is whole: objects that it names are deleted only
-// when it has a successor. One process may write at a time; a second one is noticed when it saves.
+// A backup repository in a bucket. Only the metadata records which objects are live, and a repository has no server to
+// keep it, so it is saved in the bucket too: periodically, and on close. The last saved metadata is always complete,
+// because the objects that it references are deleted only after the next save. There may be only one writer; a second
+// one is detected when it saves.
 
 import { join } from 'node:path';
 import type { RepositoryStore } from '../../../backup/repository.js';
@@ -25,7 +26,7 @@ import { Closers } from '../../open/closers.js';
 import { SavedMetadata } from '../../open/saved-metadata.js';
 
 export interface BucketBackupDeps {
-  /** Closed with the backup. */
+  /** Closed together with the repository. */
   readonly objects: ObjectStore;
   readonly isWritten: boolean;
   readonly clock: Clock;
@@ -50,13 +51,14 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     closers.add(() => kv.close());
     if (!isThere) {
       if (!isWritten) throw new CairnError('not_found', 'there is no backup in the bucket');
-      // Saved before the bucket says whose it is, or nobody could go on after an interruption in between.
+      // Save the store id before the bucket records it. Otherwise an interruption in between would lock out every later
+      // backup.
       if ((await objects.get('CAIRN')) === undefined) {
         await kv.txn({ success: [{ kind: 'put', key: storeIdKey, value: textKey(uniqueName(random)) }] });
         await saved.save();
       }
     }
-    // Nobody else uses this copy of the metadata. Whoever was at work when it was saved was broken off.
+    // No other process uses this copy of the metadata, so any session in it belongs to an interrupted writer.
     for (const { key } of (await kv.range(prefixRange(textKey(sessionsPrefix)))).items) {
       await kv.txn({ success: endOfSession(nameAfter(sessionsPrefix, key)) });
     }
@@ -67,7 +69,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       directory: join(directory, 'bucket'),
       index: levelIndexHome(join(directory, 'index')),
       cacheBytesMax: limits.backupCacheBytesMax,
-      // Who only reads changes nothing in the bucket.
+      // A reader must not modify the bucket.
       maintenanceIntervalMilliseconds: isWritten
         ? maintenanceIntervalMilliseconds
         : limits.bucketReaderUpkeepMilliseconds,
@@ -86,11 +88,13 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     if (isWritten) {
       const { isNewer, missing } = await store.takeInventory();
       if (isNewer || missing.length > 0) {
-        // Somebody was broken off before he had saved all that he knew, or objects are lost. What is there counts.
+        // A writer was interrupted before it saved its metadata, or objects are lost. The bucket is authoritative.
         await store.rebuild();
         await saved.save();
       }
-      closers.add(saved.saveRegularly(clock, (err) => logger.warn({ err }, 'what was backed up so far was not saved')));
+      closers.add(
+        saved.saveRegularly(clock, (err) => logger.warn({ err }, 'saving the progress of the backup failed')),
+      );
     }
     return {
       ...{ store, kv, isForBackups: true, isRemote: true },

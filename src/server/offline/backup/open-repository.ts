@@ -1,4 +1,4 @@
-// Opens where backups are: a data directory of their own, or a bucket.
+// Opens a backup repository, which is a dedicated data directory or a bucket.
 
 import { join } from 'node:path';
 import { BackupRepository, type RepositoryStore } from '../../../backup/repository.js';
@@ -33,12 +33,12 @@ import { openBucketBackup } from './bucket-backup.js';
 const machine = { clock: systemClock, random: systemRandom };
 
 /**
- * `place` is a directory, or `s3://BUCKET/FOLDER`. `isWritten`: a place that is new is made; otherwise it is `not_found`. Throws
- * `failed_precondition` when the place has other things, or another process uses it.
+ * `location` is a directory, or `s3://BUCKET/FOLDER`. A missing repository is created if `isWritable`, and is
+ * `not_found` otherwise. Throws `failed_precondition` if the location holds other data, or another process is using it.
  */
-export async function openRepository(place: string, isWritten: boolean): Promise<BackupRepository> {
-  const open = place.startsWith('s3://') ? openBucket : openDirectory;
-  return BackupRepository.open({ ...machine, ...(await open(place, isWritten)), kinds: dataKinds });
+export async function openRepository(location: string, isWritten: boolean): Promise<BackupRepository> {
+  const open = location.startsWith('s3://') ? openBucket : openDirectory;
+  return BackupRepository.open({ ...machine, ...(await open(location, isWritten)), kinds: dataKinds });
 }
 
 async function openBucket(url: string, isWritten: boolean): Promise<RepositoryStore> {
@@ -50,14 +50,14 @@ async function openDirectory(data: string, isWritten: boolean): Promise<Reposito
   const names = await nodeFileSystem.list(data);
   if (!isWritten && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
   if (!isWritten && (await isReadOnly(data))) return openReadOnly(data);
-  // The blobs of a backup include the hashes of passwords.
+  // The blobs of a backup include password hashes.
   if (names.length === 0) await makePrivateDirectory(data);
-  const place = await openStopped(data, privateFileSystem);
+  const repository = await openStopped(data, privateFileSystem);
   await warnIfOpen(createLogger('warn'), data);
-  return place;
+  return repository;
 }
 
-/** LevelDB writes when it is opened, so a copy of the metadata is, which has links to the large files. */
+/** LevelDB writes when it is opened, so this opens a copy of the metadata, with links to the large files. */
 async function openReadOnly(directory: string): Promise<RepositoryStore> {
   const closers = new Closers();
   try {
@@ -75,7 +75,7 @@ async function openReadOnly(directory: string): Promise<RepositoryStore> {
   }
 }
 
-/** Opens a data directory that no server has open, or makes it. */
+/** Opens or creates a data directory. No server may have it open. */
 export async function openStopped(
   data: string,
   fs?: FileSystem,
@@ -89,7 +89,7 @@ export async function openStopped(
     ...{ store, kv: metadata.kv, keyRecords: store.keyRecords },
     listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
     async compact() {
-      // Each time gives back the space of one file.
+      // Each compaction reclaims one segment.
       for (let before = Number.POSITIVE_INFINITY; store.deadBytes() < before; await store.compact())
         before = store.deadBytes();
     },
@@ -97,7 +97,7 @@ export async function openStopped(
   };
 }
 
-/** Has a server collect by this metadata from now on, also where it had other before. */
+/** Marks this metadata as trusted for GC, even if the directory belonged to other metadata before. */
 export async function trustMetadata(data: string, kv: KvStore): Promise<void> {
   const id = await ensureClusterId(kv, systemRandom);
   await forgetReachedRevision(data);

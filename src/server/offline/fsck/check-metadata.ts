@@ -1,4 +1,4 @@
-// Checks the metadata of a stopped store, and that the blobs are there and whole that its files, uploads and named trees need.
+// Checks the metadata of a stopped store, and that every blob that its GC roots reference exists and is intact.
 
 import { join, relative } from 'node:path';
 import type { BlobStore } from '../../../base/blob-store.js';
@@ -27,14 +27,14 @@ import { withLevelView } from './level-view.js';
 
 const restore = 'restore a backup of the whole data directory';
 
-/** Returns for each blob that is damaged or missing one of the things that need it, by `hashKey`; undefined if that is not known. */
+/** Returns one referrer for each damaged or missing blob, by `hashKey`; undefined if the metadata is too damaged. */
 export async function checkMetadata(
   deps: CheckDeps,
   directory: string,
   blobs: BlobsToCheck,
 ): Promise<ReadonlyMap<string, NeedyBlob> | undefined> {
   const { data, report } = deps;
-  const advice = `${restore}; without one, --cut-metadata drops the first damaged change of a .log and all later ones`;
+  const advice = `${restore}; without one, --cut-metadata drops the first damaged record of a .log file and all later ones`;
   return withLevelView(deps, directory, { advice }, async (copy) => {
     const db = await openLevelRowDb(copy);
     const kv = new LevelKv(await KvState.open(db), 'fsck');
@@ -64,7 +64,9 @@ export interface NeedyBlob {
   readonly neededBy: string;
 }
 
-/** Returns for each blob that is not whole, and needed, one of the things that need it, by `hashKey`. */
+/**
+ * Marks from all GC roots, and returns one referrer for each reachable blob that is damaged or missing, by `hashKey`.
+ */
 export async function findNeeds(
   { report }: Pick<CheckDeps, 'report'>,
   kv: KvStore,
@@ -89,11 +91,11 @@ export async function findNeeds(
     for (const [index, [key, hash]] of [...wrong].entries()) {
       found.set(key, { hash, neededBy: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
     }
-    // Otherwise a node that is missing or damaged says enough.
+    // If a damaged or missing blob was found, it explains the incomplete mark.
     if (!isWhole && wrong.size === 0 && found.size === 0) {
       report({
         where: await root.describe(emptyDigest.hash),
-        what: 'its list of blobs makes no sense',
+        what: 'its list of blobs is invalid',
         advice: 'store it again, or delete it',
       });
     }
@@ -105,20 +107,20 @@ async function checkKnown({ data, report }: CheckDeps, kv: LevelKv): Promise<voi
   const where = 'metadata-known';
   try {
     const known = await knownMetadataFile(data).read();
-    // The name of a cluster that has none is made up in the copy alone.
+    // If the metadata has no cluster id, this creates one, but only in the scratch copy.
     const isSame = known?.id === (await ensureClusterId(kv, systemRandom));
     // A member of a Raft group may have stopped before it applied all that it acknowledged.
     const reached = (await fs.list(data)).includes('raft') ? 0 : (readReachedRevision(data) ?? 0);
     if (known === undefined || (isSame && Math.max(known.revision, reached) <= (await kv.status()).revision)) return;
-    const advice = 'restore a backup, or have `cairn gc --trust-metadata` go by what there is';
-    report({ where, what: 'the metadata is older than what was here before, or another', advice });
+    const advice = 'restore a backup, or accept the current metadata with `cairn gc --trust-metadata`';
+    report({ where, what: 'the metadata was rolled back or replaced', advice });
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
-    report({ where, what: 'it is damaged', advice: 'delete it: the server writes another' });
+    report({ where, what: 'the file is damaged', advice: 'delete it; the server recreates it' });
   }
 }
 
-/** The ends of uploads that are under way. */
+/** Verifies the checksums of the staged tails of unfinished uploads. */
 async function checkTails({ data, report }: CheckDeps, kv: LevelKv): Promise<void> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
@@ -131,8 +133,8 @@ async function checkTails({ data, report }: CheckDeps, kv: LevelKv): Promise<voi
       if (checksum === undefined || checksum === tail.checksum) continue;
       report({
         where: `staging/${tail.name}`,
-        what: `the end of the upload of ${JSON.stringify(name)} is damaged`,
-        advice: 'nothing is to be done: the upload goes on before it',
+        what: `the staged tail of the upload of ${JSON.stringify(name)} is damaged`,
+        advice: 'no action is needed: the upload resumes from before the tail',
       });
     }
     after = page.items.at(-1)?.key;

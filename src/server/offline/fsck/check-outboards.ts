@@ -1,4 +1,4 @@
-// Computes the parents of blobs' trees once more, and compares them with those that are kept for slices.
+// Recomputes the BLAKE3 parent nodes of each blob that has an outboard, and compares them with the stored ones.
 
 import { join } from 'node:path';
 import { type Digest, formatHash, hashHex, hashKey, isHashText, parseHash, toDigest } from '../../../base/digest.js';
@@ -10,7 +10,7 @@ import type { OpenFile } from '../../../lib/log/file-system.js';
 import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
 import type { BlobsToCheck, CheckDeps } from './finding.js';
 
-/** Passes over files of blobs that are gone, which the next start removes, and of damaged ones. */
+/** Skips the outboards of damaged blobs, and of deleted blobs, which the next start removes. */
 export async function checkOutboards({ data, report }: CheckDeps, blobs: BlobsToCheck): Promise<void> {
   const names = (await fs.list(join(data, 'outboards'))).filter(isHashText);
   const hasher = names.length === 0 ? undefined : await SubtreeHasher.load();
@@ -21,8 +21,8 @@ export async function checkOutboards({ data, report }: CheckDeps, blobs: BlobsTo
     const file = await fs.open(join(data, where), 'read');
     const isSame = file !== undefined && (await isOutboardOf(hasher!, blobs, toDigest(hash, row.size), file));
     if (isSame) continue;
-    const what = `what proofs of ${formatHash(hash)} are made from is damaged`;
-    report({ where, what, advice: 'the next proof has it made anew; --repair deletes it', isDerived: true });
+    const what = `the outboard of ${formatHash(hash)} is damaged`;
+    report({ where, what, advice: 'the next verified read rebuilds it; --repair deletes it', isDerived: true });
   }
 }
 
@@ -33,7 +33,7 @@ async function isOutboardOf(
   file: OpenFile,
 ): Promise<boolean> {
   const handle = await store.open(digest.hash);
-  if (handle === undefined) throw new CairnError('corrupt', `${formatHash(digest.hash)} has gone`);
+  if (handle === undefined) throw new CairnError('corrupt', `${formatHash(digest.hash)} has disappeared`);
   const stored = new Uint8Array(allParentsBytes(limits.readBytesMax));
   let isSame = (await file.size()) === allParentsBytes(digest.size);
   try {

@@ -1,19 +1,19 @@
-// What a check of a stopped store says of each thing that is wrong.
+// The types that the checks of `cairn fsck` share. `fsck --json` prints each `Finding`.
 
 import type { CheckedBlobs } from '../../../store/cas/fsck/check-blobs.js';
 
 export interface Finding {
-  /** The file, with its place in the data directory, or the digest of a blob. */
+  /** A path relative to the data directory, or the digest of a blob. */
   readonly where: string;
   readonly what: string;
   readonly advice: string;
-  /** It can be made anew from what is whole. */
+  /** The damaged data can be rebuilt from intact data. */
   readonly isDerived?: true | undefined;
 }
 
 export interface CheckDeps {
   readonly data: string;
-  /** Whether the last process that used the store has closed it. */
+  /** Whether the store was shut down cleanly. */
   readonly wasClosed: boolean;
   readonly report: (finding: Finding) => void;
 }

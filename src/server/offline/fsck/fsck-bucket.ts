@@ -1,4 +1,5 @@
-// Checks a bucket, as one of its servers: every byte of it, whether it fits the metadata, and whether all is there that names need.
+// `cairn fsck` for a bucket, which it joins like a server. It verifies every byte, compares the bucket with the
+// metadata, and checks that all referenced blobs exist.
 
 import type { StoreUsage } from '../../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey, hashOfKey } from '../../../base/digest.js';
@@ -9,16 +10,19 @@ import { withBucket } from '../with-bucket.js';
 import { findNeeds } from './check-metadata.js';
 import type { FsckOptions } from './fsck.js';
 
-const takeBucketsWord = '`cairn rebuild`, with the same flags, takes the word of the bucket';
+const takeBucketsWord = '`cairn rebuild`, with the same flags, rebuilds the metadata from the bucket';
 const storeAgain = 'store the same bytes again';
 
-/** Returns what the bucket holds. `invalid_argument` for what only a data directory can be told. */
+/** Returns the bucket's usage. Throws `invalid_argument` for options that apply only to a data directory. */
 export async function fsckBucket(
   config: ServerConfig,
   { onFinding: report, progress, repair, cutMetadata }: FsckOptions,
 ): Promise<StoreUsage> {
   if (repair || cutMetadata) {
-    throw new CairnError('invalid_argument', 'with --store there is nothing to repair or cut: see `cairn rebuild`');
+    throw new CairnError(
+      'invalid_argument',
+      '--repair and --cut-metadata do not apply with --store: see `cairn rebuild`',
+    );
   }
   const idle = { ...config, maintenanceIntervalMilliseconds: limits.bucketReaderUpkeepMilliseconds };
   return withBucket(idle, {}, async ({ store, metadata: { kv } }) => {
@@ -35,21 +39,25 @@ export async function fsckBucket(
       },
     });
     if (store.isSuperseded) {
-      const what = 'it is older than the bucket, or a copy of the metadata that uses the bucket';
+      const what = 'it is older than the bucket, or is a copy of the metadata that the bucket belongs to';
       report({ where: 'the metadata', what, advice: takeBucketsWord });
     }
     for (const { name } of isNewer ? unnamed : []) {
-      report({ where: name, what: 'the metadata has forgotten it', advice: takeBucketsWord });
+      report({ where: name, what: 'the metadata does not list this object', advice: takeBucketsWord });
     }
     for (const { name } of missing) {
-      report({ where: name, what: 'the metadata names it, and the bucket does not have it', advice: takeBucketsWord });
+      report({
+        where: name,
+        what: 'the metadata lists this object, but it is missing from the bucket',
+        advice: takeBucketsWord,
+      });
     }
     const isWhole = (hash: BlobHash) => store.hasWhole(hash) && !damaged.has(hashKey(hash));
     const needs = await findNeeds({ report }, kv, { store, isWhole });
     for (const key of new Set([...damaged, ...needs.keys()])) {
       const what = damaged.has(key) ? 'damaged' : 'missing';
       const need = needs.get(key);
-      const use = need === undefined ? 'nothing needs it' : `needed by ${need.neededBy}`;
+      const use = need === undefined ? 'not referenced' : `referenced by ${need.neededBy}`;
       report({ where: formatHash(hashOfKey(key)), what: `the blob is ${what}; ${use}`, advice: storeAgain });
     }
     return usage;

@@ -1,5 +1,5 @@
-// Checks a data directory that no server has open: every byte that matters, and whether its parts fit together. It takes the lock,
-// and changes nothing, unless it is told to make anew what can be derived.
+// `cairn fsck` for a data directory that no server has open: verifies all live data, and that the log, index and
+// metadata are consistent. It takes the directory's lock, and modifies nothing unless `repair` or `cutMetadata` is set.
 
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
@@ -36,37 +36,37 @@ import { withLevelView } from './level-view.js';
 
 export interface FsckOptions {
   readonly data: string;
-  /** Makes anew what is damaged and can be derived from what is whole. */
+  /** Rebuilds damaged data that can be derived from intact data. */
   readonly repair: boolean;
-  /** Has the metadata go back to what it was before the first change that is damaged. Later changes are lost. */
+  /** Truncates the metadata before its first damaged record. Later changes are lost. */
   readonly cutMetadata: boolean;
-  /** Called with each thing that is wrong, as it is found. */
+  /** Called with each problem as it is found. */
   readonly onFinding: (finding: Finding) => void;
   readonly progress: ReadProgress;
 }
 
-/** Told how many bytes of blobs there are to read, if that is known, and how many more have been read. */
+/** `expect` receives the total bytes to read, if they are known; `advance` the bytes read since its last call. */
 interface ReadProgress {
   expect(bytes: number): void;
   advance(bytes: number): void;
 }
 
-/** The index is worth nothing without the log, and can be made anew from it. */
-const derived = { advice: 'the next start makes it anew, and so does --repair', isDerived: true } as const;
+/** For data that the server can rebuild, such as the index. */
+const derived = { advice: 'the next start rebuilds it, as does --repair', isDerived: true } as const;
 
 /**
- * Returns what the store holds. Throws `failed_precondition` while a server has the directory open, or when its blobs are
- * elsewhere, `not_found` if it is no store.
+ * Returns the store's usage. Throws `failed_precondition` if a server has the directory open or its blobs are in a
+ * bucket, and `not_found` if it is not a data directory.
  */
 export async function fsck({ data, repair, cutMetadata, onFinding, progress }: FsckOptions): Promise<StoreUsage> {
   const names = await fs.list(data);
-  if (!names.includes('CAIRN')) throw new CairnError('not_found', `${data} is no data directory of a Cairn store`);
+  if (!names.includes('CAIRN')) throw new CairnError('not_found', `${data} is not a Cairn data directory`);
   await refuseBucket(data);
   const onlyReads = !repair && !cutMetadata;
   const lock = onlyReads && (await isReadOnly(data)) ? undefined : await lockStore({ fs, directory: data });
   let damaged: BlobHash[];
   const derivedPaths = new Set<string>();
-  /** Stretches of the log that may have held blobs. */
+  /** Damaged ranges of the log that may have held blobs. */
   const lost: LogFlaw[] = [];
   let usage: StoreUsage;
   try {
@@ -97,19 +97,16 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     } finally {
       blobs.close();
     }
-    // The server makes these when it needs them.
+    // The server recreates these files on demand.
     for (const path of repair ? derivedPaths : []) if (!isOfIndex(path)) await rm(join(data, path));
   } finally {
     await lock?.release();
   }
   if (repair && [...derivedPaths].some(isOfIndex)) {
-    // The saved table knows where the log ended. Otherwise the first damaged record would be taken for the end.
+    // The saved table records where the log ended. Without it, replay would treat the first damaged record as the end.
     const isEndKnown = names.includes('table.clean') && !derivedPaths.has('table.clean');
     if (!isEndKnown && lost.length > 0) {
-      throw new CairnError(
-        'corrupt',
-        'the index was not made anew, since the log that it is made from is damaged, too',
-      );
+      throw new CairnError('corrupt', 'the index was not rebuilt, because the log is damaged too');
     }
     await rebuildIndex(data);
   }
@@ -117,7 +114,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
   return usage;
 }
 
-/** Makes damaged blobs count as missing, so that the next upload or backup of their bytes replaces them. */
+/** Marks damaged blobs as missing, so that the next upload or backup of their bytes replaces them. */
 async function setAside(data: string, blobs: readonly BlobHash[]): Promise<void> {
   const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
   const store = await openDataDirectory({ ...machine, config: serverConfig({ data }) });
@@ -130,13 +127,13 @@ async function setAside(data: string, blobs: readonly BlobHash[]): Promise<void>
 
 async function cutDamage({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   const directory = join(data, 'meta');
-  // A node of a group gets its metadata from the others.
+  // A Raft member has no `meta/`: it gets its metadata from its peers.
   const cut = names.includes('meta') ? await damagedChanges(directory) : undefined;
   if (cut === undefined) return;
-  // First, the metadata stops counting as complete: what only the lost changes need must not be collected.
+  // Distrust the metadata first, so that GC keeps the blobs that only the lost changes reference.
   await distrustMetadata(knownMetadataFile(data));
   await cutChanges(directory);
-  const advice = 'the metadata is now as it was before that change, and all later ones are lost';
+  const advice = 'the metadata was truncated before that change, and all later changes are lost';
   report({ where: relative(data, cut.path), what: cut.what, advice });
 }
 
@@ -149,7 +146,7 @@ async function checkStoreFile({ data, report }: CheckDeps): Promise<void> {
     await readStoreId({ fs, directory: data });
   } catch (error) {
     if (errorCode(error) !== 'corrupt') throw error;
-    report({ where: 'CAIRN', what: 'it is damaged', advice: 'take that of a backup, or of any other store' });
+    report({ where: 'CAIRN', what: 'the file is damaged', advice: 'copy it from a backup, or from any other store' });
   }
 }
 
@@ -165,13 +162,13 @@ async function checkSavedTables({ data, report }: CheckDeps, names: readonly str
 
 async function checkPromises({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   if (!names.includes('promises') || (await readPromises(data)) !== undefined) return;
-  const what = 'it is not known any more which blobs of the cache were used last';
+  const what = "the cache's saved leases and LRU order are damaged";
   report({ where: 'promises', what, ...derived });
 }
 
 function checkReachedRevision({ data, report }: CheckDeps, names: readonly string[]): void {
   if (!names.includes('metadata-reached') || readReachedRevision(data) !== undefined) return;
-  report({ where: 'metadata-reached', what: 'the last revision of the metadata is not known any more', ...derived });
+  report({ where: 'metadata-reached', what: 'the record of the last metadata revision is damaged', ...derived });
 }
 
 async function checkScrubRecord({ data, report }: CheckDeps): Promise<void> {
@@ -179,7 +176,7 @@ async function checkScrubRecord({ data, report }: CheckDeps): Promise<void> {
     .read()
     .catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
-      const what = 'it is not known any more when old blobs were last checked';
+      const what = "the record of the scrubber's progress is damaged";
       report({ where: 'scrub', what, ...derived });
     });
 }
@@ -187,8 +184,8 @@ async function checkScrubRecord({ data, report }: CheckDeps): Promise<void> {
 function flawFinding(data: string, { path, offset, length, isLoss }: LogFlaw): Finding {
   return {
     where: `${relative(data, path)}, bytes ${offset}-${offset + length - 1}`,
-    what: isLoss ? 'they are damaged, and may have held blobs' : 'some have changed that nothing needs',
-    advice: isLoss ? 'store the blobs again that are named as damaged or missing' : 'look after the disk',
+    what: isLoss ? 'this range is damaged, and may have held blobs' : 'unused bytes in this range have changed',
+    advice: isLoss ? 'store the blobs that are reported as damaged or missing again' : 'check the disk',
   };
 }
 
@@ -218,10 +215,10 @@ async function checkIndexed(
         for (const { hash, row } of entries) {
           const outcome = compareRow(checked, hash, row);
           if (outcome === 'same') same++;
-          // Only the index still knows which blob was there.
+          // If the record is in a damaged range, only the index still identifies its blob.
           if (outcome !== 'other') continue;
           if (!lost.some((flaw) => holds(flaw, row))) other++;
-          // A note is no blob that anybody could store again.
+          // A key record is not a blob that a client could store again.
           else if (!row.note) checked.damaged.set(hashKey(hash), { hash, what: 'its record is damaged' });
         }
       }
@@ -229,7 +226,7 @@ async function checkIndexed(
         if (!checked.late.has(hashKey(hash))) same--;
       });
       if (other > 0 || same !== 0) {
-        report({ where: 'index', what: 'it says of some blobs what the log does not', ...derived });
+        report({ where: 'index', what: 'the index does not match the log', ...derived });
       }
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
@@ -247,37 +244,36 @@ function holds({ segment, offset, length }: LogFlaw, place: LogPosition): boolea
 
 async function checkNeeds(deps: CheckDeps, blobs: CheckedBlobs, names: readonly string[]): Promise<void> {
   const needs = await checkGroupOrLocal(deps, blobs, names);
-  const about = ({ neededBy }: Pick<NeedyBlob, 'neededBy'>) => `needed by ${neededBy}`;
+  const about = ({ neededBy }: Pick<NeedyBlob, 'neededBy'>) => `referenced by ${neededBy}`;
   const byNotes = new Map<string, NeedyBlob>();
   for await (const note of blobs.damaged.size > 0 ? blobs.keyRecords() : []) {
     const hash = dataKinds.referenceIn(note);
-    if (hash && blobs.damaged.has(hashKey(hash)))
-      byNotes.set(hashKey(hash), { hash, neededBy: 'a key of a build tool' });
+    if (hash && blobs.damaged.has(hashKey(hash))) byNotes.set(hashKey(hash), { hash, neededBy: 'a cache key' });
   }
   for (const [key, { hash, what }] of blobs.damaged) {
     const need = needs?.get(key) ?? byNotes.get(key);
-    const use = needs === undefined ? 'nobody knows what needs it' : need ? about(need) : 'nothing needs it';
+    const use = needs === undefined ? 'its references are unknown' : need ? about(need) : 'not referenced';
     deps.report({
       where: formatHash(hash),
       what: `the blob is damaged (${what}); ${use}`,
-      advice: 'store the same bytes again once the server runs',
+      advice: 'store the same bytes again once the server is running',
     });
   }
   for (const [key, need] of needs ?? []) {
     if (blobs.damaged.has(key)) continue;
-    const advice = 'store the same bytes again once the server runs';
+    const advice = 'store the same bytes again once the server is running';
     deps.report({ where: formatHash(need.hash), what: `the blob is missing; ${about(need)}`, advice });
   }
 }
 
-/** The metadata of this machine alone, or of a node of a group. Undefined also where it is kept elsewhere. */
+/** Checks the local metadata, or a Raft member's copy. Also returns undefined if the metadata is in etcd. */
 async function checkGroupOrLocal(deps: CheckDeps, blobs: CheckedBlobs, names: readonly string[]) {
   const { data, wasClosed, report } = deps;
   const checkLocal = () => (names.includes('meta') ? checkMetadata(deps, join(data, 'meta'), blobs) : undefined);
   if (!names.includes('raft')) return checkLocal();
   const directory = join(data, 'raft/log');
   const onFlaw = ({ path }: Pick<LogFlaw, 'path'>) => {
-    const advice = 'delete the folder raft/ and let this node join its group again, or restore a backup';
+    const advice = 'delete the directory raft/ and let this node rejoin its group, or restore a backup';
     report({ where: relative(data, path), what: "the node's Raft log is damaged", advice });
   };
   const onRecord = (_record: unknown, payload: Uint8Array | undefined) => {
@@ -286,7 +282,7 @@ async function checkGroupOrLocal(deps: CheckDeps, blobs: CheckedBlobs, names: re
   await checkLog({ fs, directory, wasClosed, onFlaw, onRecord });
   const databases = (await fs.list(join(data, 'raft/state'))).filter((name) => /^\d+$/.test(name));
   const newest = databases.map(Number).sort((a, b) => b - a)[0];
-  // A node that has yet to meet its group has not taken over anything.
+  // A node that has not reached its group yet still has its local metadata.
   if (newest === undefined) return checkLocal();
   return checkMetadata(deps, join(data, 'raft/state', String(newest)), blobs);
 }

@@ -1,5 +1,5 @@
-// Lets a closed LevelDB of a data directory be read, once its files have been checked. Opening it would change it, so a copy is
-// opened, which has links to the large files.
+// Verifies the files of a closed LevelDB, and provides it for reading. Opening a LevelDB modifies it, so the caller
+// gets a copy, with links to the large files.
 
 import { mkdir, rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
@@ -7,7 +7,7 @@ import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { checkLevelFiles, copyLevelFiles } from '../../../lib/leveldb/level-files.js';
 import type { CheckDeps, Finding } from './finding.js';
 
-/** Undefined, after a report, if the files are damaged: what LevelDB would make of them is left to chance. */
+/** If the files are damaged, reports them and returns undefined, since LevelDB's behavior would be unpredictable. */
 export async function withLevelView<T>(
   { data, wasClosed, report }: CheckDeps,
   directory: string,
