@@ -1,4 +1,4 @@
-# Short names for what package.json does.
+# Shortcuts for the scripts in package.json.
 
 .PHONY: proto test check bench
 

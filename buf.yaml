@@ -4,7 +4,7 @@ modules:
 lint:
   use:
     - STANDARD
-  # Contracts written elsewhere and spoken exactly: renaming anything in them would break their clients.
+  # Third-party protocols that Cairn implements: renaming anything in them would break their clients.
   ignore:
     - proto/zako
     - proto/grpc
@@ -17,6 +17,6 @@ breaking:
   use:
     # The strictest category: programs that were generated from a release also depend on its names, files and RPCs.
     - FILE
-  # 0.1.0 named no Go packages, so no Go code could be generated from it as it was.
+  # 0.1.0 declared no Go packages, so no Go code can have been generated from it unmodified.
   except:
     - FILE_SAME_GO_PACKAGE

@@ -1,11 +1,11 @@
-// A test file's name says its tier, and each tier is a project. docs/TESTING.md describes them.
+// A test file's name gives its tier, and each tier is a project: see docs/internals/testing.md.
 
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { cheapPasswords } from './test/support/cheap-passwords.js';
 import { compiledSource } from './test/support/compiled-source.js';
 
-// If it is set, each start of Node reads all those certificates, and the tests start Node a thousand times.
+// With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 const minute = 60_000;
@@ -22,7 +22,7 @@ const tags = [{ name: 'random' }];
 
 export default defineConfig({
   test: {
-    // Tests wait for disks and for other processes, so it takes more workers than processors to keep those busy. `test:system` takes
+    // Tests wait for disks and other processes, so keeping the processors busy takes extra workers. `test:system` uses
     // fewer: its tests start clusters, whose servers miss their deadlines on an overloaded machine.
     maxWorkers: availableParallelism() + 3,
     globalSetup: ['test/support/bundle-command.ts'],

@@ -1,7 +1,7 @@
-// Completes package-lock.json with the optional packages of other platforms. npm leaves them out of a lock file when the
-// registry it asks does not carry them, and then refuses that lock file everywhere (`npm ci`: "Missing … from lock file").
-// Versions come from the packages that ask for them, platforms from their names. Run after `npm install` wherever
-// `npm ci` complains: node .ci/complete-lock.mjs
+// Adds the optional packages of other platforms to package-lock.json. npm omits them if its registry does not carry
+// them, and then rejects that lock file everywhere (`npm ci`: "Missing … from lock file"). Versions come from the
+// dependent packages, and platforms from the package names. If `npm ci` fails in this way after an `npm install`, run:
+// node .ci/complete-lock.mjs
 
 import { readFileSync, writeFileSync } from 'node:fs';
 
@@ -27,7 +27,7 @@ for (const [parent, { optionalDependencies = {}, dev }] of Object.entries(packag
   for (const [name, version] of Object.entries(optionalDependencies)) {
     if (packages[`${parent}/node_modules/${name}`] || packages[`node_modules/${name}`]) continue;
     if (!/^\d+\.\d+\.\d+[\w.-]*$/.test(version))
-      throw new Error(`${parent} asks for ${name} ${version}: no exact version`);
+      throw new Error(`${parent} requires ${name} ${version}, which is not an exact version`);
     packages[`node_modules/${name}`] = { version, ...platformOf(name), ...(dev && { dev }), optional: true };
     added++;
   }

@@ -1,9 +1,9 @@
-# An image of this checkout: `docker build -f deploy/container/Dockerfile -t cairn .` at its root.
+# Builds an image of this checkout. In its root, run `docker build -f deploy/container/Dockerfile -t cairn .`
 
 FROM node:22-bookworm-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
-# Native modules come with builds for this system.
+# Native modules ship prebuilt for this platform.
 RUN npm ci --ignore-scripts
 COPY . .
 RUN npm run build && npm prune --omit=dev --ignore-scripts
@@ -21,10 +21,11 @@ USER node
 VOLUME /data
 EXPOSE 9000
 STOPSIGNAL SIGTERM
-# Liveness: an orchestrator restarts a container that fails this. Load balancers ask /healthz.
+# Liveness: an orchestrator restarts a container that fails this check. Load balancers should use /healthz.
 HEALTHCHECK --start-period=60s --interval=15s --timeout=5s \
   CMD ["node", "-e", "fetch('http://127.0.0.1:9000/livez').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["cairn"]
-# It starts when there is an account: `docker run -i -v cairn:/data cairn user add root --role admin --data /data` makes the first.
-# Whoever stops the container must give it more than the time to drain: `docker stop --time 60`.
+# The server needs an account to start. Create the first one with
+# `docker run -i -v cairn:/data cairn user add root --role admin --data /data`.
+# The stop timeout must be longer than the drain time: `docker stop --time 60`.
 CMD ["serve", "--listen", "0.0.0.0:9000", "--data", "/data", "--drain-seconds", "30"]

@@ -1,5 +1,5 @@
-# A Raft cluster of three servers, each with a volume. It needs the secrets cairn-peer and, at the first start, cairn-first-account:
-# deploy/README.md has the steps. Change what is marked with <…>, then `kubectl apply -f cairn-raft.yaml`.
+# A Raft cluster of three servers, each with a volume. It needs the secrets cairn-peer and, at the first start,
+# cairn-first-account: see deploy/README.md. Replace the <…> placeholders, then run `kubectl apply -f cairn-raft.yaml`.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -17,7 +17,7 @@ data:
     index-memory = "1GiB"
     drain-seconds = 30
 ---
-# Gives each pod a DNS name. The members need these names to elect a leader, and are not ready before they have one.
+# Gives each pod a DNS name. The members need these names to elect a leader, and are not ready until they have one.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,7 +30,7 @@ spec:
     - { name: http, port: 9000 }
     - { name: peer, port: 9100 }
 ---
-# For clients: leads to the pods that are ready.
+# The service for clients, which routes to the ready pods.
 apiVersion: v1
 kind: Service
 metadata:
@@ -47,9 +47,9 @@ metadata:
 spec:
   serviceName: cairn-peers
   replicas: 3
-  # No member is ready without the others, so all have to start at once.
+  # No member is ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
-  # After an update, for one pod after the other: cairn cluster ok-to-stop cairn-0 --wait 10m && kubectl delete pod cairn-0
+  # After an update, restart one pod at a time: cairn cluster ok-to-stop cairn-0 --wait 10m && kubectl delete pod cairn-0
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: cairn }
@@ -57,9 +57,9 @@ spec:
     metadata:
       labels: { app: cairn }
     spec:
-      # The pause before the stop, the time to drain, and some for closing.
+      # Covers the preStop delay, the drain time, and closing the store.
       terminationGracePeriodSeconds: 60
-      # With Always, each mount would open the private metadata to the group again.
+      # With Always, each mount would make the private metadata readable by the group again.
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
       affinity:
         podAntiAffinity:
@@ -68,7 +68,7 @@ spec:
               labelSelector:
                 matchLabels: { app: cairn }
       initContainers:
-        # A server without accounts refuses to listen beyond loopback. The cluster begins with the account of cairn-0.
+        # A server without accounts listens only on loopback. The cluster starts with the account that cairn-0 creates.
         - name: first-account
           image: <registry>/cairn
           command:
@@ -113,14 +113,14 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5
             failureThreshold: 2
-          # Stays 200 without a quorum, which a restart would not bring back.
+          # Stays 200 without a quorum, since a restart would not restore one.
           livenessProbe:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # Clients need a moment to learn that this pod takes no more connections.
+            # Gives clients time to stop sending new connections to this pod.
             preStop:
               exec: { command: [sleep, "5"] }
           resources:

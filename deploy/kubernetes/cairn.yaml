@@ -1,23 +1,24 @@
-# Three servers before a bucket and etcd, which must be there: docs/BUCKET.md says what to set in both. The servers keep nothing that
-# could be lost, so their disks go with them. Change what is marked with <…>, then `kubectl apply -f cairn.yaml`. The servers start
-# when the job has made the first account. Before you delete a pod yourself, ask `cairn cluster ok-to-stop cairn-0`.
+# Three stateless servers backed by an existing bucket and etcd: docs/operating/bucket.md lists the required settings.
+# Their disks hold only caches, and are deleted with the pods. Replace the <…> placeholders, then run `kubectl apply -f
+# cairn.yaml`. The servers start once the job has created the first account. Before you delete a pod, run `cairn cluster
+# ok-to-stop cairn-0`.
 apiVersion: v1
 kind: Secret
 metadata:
   name: cairn
 stringData:
-  AWS_ACCESS_KEY_ID: <key of the bucket>
-  AWS_SECRET_ACCESS_KEY: <its secret>
-  AWS_REGION: <its region>
+  AWS_ACCESS_KEY_ID: <access key id>
+  AWS_SECRET_ACCESS_KEY: <secret access key>
+  AWS_REGION: <region of the bucket>
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: cairn-first-account
 stringData:
-  ROOT_PASSWORD: <of the first admin>
+  ROOT_PASSWORD: <password of the first admin>
 ---
-# What all servers are told, in the names of the flags.
+# The configuration of all servers. The keys are the flag names of `cairn serve`.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -44,14 +45,14 @@ spec:
       containers:
         - name: cairn
           image: <registry>/cairn
-          # Only a server that nobody else can reach serves without accounts. It stands in for the first of the others.
+          # A server without accounts listens only on loopback, so the job runs a temporary one in place of cairn-0.
           command:
             - sh
             - -c
             - |
               cairn serve --config /etc/cairn/cairn.toml --data /tmp/data --node-id cairn-0 &
               server=$!
-              # If it cannot start, as without etcd, the command below fails, and the job tries again.
+              # If the server cannot start, for example without etcd, the command below fails and the job retries.
               ready='fetch("http://127.0.0.1:9000/healthz").then(({ ok }) => process.exit(ok ? 0 : 1))'
               until node -e "$ready" 2>/dev/null || ! kill -0 $server; do sleep 1; done
               printf '%s' "$ROOT_PASSWORD" | cairn user add root --role admin
@@ -90,7 +91,7 @@ spec:
     metadata:
       labels: { app: cairn }
     spec:
-      # The pause before the stop, the time to drain, and some for closing.
+      # Covers the preStop delay, the drain time, and closing the store.
       terminationGracePeriodSeconds: 60
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
       topologySpreadConstraints:
@@ -119,7 +120,7 @@ spec:
             - secretRef: { name: cairn }
           ports:
             - { name: http, containerPort: 9000 }
-          # It first reads where all blobs are: a minute for ten million.
+          # At startup the server loads the blob index, which takes a minute for ten million blobs.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
@@ -128,14 +129,14 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5
             failureThreshold: 2
-          # A server that cannot write answers /healthz with 503, and a restart would not help. /livez stays 200.
+          # A server that cannot write returns 503 for /healthz, but a restart would not help, so /livez stays 200.
           livenessProbe:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # Others need a moment to hear that this one takes no more connections.
+            # Gives clients time to stop sending new connections to this pod.
             preStop:
               exec: { command: [sleep, "5"] }
           resources:

@@ -1,4 +1,4 @@
-# Alert rules. Prometheus scrapes each server at /metrics, in a job that is called cairn: see docs/HEALTH.md.
+# Alert rules for a Prometheus job named cairn that scrapes each server at /metrics. See docs/operating/monitoring.md.
 
 groups:
   - name: cairn
@@ -8,18 +8,18 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          description: Check `/healthz` and the log. A server that waits for its peers, or has accounts and no quorum, serves no metrics.
+          summary: "{{ $labels.instance }} is not responding"
+          description: Check `/healthz` and the log. A server that is waiting for its peers, or has accounts and no quorum, serves no metrics.
 
-      # The next three cover every condition of docs/HEALTH.md. Each server reports the conditions of the whole cluster, too,
-      # so they are grouped by the node that they are about.
+      # The next three alerts cover every condition in docs/reference/conditions.md. Each server also reports the
+      # conditions of the whole cluster, so the alerts are grouped by the affected node.
       - alert: CairnFailing
         expr: max by (job, part, code, node) (cairn_health_condition{state="failing", code!="maintenance"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Requests fail: {{ $labels.code }} ({{ $labels.part }}{{ with $labels.node }}, {{ . }}{{ end }})"
-          description: "`cairn status` names the cause, and the command that helps."
+          summary: "Requests are failing: {{ $labels.code }} ({{ $labels.part }}{{ with $labels.node }}, {{ . }}{{ end }})"
+          description: "`cairn status` shows the cause and the remedy."
 
       - alert: CairnDegraded
         expr: max by (job, part, code, node) (cairn_health_condition{state="degraded", code!="maintenance"}) > 0
@@ -27,15 +27,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Degraded: {{ $labels.code }} ({{ $labels.part }}{{ with $labels.node }}, {{ . }}{{ end }})"
-          description: "`cairn status` names the cause, and the command that helps."
+          description: "`cairn status` shows the cause and the remedy."
 
       - alert: CairnUnknown
         expr: max by (job, part, code, node) (cairn_health_condition{state="unknown"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Not known to be well: {{ $labels.code }} ({{ $labels.part }}{{ with $labels.node }}, {{ . }}{{ end }})"
-          description: "`cairn status` names the cause, and the command that helps."
+          summary: "Health unknown: {{ $labels.code }} ({{ $labels.part }}{{ with $labels.node }}, {{ . }}{{ end }})"
+          description: "`cairn status` shows the cause and the remedy."
 
       - alert: CairnCallsFail
         expr: >
@@ -44,13 +44,13 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.instance }} fail by its own fault"
-          description: "`cairn status` says what is wrong, and the log why."
+          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.instance }} fail with server errors"
+          description: "`cairn status` shows the problem, and the server's log has the details."
 
       - alert: CairnBusy
         expr: nodejs_eventloop_lag_p99_seconds{job="cairn"} > 0.5
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot keep up"
-          description: Its main thread delays requests by half a second. Spread its clients over more servers, or, without --store, add --workers.
+          summary: "{{ $labels.instance }} is overloaded"
+          description: The p99 event loop lag of its main thread is above 0.5 s. Spread its clients over more servers, or, without --store, add --workers.

@@ -152,14 +152,15 @@ const alias: DataKind = {
   evictable: true,
   prefixes: [],
   async *list(store) {
-    for await (const note of store.keyRecords()) if (!isReference(note.value.length)) yield hashHex(toHash(note.key));
+    for await (const record of store.keyRecords())
+      if (!isReference(record.value.length)) yield hashHex(toHash(record.key));
   },
   async select(store, name) {
     const hash = hashIn(name);
     if (hash === undefined) return undefined;
-    for await (const note of store.keyRecords()) {
-      if (Buffer.compare(note.key, hash) !== 0 || isReference(note.value.length)) continue;
-      return { keyRecords: [{ key: hash, bytes: note.value }], blobs: [decodeTarget(note.value).hash] };
+    for await (const record of store.keyRecords()) {
+      if (Buffer.compare(record.key, hash) !== 0 || isReference(record.value.length)) continue;
+      return { keyRecords: [{ key: hash, bytes: record.value }], blobs: [decodeTarget(record.value).hash] };
     }
     return undefined;
   },

@@ -13,26 +13,26 @@ const stepMilliseconds = 20;
  * Resolves when all connections are closed. Calls in flight get `milliseconds` to finish, and then a short time to
  * respond with `unavailable`.
  */
-export async function drainPorts(
-  ports: readonly ProtocolListener[],
+export async function drainListeners(
+  listeners: readonly ProtocolListener[],
   shutdown: AbortController,
   clock: Clock,
   milliseconds: number,
 ): Promise<void> {
   let allClosed = false;
-  for (const port of ports) port.drain();
-  const closed = Promise.all(ports.map((port) => port.closed())).then(() => {
+  for (const listener of listeners) listener.drain();
+  const closed = Promise.all(listeners.map((listener) => listener.closed())).then(() => {
     allClosed = true;
   });
   const drainUntil = async (deadline: number) => {
     while (!allClosed && clock.monotonic() < deadline) {
       await Promise.race([closed, sleep(clock, stepMilliseconds)]);
-      for (const port of ports) port.drain();
+      for (const listener of listeners) listener.drain();
     }
   };
   await drainUntil(clock.monotonic() + milliseconds);
   shutdown.abort(new CairnError('unavailable', 'the server is stopping'));
   await drainUntil(clock.monotonic() + Math.min(milliseconds, limits.lastWordsMillisecondsMax));
-  for (const port of ports) port.destroy();
+  for (const listener of listeners) listener.destroy();
   await closed;
 }

@@ -15,7 +15,7 @@ import type { WorkerReplication } from './backend/worker-replication.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
 import { createLogger } from './config/logger.js';
 import { type OpenedTls, openTls } from './config/tls.js';
-import { drainPorts } from './drain.js';
+import { drainListeners } from './drain.js';
 import { openTracing, tracedListeners } from './open/open-tracing.js';
 import { Channel, toPlainError } from './threads/channel.js';
 import { Forwarder } from './threads/forwarder.js';
@@ -33,7 +33,7 @@ export interface WorkerStart {
   readonly numbers: SharedNumbers;
   readonly shares: BudgetShares;
   /** The path of the main thread's forwarding socket, for each listen address. */
-  readonly tunnels: readonly string[];
+  readonly forwardingSockets: readonly string[];
   /** The path of the pipe that delivers connections, each with the index of its address in `config.listen`. */
   readonly sockets: string;
   /** The number of connections of each worker, by index. */
@@ -41,22 +41,22 @@ export interface WorkerStart {
 }
 
 async function run(start: WorkerStart): Promise<void> {
-  const { index, config, shared, numbers, shares, tunnels, sockets, held } = start;
+  const { index, config, shared, numbers, shares, forwardingSockets, sockets, held: connectionCounts } = start;
   const clock = systemClock;
   const random = systemRandom;
   const logger = createLogger(config.logLevel);
   const tracing = await openTracing({ config, logger, clock, random });
   const tracer = tracing?.tracer;
-  const ports: ProtocolListener[] = [];
+  const listeners: ProtocolListener[] = [];
   let tls: OpenedTls | undefined;
   let replication: WorkerReplication | undefined;
   assert(parentPort !== null, 'a request worker runs in a worker thread');
   const channel: WorkerChannel = new Channel(parentPort);
-  const owner = storeProxy(channel.proxy('store'));
-  const store = new SharedStore({ shared, owner, fs: nodeFileSystem, clock, random });
+  const mainThread = storeProxy(channel.proxy('store'));
+  const store = new SharedStore({ shared, owner: mainThread, fs: nodeFileSystem, clock, random });
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
-  const connections = () => ports.reduce((sum, listener) => sum + listener.connections(), 0);
+  const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
   const own = config.cluster === undefined ? store : new LocalReplicaProxy(store, channel, numbers);
   const composition = composeWorker({
     ...{ config, name: String(index + 1), store, own, outboards, numbers, shares },
@@ -73,7 +73,7 @@ async function run(start: WorkerStart): Promise<void> {
     async drain(milliseconds) {
       composition.serving.drain();
       tls?.files.close();
-      await drainPorts(ports, composition.shutdown, clock, milliseconds);
+      await drainListeners(listeners, composition.shutdown, clock, milliseconds);
       await composition.settled();
       await replication?.close();
       await outboards.close();
@@ -85,19 +85,24 @@ async function run(start: WorkerStart): Promise<void> {
   try {
     tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const [at, address] of config.listen.entries()) {
-      const forwarder = new Forwarder({ path: tunnels[at]!, clock, logger, anonymous: composition.anonymous });
+      const forwarder = new Forwarder({
+        path: forwardingSockets[at]!,
+        clock,
+        logger,
+        anonymous: composition.anonymous,
+      });
       const listener = createProtocolListener({
         ...tracedListeners(composition.listenersFor(address, forwarder), tracer),
         tls: tls?.end,
         clock,
         logger,
       });
-      ports.push(listener);
+      listeners.push(listener);
     }
     await receiveSockets(sockets, (socket, at) => {
-      const gone = () => Atomics.sub(held, index, 1);
+      const gone = () => Atomics.sub(connectionCounts, index, 1);
       if (socket === undefined) gone();
-      else ports[at]!.accept(socket.once('close', gone));
+      else listeners[at]!.accept(socket.once('close', gone));
     });
   } catch (error) {
     channel.notifier('startup').failed(toPlainError(error));

@@ -25,10 +25,10 @@ import {
   type WorkerServices,
 } from './threads/worker-services.js';
 
-export interface FaceWorkersDeps {
+export interface RequestWorkersDeps {
   readonly config: ServerConfig;
   readonly sharing: Sharing;
-  readonly tunnels: readonly string[];
+  readonly forwardingSockets: readonly string[];
   readonly logger: Logger;
   readonly clock: Clock;
   /** The threads' entry point. Defaults to `request-worker.js`. */
@@ -38,7 +38,7 @@ export interface FaceWorkersDeps {
 }
 
 /** Worker threads load only compiled code, so this points into dist/ even when the server runs from its sources. */
-const faceWorker = new URL(
+const requestWorkerScript = new URL(
   new URL('./request-worker.js', import.meta.url).href.replace('/src/server/', '/dist/server/'),
 );
 
@@ -57,16 +57,16 @@ interface RunningWorker extends WorkerThread {
   snapshot: Snapshot;
 }
 
-export class FaceWorkers {
+export class RequestWorkers {
   /** Workers that have died since the start. */
   deathsCount = 0;
   /** In monotonic time. */
   lastDeathAt: number | undefined;
-  readonly #deps: FaceWorkersDeps;
+  readonly #deps: RequestWorkersDeps;
   /** Undefined at the index of a worker that is starting. */
   readonly #workers: (RunningWorker | undefined)[];
   /** The number of connections of each worker. The worker decrements it when one closes. */
-  readonly #held: Int32Array;
+  readonly #connectionCounts: Int32Array;
   /** Connections that arrived while no worker was running. The listeners bound their number. */
   readonly #waiting: { readonly socket: Socket; readonly address: number }[] = [];
   /** The counters of dead workers, so that the server's counters never decrease. */
@@ -74,15 +74,15 @@ export class FaceWorkers {
   #last = 0;
   #isStopping = false;
 
-  private constructor(deps: FaceWorkersDeps) {
+  private constructor(deps: RequestWorkersDeps) {
     this.#deps = deps;
     this.#workers = Array.from({ length: deps.config.workers }, () => undefined);
-    this.#held = new Int32Array(new SharedArrayBuffer(4 * deps.config.workers));
+    this.#connectionCounts = new Int32Array(new SharedArrayBuffer(4 * deps.config.workers));
   }
 
   /** Resolves when all workers are ready for connections. */
-  static async start(deps: FaceWorkersDeps): Promise<FaceWorkers> {
-    const workers = new FaceWorkers(deps);
+  static async start(deps: RequestWorkersDeps): Promise<RequestWorkers> {
+    const workers = new RequestWorkers(deps);
     const starts = await Promise.allSettled(workers.#workers.map((_, index) => workers.#start(index)));
     const failed = starts.find((start) => start.status === 'rejected');
     if (failed === undefined) return workers;
@@ -109,10 +109,10 @@ export class FaceWorkers {
   }
 
   #spawn(index: number, sockets: string): WorkerThread {
-    const { config, sharing, tunnels, logger, script = faceWorker } = this.#deps;
+    const { config, sharing, forwardingSockets, logger, script = requestWorkerScript } = this.#deps;
     const shared = shareWithWorker(sharing);
     const workerData: WorkerStart = {
-      ...{ index, tunnels, sockets, config: workerConfig(config), held: this.#held },
+      ...{ index, forwardingSockets, sockets, config: workerConfig(config), held: this.#connectionCounts },
       ...{ shared: shared.deps, shares: shared.shares, numbers: sharing.numbers },
     };
     const thread = new Worker(script, { workerData, name: `request worker ${index + 1}` });
@@ -143,13 +143,13 @@ export class FaceWorkers {
     }
     this.#workers[index] = worker;
     worker.thread.once('exit', () => this.#remove(index, worker));
-    for (const { socket, address } of this.#waiting.splice(0)) if (!socket.destroyed) this.give(socket, address);
+    for (const { socket, address } of this.#waiting.splice(0)) if (!socket.destroyed) this.dispatch(socket, address);
   }
 
   #remove(index: number, { sender, snapshot, ended }: RunningWorker): void {
     this.#workers[index] = undefined;
     sender.close();
-    Atomics.store(this.#held, index, 0);
+    Atomics.store(this.#connectionCounts, index, 0);
     this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
     if (this.#isStopping) return;
     this.deathsCount++;
@@ -182,14 +182,14 @@ export class FaceWorkers {
   }
 
   /** Passes an unread connection to a worker. `address` is the index of its listen address. */
-  give(socket: Socket, address: number): void {
-    const held = this.#held;
+  dispatch(socket: Socket, address: number): void {
+    const connectionCounts = this.#connectionCounts;
     let chosen: number | undefined;
     let fewest = Number.POSITIVE_INFINITY;
     let all = 0;
-    for (let step = 1; step <= held.length; step++) {
-      const index = (this.#last + step) % held.length;
-      const count = Atomics.load(held, index);
+    for (let step = 1; step <= connectionCounts.length; step++) {
+      const index = (this.#last + step) % connectionCounts.length;
+      const count = Atomics.load(connectionCounts, index);
       all += count;
       if (count >= fewest || this.#workers[index] === undefined) continue;
       fewest = count;
@@ -199,7 +199,7 @@ export class FaceWorkers {
     else if (chosen === undefined) this.#waiting.push({ socket: socket.on('error', () => {}), address });
     else {
       this.#last = chosen;
-      if (this.#workers[chosen]!.sender.send(socket, address)) Atomics.add(held, chosen, 1);
+      if (this.#workers[chosen]!.sender.send(socket, address)) Atomics.add(connectionCounts, chosen, 1);
     }
   }
 

@@ -15,14 +15,14 @@ import { refuseGateways } from './compose/gateways.js';
 import { type Composition, compose } from './compose/main-thread.js';
 import type { Face, ServerConfig } from './config/config.js';
 import { createLogger, listenerLogFields } from './config/logger.js';
-import { isOutOfReach, nodeUrl } from './config/node-url.js';
+import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
-import { drainPorts } from './drain.js';
-import { StartingPorts } from './health/starting-ports.js';
+import { drainListeners } from './drain.js';
+import { StartupListeners } from './health/starting-ports.js';
 import { listenOn } from './listen-on.js';
 import { openTracing, type Tracing, tracedListeners } from './open/open-tracing.js';
-import { FaceWorkers } from './request-workers.js';
-import { listenForTunnels, type TunnelEnds } from './threads/forwarding-sockets.js';
+import { RequestWorkers } from './request-workers.js';
+import { type ForwardingSockets, openForwardingSockets } from './threads/forwarding-sockets.js';
 
 export interface RunningServer {
   /** The bound addresses with their actual ports, in the order of the configuration. */
@@ -39,15 +39,15 @@ export interface RunningServer {
 }
 
 /** The resources that have been started so far, and that `stop` shuts down. */
-interface Stopping {
+interface Started {
   readonly composition: Composition;
-  readonly ports: readonly ProtocolListener[];
+  readonly listeners: readonly ProtocolListener[];
   readonly clock: Clock;
   readonly tracing: Tracing | undefined;
-  workers?: FaceWorkers;
-  tunnels?: TunnelEnds;
+  workers?: RequestWorkers;
+  forwardingSockets?: ForwardingSockets;
   /** With workers, these accept the connections of clients and pass them on. */
-  readonly doors: Listener[];
+  readonly acceptors: Listener[];
 }
 
 /**
@@ -59,13 +59,13 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   refuseGateways(config);
   const clock = systemClock;
   const logger = createLogger(config.logLevel);
-  const ports: ProtocolListener[] = [];
+  const listeners: ProtocolListener[] = [];
   // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
-  const connections = () => (config.workers > 0 ? 0 : ports.reduce((sum, each) => sum + each.connections(), 0));
-  const workerSnapshots = async () => (await stopping.workers?.snapshots()) ?? [];
+  const connections = () => (config.workers > 0 ? 0 : listeners.reduce((sum, each) => sum + each.connections(), 0));
+  const workerSnapshots = async () => (await started.workers?.snapshots()) ?? [];
   const bindings: { face: Face; url: string }[] = [];
   const tracing = await openTracing({ config, logger, clock, random: systemRandom });
-  const starting = new StartingPorts({ config, clock, logger });
+  const starting = new StartupListeners({ config, clock, logger });
   starting.openLater();
   const composition = await compose({
     config,
@@ -75,8 +75,8 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     tracer: tracing?.tracer,
     connections,
     workerSnapshots,
-    workerDeaths: () => stopping.workers?.deathsCount ?? 0,
-    lastWorkerDeathAt: () => stopping.workers?.lastDeathAt,
+    workerDeaths: () => started.workers?.deathsCount ?? 0,
+    lastWorkerDeathAt: () => started.workers?.lastDeathAt,
     onWaiting(peers) {
       starting.awaited = peers;
     },
@@ -84,7 +84,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     await starting.close();
     throw error;
   });
-  const stopping: Stopping = { composition, ports, clock, tracing, doors: [] };
+  const started: Started = { composition, listeners, clock, tracing, acceptors: [] };
   const { promise: failed, resolve: fail } = deferred<Error>();
 
   let tls: OpenedTls | undefined;
@@ -92,31 +92,31 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     refuseExposure(config, composition.accounts);
     if (config.workers === 0) tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const address of config.listen) {
-      const answering = tracedListeners(composition.listenersFor(address), tracing?.tracer);
-      ports.push(createProtocolListener({ ...answering, tls: tls?.end, clock, logger }));
+      const handlers = tracedListeners(composition.listenersFor(address), tracing?.tracer);
+      listeners.push(createProtocolListener({ ...handlers, tls: tls?.end, clock, logger }));
     }
     if (config.workers > 0) {
       // The main thread has already logged invalid tracing settings, so the workers need not.
-      const told = tracing === undefined ? { ...config, openTelemetry: {} } : config;
-      await startWorkers(told, stopping, logger, (error) => {
+      const workersConfig = tracing === undefined ? { ...config, openTelemetry: {} } : config;
+      await startWorkers(workersConfig, started, logger, (error) => {
         logger.fatal({ err: error }, 'no worker can start');
         fail(error);
       });
     }
     await starting.close();
     for (const [index, address] of config.listen.entries()) {
-      const bound = await listenOn(stopping.doors[index] ?? ports[index]!, address);
+      const bound = await listenOn(started.acceptors[index] ?? listeners[index]!, address);
       bindings.push({ face: address.face, url: urlOf(config, address.host, bound) });
     }
     const url = nodeUrl(config, bindings);
-    if (isOutOfReach(config, url)) {
+    if (isUnreachableByPeers(config, url)) {
       logger.warn({ url }, 'other nodes cannot reach this address: change --listen, or set --advertise');
     }
     await composition.join(url);
   } catch (error) {
     tls?.files.close();
     await starting.close();
-    await stop(stopping, 0);
+    await stop(started, 0);
     throw error;
   }
   logger.info({ listeners: bindings.map(({ face, url }) => listenerLogFields(face, url)) }, 'listening');
@@ -127,11 +127,11 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     failed,
     reloadCertificates: async () => {
       await tls?.files.reload();
-      await stopping.workers?.reloadCertificates();
+      await started.workers?.reloadCertificates();
     },
     close() {
       tls?.files.close();
-      closing ??= stop(stopping, config.drainMilliseconds).then(() => logger.info('closed'));
+      closing ??= stop(started, config.drainMilliseconds).then(() => logger.info('closed'));
       return closing;
     },
   };
@@ -162,33 +162,43 @@ function refuseExposure({ listen, insecure, data }: ServerConfig, accounts: Pick
 /** Starts the workers, and creates the listeners that pass connections to them. */
 async function startWorkers(
   config: ServerConfig,
-  stopping: Stopping,
+  started: Started,
   logger: Logger,
   onFailure: (error: Error) => void,
 ): Promise<void> {
-  const { sharing } = stopping.composition;
+  const { sharing } = started.composition;
   if (sharing === undefined) {
     throw new CairnError('failed_precondition', 'workers require a local store: pass --workers 0');
   }
-  stopping.tunnels = await listenForTunnels(
+  started.forwardingSockets = await openForwardingSockets(
     config.data,
-    stopping.ports.map((listener) => (socket: Socket) => listener.adopt(socket)),
+    started.listeners.map((listener) => (socket: Socket) => listener.adopt(socket)),
   );
-  const { clock, tunnels } = stopping;
-  const workers = await FaceWorkers.start({ config, sharing, tunnels: tunnels.paths, logger, clock, onFailure });
-  stopping.workers = workers;
+  const { clock, forwardingSockets } = started;
+  const workers = await RequestWorkers.start({
+    config,
+    sharing,
+    forwardingSockets: forwardingSockets.paths,
+    logger,
+    clock,
+    onFailure,
+  });
+  started.workers = workers;
   for (const index of config.listen.keys())
-    stopping.doors.push(createListener((socket) => workers.give(socket, index), true));
+    started.acceptors.push(createListener((socket) => workers.dispatch(socket, index), true));
 }
 
 function urlOf({ tls }: Pick<ServerConfig, 'tls'>, host: string, port: number): string {
   return `${tls === undefined ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-async function stop({ composition, ports, clock, tracing, doors, workers, tunnels }: Stopping, milliseconds: number) {
+async function stop(
+  { composition, listeners, clock, tracing, acceptors, workers, forwardingSockets }: Started,
+  milliseconds: number,
+) {
   const { serving, shutdown, http } = composition;
   serving.drain();
-  for (const listener of doors) if (listener.isListening) void listener.close();
+  for (const listener of acceptors) if (listener.isListening) void listener.close();
   if (workers !== undefined) {
     // Forwarded requests get the same grace period as the workers.
     const cancel = clock.after(milliseconds, () =>
@@ -197,8 +207,8 @@ async function stop({ composition, ports, clock, tracing, doors, workers, tunnel
     await workers.drain(milliseconds);
     cancel();
   }
-  await tunnels?.close();
-  await drainPorts(ports, shutdown, clock, workers === undefined ? milliseconds : 0);
+  await forwardingSockets?.close();
+  await drainListeners(listeners, shutdown, clock, workers === undefined ? milliseconds : 0);
   await http.settled();
   await composition.close();
   await tracing?.close();

@@ -5,12 +5,12 @@ import { readFile } from 'node:fs/promises';
 const home = new URL('../../dist/web/', import.meta.url);
 
 /** Returns the UI's HTML document, or undefined if the UI was not built. */
-export function readPageDocument(): Promise<Uint8Array | undefined> {
+export function readUiDocument(): Promise<Uint8Array | undefined> {
   return read('index.html');
 }
 
 /** Returns an asset of the UI by name, or undefined if there is none. */
-export async function readPageFile(name: string): Promise<Uint8Array | undefined> {
+export async function readUiFile(name: string): Promise<Uint8Array | undefined> {
   return /^[\w-]+(\.[\w-]+)+$/.test(name) ? read(`ui/${name}`) : undefined;
 }
 

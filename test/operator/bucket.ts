@@ -1,4 +1,4 @@
-// Two servers on a real object store, with their metadata in etcd, and what operators do to them.
+// Two servers backed by a real object store, with their metadata in etcd, and the operator's actions on them.
 
 import { cp, rename, rm } from 'node:fs/promises';
 import { createServer, request } from 'node:http';
@@ -15,7 +15,7 @@ import {
   type Actions,
   backUp,
   commonActions,
-  doorNamed,
+  interfaceNamed,
   meanwhile,
   rollingRestart,
   trustMetadata,
@@ -29,7 +29,7 @@ import { diskSize } from './single-node.js';
 export interface Bucket extends Setup {
   readonly objects: ObjectStore;
   readonly etcd: Etcd;
-  /** Starts another etcd, with the data that the directory has. */
+  /** Starts a new etcd on the data in this directory. */
   startEtcd(directory: string): Promise<Etcd>;
   /** The object store denies every PUT, as after a change of the key's permissions. */
   refusesWrites: boolean;
@@ -51,8 +51,8 @@ export async function bucket(
       return;
     }
     const { method, headers } = incoming;
-    const outgoing = request(seaweed.url + incoming.url, { method, headers }, (answer) => {
-      answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
+    const outgoing = request(seaweed.url + incoming.url, { method, headers }, (reply) => {
+      reply.pipe(response.writeHead(reply.statusCode!, reply.headers));
     });
     incoming.pipe(outgoing.on('error', () => response.destroy()));
     response.on('close', () => response.writableFinished || outgoing.destroy());
@@ -121,16 +121,16 @@ export const bucketActions: Actions<Bucket> = {
     await operator.expectUnwell(`${server.name} is down`);
     await server.putBack(snapshot);
     await operator.start(server);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'take away the right to write'(operator) {
     operator.setup.refusesWrites = true;
-    expect(await operator.write(doorNamed('blob'), operator.random.bytes(100))).toBeUndefined();
+    expect(await operator.write(interfaceNamed('blob'), operator.random.bytes(100))).toBeUndefined();
     await operator.expectUnwell('the bucket refuses writes');
     await meanwhile(operator);
     operator.setup.refusesWrites = false;
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'stop etcd'(operator) {
@@ -139,7 +139,7 @@ export const bucketActions: Actions<Bucket> = {
       (await operator.problems()).some(({ code }) => code === 'etcd_unreachable'),
     );
     await operator.setup.etcd.start();
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'lose an object, and restore its blob from a backup'(operator) {
@@ -161,7 +161,7 @@ export const bucketActions: Actions<Bucket> = {
       await rebuild(operator, ['missing_objects']);
       await trustMetadata(operator);
     }
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'restore an old snapshot of etcd, and rebuild'(operator) {
@@ -171,11 +171,11 @@ export const bucketActions: Actions<Bucket> = {
     const stopped = operator.random.seed % 2 === 0 ? servers : [];
     await operator.stop(stopped, 'SIGTERM');
     await operator.start(...stopped);
-    await operator.write(doorNamed('blob'), operator.random.bytes(3000));
+    await operator.write(interfaceNamed('blob'), operator.random.bytes(3000));
     await operator.traffic({ writes: 12, deletes: 0 });
-    // A deletion leaves the servers with knowledge of this metadata in their memory.
+    // A deletion makes the servers remember this metadata in memory.
     for (const server of servers) {
-      const unwanted = (await operator.write(doorNamed('blob'), operator.random.bytes(100)))!;
+      const unwanted = (await operator.write(interfaceNamed('blob'), operator.random.bytes(100)))!;
       operator.ledger.forget(unwanted);
       await operator.run(['rm', blake3Of(unwanted.bytes)], { server: server.url });
     }
@@ -184,9 +184,9 @@ export const bucketActions: Actions<Bucket> = {
     await rm(etcd.directory, { recursive: true });
     await rename(snapshot, etcd.directory);
     await etcd.start();
-    // Names that are newer than the snapshot are lost with it, and a rebuild may find blobs that were deleted.
+    // Names that are newer than the snapshot are lost, and a rebuild may resurrect deleted blobs.
     for (const item of operator.ledger.items) {
-      const isNamed = !item.door.isEvictable;
+      const isNamed = !item.via.isEvictable;
       if (isNamed && !before.has(item.handle)) operator.ledger.forget(item);
       else if (!isNamed && item.state === 'deleted') item.state = 'either';
     }
@@ -198,9 +198,9 @@ export const bucketActions: Actions<Bucket> = {
       (await operator.problems()).every(({ code }) => code === 'metadata_distrusted'),
     );
     await trustMetadata(operator);
-    await operator.untilWell();
+    await operator.untilHealthy();
     for (const server of servers) {
-      await operator.write(doorNamed('file'), operator.random.bytes(3000));
+      await operator.write(interfaceNamed('file'), operator.random.bytes(3000));
       await operator.run(['gc'], { server: server.url });
     }
   },
@@ -218,6 +218,6 @@ export const bucketActions: Actions<Bucket> = {
     );
     await drill.stop('SIGKILL');
     await copy.kill();
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 };

@@ -1,10 +1,10 @@
-// What operators do to any deployment. An action begins and ends with a deployment that is well, and has at most as many failures at
-// a time as docs/FAILURES.md says are survived.
+// Operator actions that apply to any deployment. Each begins and ends with a healthy deployment, and causes no more
+// concurrent failures than docs/concepts/guarantees.md says are tolerated.
 
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { type Door, doors } from './doors.js';
+import { interfaces, type PublicInterface } from './doors.js';
 import type { Item, Ledger } from './ledger.js';
 import type { Operator, Setup } from './operator.js';
 import type { ServerProcess } from './server-process.js';
@@ -13,15 +13,15 @@ export type Actions<S extends Setup> = Readonly<Record<string, (operator: Operat
 
 export const day = 86_400_000;
 
-export function doorNamed(name: string): Door {
-  return doors.find((door) => door.name === name)!;
+export function interfaceNamed(name: string): PublicInterface {
+  return interfaces.find((via) => via.name === name)!;
 }
 
-/** A blob above 64 KiB, which has a file of its own, through a door that stores it whole. */
+/** A blob above 64 KiB, which has its own file, written through an interface that stores it unchunked. */
 export async function writeLarge(operator: Operator, sizeBytes = 200_000): Promise<Item> {
   const { random } = operator;
-  const door = doorNamed(random.pick(['blob', 'pin', 'git-lfs object', 'cache key']));
-  return (await operator.write(door, random.bytes(sizeBytes)))!;
+  const via = interfaceNamed(random.pick(['blob', 'pin', 'git-lfs object', 'cache key']));
+  return (await operator.write(via, random.bytes(sizeBytes)))!;
 }
 
 /** The environment of a process whose clock is wrong. */
@@ -31,7 +31,7 @@ export async function shiftedClock(operator: Operator, milliseconds: number): Pr
   return { NODE_OPTIONS: `--require ${file}` };
 }
 
-/** Routine work during a failure. Each of these may fail then, but must destroy nothing. */
+/** Routine work during a failure. Each command may fail, but must destroy nothing. */
 export async function meanwhile(operator: Operator): Promise<void> {
   await operator.traffic();
   const chores = [['gc'], ['scrub', '--now'], ['backup', operator.repository, '--keep-last', '2']];
@@ -45,7 +45,7 @@ export async function backUp(operator: Operator): Promise<Ledger> {
 }
 
 export async function fillDisk(operator: Operator, server: ServerProcess): Promise<void> {
-  operator.note(`fill the disk of ${server.name}`);
+  operator.logStep(`fill the disk of ${server.name}`);
   await server.disk.fill();
   await operator.until('the disk is full', async () => {
     await fetch(`${server.url}/blobs`, { method: 'POST', body: operator.random.bytes(500_000) }).catch(() => {});
@@ -54,10 +54,10 @@ export async function fillDisk(operator: Operator, server: ServerProcess): Promi
   await operator.expectUnwell('a disk is full');
   await meanwhile(operator);
   server.disk.makeSpace();
-  await operator.untilWell();
+  await operator.untilHealthy();
 }
 
-/** After old metadata was seen, nothing is collected until the operator has checked the names. */
+/** After a metadata rollback, GC is suspended until the operator has checked the names. */
 export async function trustMetadata(operator: Operator): Promise<void> {
   await operator.verify();
   for (const server of operator.serving) {
@@ -74,10 +74,10 @@ async function restartAll(operator: Operator, change: () => unknown, signal?: 'S
   await operator.stop(operator.setup.servers, signal);
   await change();
   await operator.start(...operator.setup.servers);
-  await operator.untilWell();
+  await operator.untilHealthy();
 }
 
-/** Checks a server beside the deployment, which should have what the ledger says. */
+/** Verifies a server outside the deployment against the ledger. */
 async function verifyCopy(operator: Operator, copy: ServerProcess, ledger: Ledger): Promise<void> {
   await operator.run(['gc'], { server: copy.url });
   await ledger.verify(() => copy.url);
@@ -89,18 +89,18 @@ async function verifyCopy(operator: Operator, copy: ServerProcess, ledger: Ledge
 export const commonActions: Actions<Setup> = {
   async 'kill all servers during writes'(operator) {
     const writing = operator.write(
-      operator.random.pick(doors.filter(({ name }) => ['file', 'blob', 'stream'].includes(name))),
+      operator.random.pick(interfaces.filter(({ name }) => ['file', 'blob', 'stream'].includes(name))),
     );
     await sleep(operator.random.below(20));
     await operator.stop(operator.setup.servers, 'SIGKILL');
     await writing;
     await operator.start(...operator.setup.servers);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'run as a cache for a while'(operator) {
     const { random } = operator;
-    await operator.write(doorNamed('git-lfs object'), random.bytes(400_000));
+    await operator.write(interfaceNamed('git-lfs object'), random.bytes(400_000));
     const { bytes } = JSON.parse(await operator.run(['status', '--json'])) as { bytes: number };
     const sizeBytes = Math.max(24 * 2 ** 20, 2 * bytes);
     operator.ledger.allowEviction();
@@ -170,7 +170,7 @@ export const commonActions: Actions<Setup> = {
     await verifyCopy(operator, copy, operator.ledger);
     await operator.expectUnwell('the move has put the servers into maintenance');
     for (const _ of operator.setup.servers) await operator.follow(['maintenance'], /off$/);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'change all addresses'(operator) {
@@ -178,13 +178,13 @@ export const commonActions: Actions<Setup> = {
   },
 };
 
-/** For servers with disks of their own: on a bucket there are no workers. */
+/** Only for servers with local stores: a bucket does not support workers. */
 export async function toggleWorkers(operator: Operator): Promise<void> {
   operator.flags = operator.flags.length > 0 ? [] : ['--workers', '1', '--chunking', 'fixed:64KiB'];
   await rollingRestart(operator);
 }
 
-/** Restarts one server after the other, as the upgrade guide says, with traffic in between. */
+/** A rolling restart, as the upgrade guide describes it, with traffic in between. */
 export async function rollingRestart(
   operator: Operator,
   change: (server: ServerProcess) => unknown = () => {},
@@ -200,5 +200,5 @@ export async function rollingRestart(
     await change(server);
     await operator.start(server);
   }
-  await operator.untilWell();
+  await operator.untilHealthy();
 }

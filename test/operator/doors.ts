@@ -1,5 +1,5 @@
-// The public interfaces through which the operator test stores, reads and deletes. Each call has one attempt, and throws unless the
-// server gave a definite response.
+// The public interfaces through which the operator test stores, reads and deletes. Each call makes one attempt, and
+// throws unless the server gave a definite response.
 
 import { createHash } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -11,24 +11,26 @@ import { runCairn } from '../support/cairn-process.js';
 
 /** What one write stores. */
 export interface Content {
-  /** Unique, and a number, so that every door takes it as a name. */
+  /** Unique, and numeric, so that every interface accepts it as a name. */
   readonly name: string;
   readonly bytes: Uint8Array;
 }
 
-export interface Door {
+export interface PublicInterface {
   readonly name: string;
   /** A cache may evict what was stored here. */
   readonly isEvictable?: boolean;
-  /** The item is named by its bytes, so any door that stores the same bytes brings it back. */
+  /** The item is content-addressed, so storing the same bytes through any interface resurrects it. */
   readonly isByContent?: boolean;
   /** Needs `--gateway`. */
   readonly gateway?: string;
   /** Returns the path or the argument by which the item is read. `scratch` is a directory for local files. */
   write(server: string, content: Content, scratch: string): Promise<string>;
-  /** Undefined if the server says that there is no such item. */
+  /** Returns undefined if the server reports that there is no such item. */
   read(server: string, handle: string): Promise<Uint8Array | undefined>;
-  /** `refused`: something else needs the item. `released`: it may stay readable. Undefined where nothing can be deleted. */
+  /**
+   * `refused`: the item is still referenced. `released`: it may stay readable. Undefined if deletion is unsupported.
+   */
   remove?(server: string, handle: string): Promise<'deleted' | 'refused' | 'released'>;
 }
 
@@ -78,7 +80,7 @@ async function removeBy(server: string, args: readonly string[]): Promise<'delet
 const nothing = new Uint8Array(0);
 const byPath = { read: get, remove };
 
-export const doors: readonly Door[] = [
+export const interfaces: readonly PublicInterface[] = [
   {
     ...{ ...byPath, name: 'blob', isEvictable: true, isByContent: true },
     write: (server, { bytes }) => put(server, `/blobs/${blake3Of(bytes)}`, bytes),

@@ -1,13 +1,13 @@
-// What the operator test has been told: for each item, whether it must be there, must be gone, or may be either.
+// The operator test's model of the store: for each item, whether it must exist, must be gone, or may be either.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Door } from './doors.js';
+import type { PublicInterface } from './doors.js';
 
 export interface Item {
-  readonly door: Door;
+  readonly via: PublicInterface;
   readonly handle: string;
   readonly bytes: Uint8Array;
-  /** Only a name of its bytes, which does not keep them from being deleted by their digest. */
+  /** An alias does not prevent its bytes from being deleted by digest. */
   readonly isAlias: boolean;
   /** `either` after a request without a definite response, and for what a cache may have evicted. */
   state: 'present' | 'deleted' | 'either';
@@ -16,7 +16,7 @@ export interface Item {
 export interface Tolerance {
   /** The failure hides data until the operator acts, so a read may fail or find nothing. Wrong bytes are never allowed. */
   readonly hidesData?: boolean;
-  /** The gateways that the server runs with; by default all. */
+  /** The server's gateways; all by default. */
   readonly gateways?: readonly string[] | undefined;
 }
 
@@ -45,14 +45,14 @@ export class Ledger {
     this.#items.delete(handle);
   }
 
-  /** To be called before any write: also one that fails may store these bytes again. */
+  /** Call this before any write: even a failed one may store these bytes again. */
   willStore(bytes: Uint8Array): void {
     for (const item of this.items) {
-      if (item.door.isByContent && item.state === 'deleted' && item.bytes === bytes) item.state = 'either';
+      if (item.via.isByContent && item.state === 'deleted' && item.bytes === bytes) item.state = 'either';
     }
   }
 
-  /** The blob itself was deleted, and so was every other item that is only a name of its bytes. */
+  /** The blob itself was deleted, and with it every alias of its bytes. */
   blobDeleted(bytes: Uint8Array): void {
     for (const item of this.items) {
       if (item.isAlias && item.state === 'present' && item.bytes === bytes) item.state = 'either';
@@ -60,13 +60,13 @@ export class Ledger {
   }
 
   allowEviction(): void {
-    for (const item of this.items) if (item.door.isEvictable && item.state === 'present') item.state = 'either';
+    for (const item of this.items) if (item.via.isEvictable && item.state === 'present') item.state = 'either';
   }
 
   /** Reads every item through a server that `pick` chooses. */
   async verify(pick: () => string, { hidesData = false, gateways }: Tolerance = {}): Promise<void> {
     const waiting = this.items.filter(
-      ({ door }) => door.gateway === undefined || (gateways?.includes(door.gateway) ?? true),
+      ({ via }) => via.gateway === undefined || (gateways?.includes(via.gateway) ?? true),
     );
     const checks = waiting.map((item) => ({ item, server: pick() }));
     const work = async () => {
@@ -78,13 +78,13 @@ export class Ledger {
   }
 }
 
-async function verifyItem({ door, handle, bytes, state }: Item, server: string, hidesData: boolean): Promise<void> {
-  const what = `the ${door.name} ${handle} of ${bytes.length} bytes, read through ${server},`;
+async function verifyItem({ via, handle, bytes, state }: Item, server: string, hidesData: boolean): Promise<void> {
+  const what = `the ${via.name} ${handle} of ${bytes.length} bytes, read through ${server},`;
   const deadline = performance.now() + readMillisecondsMax;
   let found: Uint8Array | undefined;
   for (;;) {
     try {
-      found = await door.read(server, handle);
+      found = await via.read(server, handle);
       break;
     } catch (cause) {
       if (hidesData) return;

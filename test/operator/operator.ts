@@ -1,15 +1,16 @@
-// The operator of one deployment, and its clients. It uses only commands and public routes, and checks after every step that
-//   1. everything that was acknowledged and not deleted reads back whole;
+// The operator of one deployment, and its clients. It uses only commands and public routes, and checks after every step
+// that
+//   1. everything that was acknowledged and not deleted reads back intact;
 //   2. what was deleted stays deleted;
-//   3. status does not say that all is well while writes keep failing or replicas are missing;
-//   4. the commands that status prints bring the deployment back (`follow`, then `untilWell`).
+//   3. status does not report health while writes keep failing or replicas are missing;
+//   4. the commands that status advises restore the deployment (`follow`, then `untilHealthy`).
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Condition } from '../../src/base/health.js';
 import { type Finished, type RunOptions, runCairn } from '../support/cairn-process.js';
 import type { SeededRandom } from '../support/random.js';
-import { blake3Of, type Door, doors } from './doors.js';
+import { blake3Of, interfaces, type PublicInterface } from './doors.js';
 import { type Item, Ledger, type Tolerance } from './ledger.js';
 import { ServerProcess } from './server-process.js';
 
@@ -18,7 +19,7 @@ export interface Setup {
   readonly servers: readonly ServerProcess[];
   /** The flags with which a server finds its metadata and its blobs. */
   flagsOf(server: ServerProcess): string[];
-  /** How many nodes must have each blob while status says that all is well; undefined where nodes hold no replicas. */
+  /** The number of replicas that each blob must have while status is healthy; undefined without replication. */
   readonly replicas?: number;
   close(): Promise<void>;
 }
@@ -31,7 +32,7 @@ export class Operator<S extends Setup = Setup> {
   readonly setup: S;
   readonly random: SeededRandom;
   ledger = new Ledger();
-  /** More flags of all servers. Later ones win. */
+  /** Additional flags for all servers. Later ones win. */
   flags: readonly string[] = [];
   gateways: readonly string[] = ['http', 'lfs'];
   isCache = false;
@@ -59,7 +60,7 @@ export class Operator<S extends Setup = Setup> {
     return this.setup.servers.some(({ program }) => program !== undefined);
   }
 
-  note(step: string): void {
+  logStep(step: string): void {
     this.journal.push(`${new Date().toISOString().slice(11, 23)} ${step}`);
   }
 
@@ -68,7 +69,7 @@ export class Operator<S extends Setup = Setup> {
     return join(this.#directory, `${purpose}-${++this.#lastName}`);
   }
 
-  /** A server beside the deployment, which is stopped at the end of the test at the latest. */
+  /** Starts a server outside the deployment, which is stopped by the end of the test. */
   async sideServer(name: string, data = this.newPath(name)): Promise<ServerProcess> {
     const server = await ServerProcess.create(name, this.setup.servers[0]!.disk, data);
     this.#sideServers.push(server);
@@ -80,25 +81,25 @@ export class Operator<S extends Setup = Setup> {
   }
 
   async start(...servers: readonly ServerProcess[]): Promise<void> {
-    this.note(`start ${servers.map(({ name }) => name)}`);
+    this.logStep(`start ${servers.map(({ name }) => name)}`);
     await Promise.all(servers.map((server) => server.start(this.allFlagsOf(server))));
   }
 
   /** Without a signal, each server is killed or stopped at random. */
   async stop(servers: readonly ServerProcess[], signal?: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     const signals = servers.map(() => signal ?? this.random.pick(['SIGTERM', 'SIGKILL'] as const));
-    this.note(`stop ${servers.map(({ name }, at) => `${name} with ${signals[at]}`)}`);
+    this.logStep(`stop ${servers.map(({ name }, at) => `${name} with ${signals[at]}`)}`);
     await Promise.all(servers.map((server, at) => server.stop(signals[at])));
   }
 
-  /** Runs a command, by default against the first server that runs. */
+  /** Runs a command, by default against the first running server. */
   async attempt(args: readonly string[], options: RunOptions = {}): Promise<Finished> {
     const ended = await runCairn(args, { server: this.serving[0]?.url, ...options });
-    this.note(`cairn ${args.join(' ').slice(0, 200)}: ${ended.code} ${ended.stderr.slice(0, 300).trim()}`);
+    this.logStep(`cairn ${args.join(' ').slice(0, 200)}: ${ended.code} ${ended.stderr.slice(0, 300).trim()}`);
     return ended;
   }
 
-  /** The same for a command that must succeed. It is repeated, since a cluster may be electing a leader. */
+  /** Runs a command that must succeed. It is retried, since a cluster may be electing a leader. */
   async run(args: readonly string[], options?: RunOptions): Promise<string> {
     let last: Finished | undefined;
     await this.until(`cairn ${args.join(' ')} succeeds`, async () => {
@@ -149,18 +150,18 @@ export class Operator<S extends Setup = Setup> {
     return found.split(' ');
   }
 
-  /** Runs that command. */
+  /** Runs the advised command. */
   async follow(codes: readonly string[], command: RegExp): Promise<void> {
     await this.run(await this.advice(codes, command));
   }
 
-  /** Ends a disturbance: all servers must come to report no problem, and must then be right about it. */
-  async untilWell(): Promise<void> {
+  /** Waits until all servers report no problem, and then verifies that they are right. */
+  async untilHealthy(): Promise<void> {
     await this.until('all is well', async () => {
       for (const server of this.serving) if ((await this.problems(server)).length > 0) return false;
       return true;
     });
-    this.note('all is well');
+    this.logStep('healthy');
     await this.#expectReplicas();
     await this.verify();
   }
@@ -170,34 +171,32 @@ export class Operator<S extends Setup = Setup> {
     return this.ledger.verify(() => random.pick(serving).url, { gateways, ...tolerance });
   }
 
-  /** Writes through random doors, and deletes as much as keeps the ledger small. */
+  /** Writes through random interfaces, and deletes enough to keep the ledger small. */
   async traffic({ writes = 5, deletes = 2 } = {}): Promise<void> {
     const { random } = this;
-    const open = doors.filter((door) => this.#isOpen(door));
+    const open = interfaces.filter((via) => this.#isOpen(via));
     for (let i = 0; i < writes; i++) await this.write(random.pick(open));
     const surplus = deletes > 0 ? Math.max(0, this.ledger.items.length - itemsCountMax) : 0;
     for (let i = 0; i < deletes + surplus; i++) {
-      const live = this.ledger.items.filter(
-        ({ door, state }) => state !== 'deleted' && door.remove && this.#isOpen(door),
-      );
+      const live = this.ledger.items.filter(({ via, state }) => state !== 'deleted' && via.remove && this.#isOpen(via));
       if (live.length > 0) await this.#remove(random.pick(live));
     }
     // Items that cannot be deleted, or are deleted, would otherwise fill the ledger.
-    const settled = this.ledger.items.filter(({ state, door }) => state !== 'present' || door.remove === undefined);
+    const settled = this.ledger.items.filter(({ state, via }) => state !== 'present' || via.remove === undefined);
     for (const item of settled.slice(0, Math.max(0, settled.length - itemsCountMax / 2))) this.ledger.forget(item);
   }
 
   /** Returns undefined if the write failed. */
-  async write(door: Door, bytes = this.#content()): Promise<Item | undefined> {
+  async write(via: PublicInterface, bytes = this.#content()): Promise<Item | undefined> {
     const scratch = join(this.#directory, 'local');
     this.ledger.willStore(bytes);
-    const handle = await this.#change(`write a ${door.name} of ${blake3Of(bytes).slice(0, 8)}`, (server) =>
-      door.write(server, { name: String(++this.#lastName), bytes }, scratch),
+    const handle = await this.#change(`write a ${via.name} of ${blake3Of(bytes).slice(0, 8)}`, (server) =>
+      via.write(server, { name: String(++this.#lastName), bytes }, scratch),
     );
     if (handle === undefined) return undefined;
     // Release 0.2.0 stores a git-lfs object as no more than an alias.
-    const isAlias = door.isByContent === true || (this.isMixed && door.gateway === 'lfs');
-    const item: Item = { door, handle, bytes, isAlias, state: this.isCache && door.isEvictable ? 'either' : 'present' };
+    const isAlias = via.isByContent === true || (this.isMixed && via.gateway === 'lfs');
+    const item: Item = { via, handle, bytes, isAlias, state: this.isCache && via.isEvictable ? 'either' : 'present' };
     this.ledger.record(item);
     return item;
   }
@@ -207,11 +206,11 @@ export class Operator<S extends Setup = Setup> {
     await this.setup.close();
   }
 
-  #isOpen({ gateway }: Door): boolean {
+  #isOpen({ gateway }: PublicInterface): boolean {
     return gateway === undefined || this.gateways.includes(gateway);
   }
 
-  /** Half of the time bytes that were stored before, perhaps through another door, and perhaps deleted since. */
+  /** Half of the time, returns bytes that were stored before, possibly through another interface or deleted since. */
   #content(): Uint8Array {
     const { random } = this;
     if (this.#contents.length > 0 && random.chance(0.5)) return random.pick(this.#contents.slice(-12));
@@ -221,25 +220,27 @@ export class Operator<S extends Setup = Setup> {
   }
 
   async #remove(item: Item): Promise<void> {
-    const { door, handle, bytes, state } = item;
-    if (this.isMixed && ['numbered file', 'git-lfs object'].includes(door.name)) return;
-    const outcome = await this.#change(`remove the ${door.name} ${handle}`, (server) => door.remove!(server, handle));
+    const { via, handle, bytes, state } = item;
+    if (this.isMixed && ['numbered file', 'git-lfs object'].includes(via.name)) return;
+    const outcome = await this.#change(`remove the ${via.name} ${handle}`, (server) => via.remove!(server, handle));
     if (outcome === 'refused') return;
-    if (door.isByContent) this.ledger.blobDeleted(bytes);
+    if (via.isByContent) this.ledger.blobDeleted(bytes);
     // Without a definite write, "not found" does not show that the write will never arrive.
     item.state = outcome === 'deleted' && state === 'present' ? 'deleted' : 'either';
   }
 
-  /** Sends a request to a random server. Returns undefined if it fails, which that server's status must not keep denying. */
+  /**
+   * Sends a request to a random server. Returns undefined if it fails; that server's status must then report a problem.
+   */
   async #change<T>(what: string, request: (server: string) => Promise<T>): Promise<T | undefined> {
     const server = this.random.pick(this.serving);
     for (let attempts = 1; ; attempts++) {
       try {
         const result = await request(server.url);
-        this.note(`${what} through ${server.name}: ${result}`);
+        this.logStep(`${what} through ${server.name}: ${result}`);
         return result;
       } catch (cause) {
-        this.note(`${what} through ${server.name} failed: ${(cause as Error).message.trim()}`);
+        this.logStep(`${what} through ${server.name} failed: ${(cause as Error).message.trim()}`);
         if (!server.isServing || (await this.problems(server)).length > 0) return undefined;
         if (attempts === attemptsCountMax) {
           throw new Error(`${server.name} keeps failing to ${what}, and says that all is well`, { cause });
@@ -251,11 +252,11 @@ export class Operator<S extends Setup = Setup> {
 
   async #expectReplicas(): Promise<void> {
     const { replicas } = this.setup;
-    const blobs = this.ledger.items.filter(({ door, state }) => door.name.startsWith('blob') && state === 'present');
+    const blobs = this.ledger.items.filter(({ via, state }) => via.name.startsWith('blob') && state === 'present');
     if (replicas === undefined || blobs.length === 0) return;
     const digests = blobs.map(({ bytes }) => blake3Of(bytes));
     let deniedCount = 0;
-    // The last replica of a write may still be on its way.
+    // The last replica of a write may still be in flight.
     await this.until('every blob has its replicas', async () => {
       const lines = (await runCairn(['cluster', 'locate', ...digests], { server: this.serving[0]!.url })).stdout.split(
         '\n',

@@ -1,4 +1,4 @@
-// Three servers that keep the metadata in a Raft group and replicas on their disks, and what operators do to them.
+// Three servers with Raft metadata and replicated blobs, and the operator's actions on them.
 
 import { expect } from 'vitest';
 import { makeSmallDisk } from '../support/small-disk.js';
@@ -6,8 +6,8 @@ import {
   type Actions,
   commonActions,
   day,
-  doorNamed,
   fillDisk,
+  interfaceNamed,
   meanwhile,
   rollingRestart,
   shiftedClock,
@@ -20,9 +20,9 @@ import { damageFile, diskSize } from './single-node.js';
 
 export interface RaftCluster extends Setup {
   servers: ServerProcess[];
-  /** Servers whose next start is with an empty directory. */
+  /** Servers that will next start with an empty directory. */
   readonly joining: Set<ServerProcess>;
-  /** Makes a server that is not among `servers` yet. */
+  /** Creates a server that is not in `servers` yet. */
   newServer(): Promise<ServerProcess>;
 }
 
@@ -69,9 +69,9 @@ async function join(operator: Operator<RaftCluster>, server: ServerProcess): Pro
   await operator.start(server);
 }
 
-/** Blobs without names, which the metadata does not know of. */
+/** Standalone blobs, which do not appear in the metadata. */
 async function writeBlobs(operator: Operator): Promise<void> {
-  for (let i = 0; i < 4; i++) await operator.write(doorNamed('blob'), operator.random.bytes(100));
+  for (let i = 0; i < 4; i++) await operator.write(interfaceNamed('blob'), operator.random.bytes(100));
 }
 
 export const raftClusterActions: Actions<RaftCluster> = {
@@ -88,7 +88,7 @@ export const raftClusterActions: Actions<RaftCluster> = {
     expect((await operator.attempt(['cluster', 'ok-to-stop', other.name])).code).toBe(1);
     await operator.start(down);
     await operator.verify();
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'put back an old copy of one directory'(operator) {
@@ -100,7 +100,7 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await takeDown(operator, server);
     await server.putBack(snapshot);
     await operator.start(server);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'put back an old copy of one directory while another node is down'(operator) {
@@ -115,11 +115,11 @@ export const raftClusterActions: Actions<RaftCluster> = {
     // The two others together would elect a leader that lacks acknowledged metadata.
     await operator.start(whole, down);
     await operator.start(restored);
-    await operator.untilWell();
+    await operator.untilHealthy();
     await takeDown(operator, whole, 'SIGTERM');
     await meanwhile(operator);
     await operator.start(whole);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'start a clone of a running node'(operator) {
@@ -128,7 +128,7 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await original.snapshot(clone.data);
     await operator.traffic();
     await expect(clone.start(['--meta', 'raft', '--peer-listen', clone.peerAddress])).rejects.toThrow(/ended with 1/);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'wipe one node, and replace it'(operator) {
@@ -141,7 +141,7 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await operator.follow(['node_offline'], /replace/);
     await operator.expectUnwell('only two nodes are left');
     await join(operator, server);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'forget a node, which then returns'(operator) {
@@ -152,7 +152,7 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await operator.traffic({ deletes: 8 });
     await operator.expectUnwell('only two nodes are left');
     await operator.start(server);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'drain a node, and only then add another'(operator) {
@@ -167,18 +167,18 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await server.wipe();
     operator.setup.servers = operator.setup.servers.filter((each) => each !== server);
     await operator.run(remove);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'damage a blob on one or two nodes'(operator) {
     const { bytes } = await writeLarge(operator);
-    await operator.untilWell();
+    await operator.untilHealthy();
     const servers = shuffled(operator).slice(0, operator.random.between(1, 2));
     for (const server of servers) {
       await operator.until(`${server.name} has the blob`, () => damageFile(server, bytes, 'overwrite'));
     }
     for (const server of servers) await operator.attempt(['scrub', '--now'], { server: server.url });
-    await operator.untilWell();
+    await operator.untilHealthy();
     for (const server of servers) await operator.run(['scrub', '--now'], { server: server.url });
   },
 
@@ -194,13 +194,13 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await operator.stop([server]);
     server.env = {};
     await operator.start(server);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'lose two nodes for good, and recover from the third'(operator) {
     const [survivor, ...lost] = shuffled(operator);
-    // The survivor has all that was acknowledged only if it is a current replica.
-    await operator.untilWell();
+    // The survivor has all acknowledged writes only if it is not stale.
+    await operator.untilHealthy();
     await operator.stop(lost, 'SIGKILL');
     await operator.expectUnwell('two nodes are down');
     await operator.stop([survivor]);
@@ -213,6 +213,6 @@ export const raftClusterActions: Actions<RaftCluster> = {
       await server.wipe();
       await join(operator, server);
     }
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 };

@@ -1,5 +1,5 @@
-// The rounds of the operator test. A round does every action once, in an order that the seed decides, with traffic in between. A round
-// with an odd seed begins with release 0.2.0, and upgrades it.
+// The rounds of the operator test. A round runs every action once, in an order that the seed decides, with traffic in
+// between. A round with an odd seed starts on release 0.2.0, and upgrades it.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ import { compileRelease, findRelease } from '../support/released-program.js';
 import { describeWith } from '../support/shared.js';
 import { smallDisks } from '../support/small-disk.js';
 import { type Actions, rollingRestart } from './common-actions.js';
-import { doors } from './doors.js';
+import { interfaces } from './doors.js';
 import { Operator, type Setup } from './operator.js';
 
 export function describeOperator<S extends Setup>(
@@ -32,7 +32,7 @@ export function describeOperator<S extends Setup>(
 
     afterAll(() => rm(releaseDirectory, { recursive: true }));
 
-    itRandom('survives its operator, and its status tells the truth', roundsCount, (random) =>
+    itRandom('survives operator actions, and reports its status correctly', roundsCount, (random) =>
       withDirectory(async (directory) =>
         runRound({ setup: await makeSetup(directory, random.seed), actions, random, directory, release }),
       ),
@@ -51,25 +51,25 @@ interface Round<S extends Setup> {
 
 async function runRound<S extends Setup>({ setup, actions, random, directory, release }: Round<S>): Promise<void> {
   const operator = new Operator(setup, random, directory);
-  // To look into one action: CAIRN_ACTIONS=drain.
+  // To run a single action, set CAIRN_ACTIONS=drain, for example.
   const waiting = Object.entries(actions).filter(([name]) => name.match(process.env.CAIRN_ACTIONS ?? ''));
   try {
     const isUpgraded = random.seed % 2 === 1;
     if (isUpgraded) for (const server of setup.servers) server.program = release;
     await operator.start(...setup.servers);
-    for (const door of doors) {
-      await operator.until(`a ${door.name} is stored`, async () => (await operator.write(door)) !== undefined);
+    for (const via of interfaces) {
+      await operator.until(`a ${via.name} is stored`, async () => (await operator.write(via)) !== undefined);
     }
     if (isUpgraded) {
-      operator.note('== upgrade from 0.2.0');
+      operator.logStep('== upgrade from 0.2.0');
       await rollingRestart(operator, (server) => {
         server.program = undefined;
       });
     }
-    await operator.untilWell();
+    await operator.untilHealthy();
     while (waiting.length > 0) {
       const [name, action] = waiting.splice(random.below(waiting.length), 1)[0]!;
-      operator.note(`== ${name}`);
+      operator.logStep(`== ${name}`);
       await operator.traffic();
       await action(operator);
       await operator.verify();

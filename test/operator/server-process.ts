@@ -17,7 +17,7 @@ export class ServerProcess {
   /** The command of an earlier release; undefined for this one. */
   program: string | undefined;
   env: Readonly<Record<string, string>> = {};
-  /** The log of all its starts. */
+  /** The log of all its runs. */
   log = '';
   #child: ChildProcess | undefined;
   #isServing = false;
@@ -50,7 +50,7 @@ export class ServerProcess {
     [this.port, this.peerPort] = (await freePorts(2)) as [number, number];
   }
 
-  /** Resolves when the server serves. Rejects if it ends before that, or does not start within three minutes. */
+  /** Resolves when the server is serving. Rejects if it exits first, or does not start within three minutes. */
   async start(flags: readonly string[]): Promise<void> {
     const own = ['--node-id', this.name, '--data', this.data, '--listen', `127.0.0.1:${this.port}`, '--workers', '0'];
     const child = spawnCairn(['serve', ...own, ...flags], { program: this.program, env: this.env });
@@ -79,7 +79,7 @@ export class ServerProcess {
     await ended;
   }
 
-  /** Copies the data directory as it is at one moment, as a snapshot of a virtual machine does. */
+  /** Takes a point-in-time copy of the data directory, like a snapshot of a virtual machine. */
   async snapshot(to: string): Promise<void> {
     const child = this.#isServing ? this.#child : undefined;
     child?.kill('SIGSTOP');

@@ -1,4 +1,4 @@
-// One server with its own disk, and what operators do to it.
+// One server with a local store, and the operator's actions on it.
 
 import { cp, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,8 +9,8 @@ import {
   backUp,
   commonActions,
   day,
-  doorNamed,
   fillDisk,
+  interfaceNamed,
   meanwhile,
   shiftedClock,
   toggleWorkers,
@@ -21,7 +21,7 @@ import { blake3Of } from './doors.js';
 import type { Setup } from './operator.js';
 import { ServerProcess } from './server-process.js';
 
-/** Large enough not to count as nearly full. It takes memory only for what is stored. */
+/** Large enough not to count as nearly full. It uses memory only for what is stored. */
 export const diskSize = '4g';
 
 export async function singleNode(): Promise<Setup> {
@@ -54,7 +54,7 @@ export const singleNodeActions: Actions<Setup> = {
   'fill the disk': (operator) => fillDisk(operator, operator.setup.servers[0]!),
 
   async 'damage a blob, back up again, and restore it'(operator) {
-    const standalone = await operator.write(doorNamed('blob'), operator.random.bytes(100_000));
+    const standalone = await operator.write(interfaceNamed('blob'), operator.random.bytes(100_000));
     const items = [standalone!, await writeLarge(operator)];
     await backUp(operator);
     const [server] = operator.setup.servers;
@@ -69,7 +69,7 @@ export const singleNodeActions: Actions<Setup> = {
     await operator.attempt(['backup', operator.repository, '--keep-last', '1']);
     const { stdout } = await operator.attempt(await operator.advice(['damaged_blobs'], /^scrub/));
     await operator.run(['restore', operator.repository, ...stdout.match(/^blake3:\w+/gm)!]);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'put back an old meta/, and then the right one'(operator) {
@@ -82,7 +82,7 @@ export const singleNodeActions: Actions<Setup> = {
     await operator.stop([server!]);
     await cp(meta, old, { recursive: true });
     await operator.start(server!);
-    await operator.write(doorNamed(operator.random.pick(['file', 'tree', 'stream'])), operator.random.bytes(3000));
+    await operator.write(interfaceNamed(operator.random.pick(['file', 'tree', 'stream'])), operator.random.bytes(3000));
     await operator.stop([server!]);
     await rename(meta, right);
     await cp(old, meta, { recursive: true });
@@ -94,7 +94,7 @@ export const singleNodeActions: Actions<Setup> = {
     await rename(right, meta);
     await operator.start(server!);
     await trustMetadata(operator);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'lose the disk, and restore a backup'(operator) {
@@ -106,7 +106,7 @@ export const singleNodeActions: Actions<Setup> = {
     await operator.run(['restore', operator.repository, '--data', server!.data]);
     operator.ledger = ledger;
     await operator.start(server!);
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 
   async 'start a second server on the same directory'(operator) {
@@ -122,6 +122,6 @@ export const singleNodeActions: Actions<Setup> = {
       await operator.start(server!);
       await meanwhile(operator);
     }
-    await operator.untilWell();
+    await operator.untilHealthy();
   },
 };

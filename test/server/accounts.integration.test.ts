@@ -1,4 +1,4 @@
-// A whole server with accounts, over plain HTTP: who is let in where, and that nothing is read of who is not.
+// A whole server with accounts, over plain HTTP: which roles each route admits, and that refused bodies are not read.
 
 import { request as http1Request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -34,11 +34,11 @@ afterAll(() => served.server.close());
 
 const blob = Buffer.from('hello');
 const hex = hashHex(digestBlob(blob).hash);
-const outcomes = ['nobody', 'reader', 'writer', 'admin', 'node', 'scoped'] as const;
+const outcomes = ['anonymous', 'reader', 'writer', 'admin', 'node', 'scoped'] as const;
 
 describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
-  const as = (who: string, path: string, asked: Asked = {}): Promise<Answered> => {
-    const headers = who === 'nobody' ? {} : { authorization: `Bearer ${tokens[who]}` };
+  const as = (caller: string, path: string, asked: Asked = {}): Promise<Answered> => {
+    const headers = caller === 'anonymous' ? {} : { authorization: `Bearer ${tokens[caller]}` };
     return ask(version, served.url + path, { ...asked, headers: { ...asked.headers, ...headers } });
   };
 
@@ -58,15 +58,15 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
     { method: 'POST', path: '/api/v1/nodes/none/maintenance', want: [401, 403, 403, 404, 403, 403] },
   ])('$method $path', async ({ method, path, body, want }) => {
     const got: number[] = [];
-    for (const who of outcomes) got.push((await as(who, path, { method, body })).status);
+    for (const caller of outcomes) got.push((await as(caller, path, { method, body })).status);
     expect(got).toEqual(want);
   });
 
-  it('says how to present credentials, in the form of each face', async () => {
-    const plain = await as('nobody', `/blobs/${hex}`);
+  it("sends an authentication challenge in each protocol's error format", async () => {
+    const plain = await as('anonymous', `/blobs/${hex}`);
     expect(plain.headers['www-authenticate']).toMatch(/^Basic .*Bearer /);
     expect(JSON.parse(plain.body.toString())).toMatchObject({ code: 'unauthenticated' });
-    const api = await as('nobody', '/api/v1/files');
+    const api = await as('anonymous', '/api/v1/files');
     expect(JSON.parse(api.body.toString())).toMatchObject({ code: 5001, error: 'AUTHENTICATION_FAILED' });
     const denied = await as('reader', '/api/v1/uploads', { method: 'POST' });
     expect(JSON.parse(denied.body.toString())).toMatchObject({ code: 5002, error: 'PERMISSION_DENIED' });
@@ -81,31 +81,31 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
     },
     { name: 'a wrong token', headers: { authorization: 'Bearer wrong' }, want: /^Bearer realm="cairn"$/ },
     { name: 'X-Requested-With', headers: { 'x-requested-with': 'page' }, want: /^Bearer realm="cairn"$/ },
-  ])('offers Basic only to callers without a login of their own: $name', async ({ headers, want }) => {
+  ])('offers Basic only to callers without their own login: $name', async ({ headers, want }) => {
     const rpc = {
       method: 'POST',
       body: Buffer.from('{}'),
       headers: { ...headers, 'content-type': 'application/json' },
     };
-    expect((await as('nobody', `/blobs/${hex}`, { headers })).headers['www-authenticate']).toMatch(want);
-    expect((await as('nobody', '/cairn.v1.AccountService/GetUser', rpc)).headers['www-authenticate']).toMatch(want);
+    expect((await as('anonymous', `/blobs/${hex}`, { headers })).headers['www-authenticate']).toMatch(want);
+    expect((await as('anonymous', '/cairn.v1.AccountService/GetUser', rpc)).headers['www-authenticate']).toMatch(want);
   });
 
-  it('every route of the API of files asks for credentials', async () => {
-    const { paths } = JSON.parse((await as('nobody', '/api/v1/openapi.json')).body.toString()) as {
+  it('requires credentials on every route of the file API', async () => {
+    const { paths } = JSON.parse((await as('anonymous', '/api/v1/openapi.json')).body.toString()) as {
       paths: Record<string, Record<string, unknown>>;
     };
     const open: string[] = [];
     for (const [path, methods] of Object.entries(paths)) {
       for (const method of Object.keys(methods).filter((name) => /^(get|put|post|patch|delete)$/.test(name))) {
-        const { status } = await as('nobody', path.replace(/\{\w+\}/g, 'x'), { method: method.toUpperCase() });
+        const { status } = await as('anonymous', path.replace(/\{\w+\}/g, 'x'), { method: method.toUpperCase() });
         if (status !== 401) open.push(`${method} ${path} ${status}`);
       }
     }
     expect(open).toEqual(['get /api/v1/openapi.json 200']);
   });
 
-  it('what one is shown is for no cache that answers others', async () => {
+  it('marks responses as private for shared caches', async () => {
     await as('writer', '/blobs', { method: 'POST', body: blob });
     for (const method of ['GET', 'HEAD']) {
       const { headers } = await as('reader', `/blobs/${hex}`, { method });
@@ -114,15 +114,15 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
     await store.delete([digestBlob(blob).hash]);
   });
 
-  it('another method in a header changes nothing', async () => {
+  it('ignores a method override header', async () => {
     const headers = { 'x-http-method-override': 'PATCH', 'tus-resumable': '1.0.0' };
-    const discovery = await as('nobody', '/api/v1/tus/x', { method: 'OPTIONS', headers });
+    const discovery = await as('anonymous', '/api/v1/tus/x', { method: 'OPTIONS', headers });
     expect(discovery.status).toBe(204);
     const written = await as('reader', '/api/v1/tus/x', { method: 'HEAD', headers });
     expect(written.status).toBe(404);
   });
 
-  it('takes passwords too, and asks again for wrong ones', async () => {
+  it('accepts passwords, and challenges again after a wrong one', async () => {
     const get = (authorization: string) => ask(version, `${served.url}/metrics`, { headers: { authorization } });
     expect((await get(basic('root'))).status).toBe(200);
     expect((await get(basic('root', 'wrong horse'))).status).toBe(401);
@@ -130,37 +130,37 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
     expect((await get('Bearer none')).status).toBe(401);
   });
 
-  it('asks for no body of whom it does not let in', async () => {
+  it('sends no 100 Continue to a refused caller', async () => {
     const headers = { expect: '100-continue', 'content-length': '5' };
     for (const path of ['/blobs', '/api/v1/files', '/cairn.v1.BlobService/BatchWrite']) {
       const asked = { method: 'POST', headers: { ...headers, 'content-type': 'application/json' }, body: blob };
-      const answer = await as('nobody', path, asked);
-      expect([path, answer.status, answer.continued]).toEqual([path, 401, false]);
+      const reply = await as('anonymous', path, asked);
+      expect([path, reply.status, reply.continued]).toEqual([path, 401, false]);
     }
     expect(await as('writer', '/blobs', { method: 'POST', headers, body: blob })).toMatchObject({ continued: true });
     await store.delete([digestBlob(blob).hash]);
   });
 
-  it('answers pre-flights of pages that may call, without credentials', async () => {
+  it('serves CORS preflights of allowed origins without credentials', async () => {
     const preflight = {
       origin,
       'access-control-request-method': 'PUT',
       'access-control-request-headers': 'authorization',
     };
-    const allowed = await as('nobody', `/blobs/${hex}`, { method: 'OPTIONS', headers: preflight });
+    const allowed = await as('anonymous', `/blobs/${hex}`, { method: 'OPTIONS', headers: preflight });
     expect(allowed.status).toBe(204);
     expect(allowed.headers['access-control-allow-headers']).toMatch(/authorization/i);
-    const refused = await as('nobody', `/blobs/${hex}`, { headers: { origin } });
+    const refused = await as('anonymous', `/blobs/${hex}`, { headers: { origin } });
     expect([refused.status, refused.headers['access-control-allow-origin']]).toEqual([401, origin]);
   });
 
-  it('keeps pages of others from using a remembered password', async () => {
+  it('prevents other origins from using a password that the browser has cached', async () => {
     const headers = { origin: 'https://evil.example', authorization: basic('root') };
     expect((await ask(version, `${served.url}/metrics`, { headers })).status).toBe(403);
   });
 });
 
-it('answers before a body that never comes, and writes nothing of it', async () => {
+it('refuses a request before its body arrives, and stores nothing', async () => {
   const before = store.writesBegun;
   const status = await new Promise((resolve, reject) => {
     const headers = { 'content-length': '1000000' };

@@ -1,4 +1,4 @@
-// Backups in a bucket, of which nothing outside the bucket is needed.
+// Backup repositories in a bucket, which depend on nothing outside the bucket.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
@@ -14,10 +14,10 @@ import { seededRandom } from '../support/random.js';
 
 const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
 
-const openIn = async (bucket: Map<string, Uint8Array>, isWritten: boolean) =>
-  openPlaceIn(await openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritten }));
+const openIn = async (bucket: Map<string, Uint8Array>, isWritable: boolean) =>
+  openPlaceIn(await openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritable }));
 
-it('are found again from another machine, and let go what is not needed', async () => {
+it('opens from another machine, and prunes unreferenced data', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();
   await expect(openIn(bucket, false)).rejects.toMatchObject({ code: 'not_found' });
@@ -40,13 +40,13 @@ it('are found again from another machine, and let go what is not needed', async 
   expect([...bucket.keys()]).toEqual(objects);
 });
 
-it('go on where the first one was broken off', async () => {
+it('resumes an interrupted first backup', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();
   await original.files.upload('film', seededRandom(1).bytes(1_000_000));
   const broken = await openIn(bucket, true);
   await backUp(original, broken);
-  // A machine that dies leaves the bucket as it is at some moment.
+  // A crash leaves the bucket as it was at an arbitrary point.
   const left = new Map(bucket);
   await broken.close();
   const next = await openIn(left, true);
@@ -57,7 +57,7 @@ it('go on where the first one was broken off', async () => {
   await reader.close();
 });
 
-it('give back the room of large blobs with the last backup that needs them', async () => {
+it('frees large blobs together with the last snapshot that references them', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();
   const { digest } = await original.store.write(seededRandom(1).bytes(3_000_000));
@@ -74,7 +74,7 @@ it('give back the room of large blobs with the last backup that needs them', asy
   expect(large()).toEqual([]);
 });
 
-it('stay whole when a later one is broken off, or two are written at once', async () => {
+it('stays intact when a later backup is interrupted, or two run concurrently', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();
   await original.files.upload('film', seededRandom(1).bytes(1_000_000));
@@ -82,7 +82,7 @@ it('stay whole when a later one is broken off, or two are written at once', asyn
   await backUp(original, first);
   await first.close();
   const before = await contentsOf(original.plain, original.kv);
-  // A machine that dies leaves the bucket as it is at some moment.
+  // A crash leaves the bucket as it was at an arbitrary point.
   const broken = await openIn(bucket, true);
   await original.files.upload('other', seededRandom(2).bytes(1_000_000));
   await backUp(original, broken);
@@ -100,7 +100,7 @@ it('stay whole when a later one is broken off, or two are written at once', asyn
   await last.close();
 });
 
-it('are not taken for the blobs of a server that has lost its metadata', () =>
+it('is not mistaken for the bucket of a server that has lost its metadata', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Uint8Array>();
     await (await openIn(objects, true)).close();

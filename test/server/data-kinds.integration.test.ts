@@ -1,4 +1,5 @@
-// Every operation over every kind of data in the registry, through the commands. A kind without a sample fails the first test.
+// Runs every operation over every kind of data in the registry, through the CLI. A kind without a sample fails the
+// first test.
 
 import { createHash } from 'node:crypto';
 import { cp, mkdir, mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promises';
@@ -42,7 +43,7 @@ async function start(name: string, ...flags: string[]) {
 }
 type Server = Awaited<ReturnType<typeof start>>;
 
-/** So long that its blob has a file of its own, and too short to be cut. */
+/** Large enough for its blob to have its own file, and too small to be chunked. */
 const contentOf = (kind: string) => Buffer.from(seededRandom(kind.length).bytes(35_000)).toString('hex') + kind;
 const sha256Of = (text: string) => createHash('sha256').update(text).digest('hex');
 const pathOf = (kind: string) => join(work, 'input', kind, 'content');
@@ -53,7 +54,7 @@ interface Sample {
   /** Stores the content, and returns the name that the registry lists. */
   store(server: Server, content: string): Promise<string>;
   isWhole(server: Server, content: string, name: string): Promise<boolean>;
-  /** What `why`, `scrub` and `fsck` say needs its blobs. */
+  /** The referrer that `why`, `scrub` and `fsck` report for its blobs. */
   readonly neededBy?: RegExp;
   /** What `du` lists. */
   readonly usage?: string;
@@ -88,7 +89,7 @@ const samples: Readonly<Record<string, Sample>> = {
       files.close();
       return session.uploadId;
     },
-    // Bytes behind the last whole chunk are sent again on another machine.
+    // The bytes after the last complete chunk must be sent again on another machine.
     isWhole: async (server, _content, id) =>
       /"uploaded_size":[1-9]/.test(await server.http('GET', `/api/v1/uploads/${id}`)),
     neededBy: /the upload/,
@@ -143,7 +144,7 @@ const samples: Readonly<Record<string, Sample>> = {
     store: (server) => server.ok('meta', 'put', 'mine', 'a value').then(() => 'mine'),
     isWhole: async (server) => (await server.run('meta', 'get', 'mine')).stdout.includes('a value'),
   },
-  // The last one, since it closes the server to strangers.
+  // This comes last, since it makes the server require credentials.
   account: {
     async store(server) {
       await runCairn(['user', 'add', 'root', '--role', 'admin'], { server: server.url, input: `${password}\n` });
@@ -200,7 +201,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(work, { recursive: true }));
 
-it('has a sample of every kind, and says what needs it where the kind references blobs', () => {
+it('has a sample of every kind, with a referrer if the kind references blobs', () => {
   expect(Object.keys(samples).sort()).toEqual(kindNames);
   expect(kindNames.filter((kind) => samples[kind]!.neededBy)).toEqual(
     kindsThat((kind) => kind.roots ?? kind.referenceIn),
@@ -243,7 +244,7 @@ it('a backup lists every kind, and restores it into a directory', async () => {
   });
 });
 
-it.each(['restore', 'move'])('%s gives a running server every kind, or names it and fails', (operation) =>
+it.each(['restore', 'move'])('%s copies every kind to a running server, or names it and fails', (operation) =>
   withCopy(`source of ${operation}`, [], (source) =>
     withServer(`target of ${operation}`, [], async (target) => {
       const run = (...flags: string[]) =>
@@ -261,7 +262,7 @@ it.each(['restore', 'move'])('%s gives a running server every kind, or names it 
   ),
 );
 
-it('restore gives a running server single items, or says that it cannot', () =>
+it('restore copies single items to a running server, or reports that it cannot', () =>
   withServer('single', [], async (server) => {
     const restored: string[] = [];
     for (const [kind, { name }] of stored) {

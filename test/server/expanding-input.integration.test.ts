@@ -1,5 +1,6 @@
-// Every walk over a structure that users supply, with a few kilobytes that stand for billions of entries. A walk that expands them
-// does not end. Each blob goes to a server, and to a store in memory that never yields by itself, for the walks that are called directly.
+// Runs every traversal of user-supplied structures on a few kilobytes that expand to billions of entries. A traversal
+// that expands them never ends. Each blob goes to a server, and to an in-memory store that never yields, for the
+// traversals that are called directly.
 
 import { createHash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -29,7 +30,7 @@ import { refuseMissingChunks } from '../../src/names/file/missing-chunks.js';
 import { readFile } from '../../src/names/file/read-file.js';
 import { storedManifest } from '../../src/names/file/stored-manifest.js';
 import { encodeVersion, treeNameKeys } from '../../src/names/tree/tree-name-rows.js';
-import { findNeeds } from '../../src/server/offline/fsck/check-metadata.js';
+import { findReferencedDamage } from '../../src/server/offline/fsck/check-metadata.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { memoryKv } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
@@ -58,7 +59,7 @@ async function manifestOfHeight(height: number): Promise<BlobHash> {
   return hash;
 }
 
-/** Each of its 30 branches names the one below twice. */
+/** Each of its 30 branches references the one below twice. */
 async function sharingTree(): Promise<string> {
   await put(Buffer.from('x'));
   let node = await put(encodeNode(leaf(file('a', 'x'))));
@@ -95,7 +96,7 @@ describe('a manifest that repeats its nodes', { timeout: 60_000 }, () => {
   beforeAll(async () => {
     const added = (await (await addFile('long', await manifestOfHeight(3))).json()) as { data: { file_id: string } };
     fileId = added.data.file_id;
-    // Pins have no limit on the size, so this also stands for what an earlier release has admitted.
+    // Pins have no size limit, so this also represents data that an earlier release has accepted.
     expect(await cairn('pin', 'add', 'longest', formatHash(await manifestOfHeight(5)))).toMatchObject({ code: 0 });
   }, 60_000);
 
@@ -110,7 +111,7 @@ describe('a manifest that repeats its nodes', { timeout: 60_000 }, () => {
     expect(await (await fetch(`${served.url}/api/v1/files/${fileId}${path}`)).json()).toMatchObject(want);
   });
 
-  it.each([['gc'], ['du'], ['why', formatHash(file('', 'x').digest.hash)]])('lets cairn %s end', async (...args) => {
+  it.each([['gc'], ['du'], ['why', formatHash(file('', 'x').digest.hash)]])('lets cairn %s finish', async (...args) => {
     expect(await cairn(...args)).toMatchObject({ code: 0 });
   });
 
@@ -137,7 +138,7 @@ describe('a manifest that repeats its nodes', { timeout: 60_000 }, () => {
         }));
       },
     ],
-  ])('yields during %s, which stops when its caller leaves', async (_, walk) => {
+  ])('yields during %s, which stops when its caller cancels', async (_, walk) => {
     const root = await manifestOfHeight(3);
     const leaving = new AbortController();
     void setImmediate().then(() => leaving.abort());
@@ -166,20 +167,20 @@ describe('a tree that repeats its nodes', { timeout: 60_000 }, () => {
     expect(await response.text()).toContain('the tree is not well formed');
   });
 
-  it('ends a path through links that double it', async () => {
+  it('terminates on a path through symlinks that double it', async () => {
     const links = Array.from({ length: 40 }, (_, i) => link(`l${i + 10}`, i === 39 ? '.' : `l${i + 11}/l${i + 11}`));
     const { hash } = await put(encodeNode(leaf(...links)));
     expect(await (await fetch(`${served.url}/trees/${formatHash(hash)}/l10`)).text()).toContain('too many links');
   });
 });
 
-it('lets fsck look up the paths of only some of the blobs that a tree lacks', async () => {
+it("lets fsck look up the paths of only some of a tree's missing blobs", async () => {
   const items = Array.from({ length: 3 * limits.fsckPathsCountMax }, (_, i) => file(`${1000 + i}`));
   const { hash: tree } = await put(encodeNode(leaf(...items)));
   const kv = await memoryKv();
   const value = encodeVersion({ name: 'docs', version: 1, tree, storedAt: 0, host: '', itemCount: 0, fileBytes: 0 });
   await kv.txn({ success: [{ kind: 'put', key: treeNameKeys.version('docs', 1), value }] });
-  const found = await findNeeds({ report() {} }, kv, { store, isWhole: (hash) => hashesEqual(hash, tree) });
+  const found = await findReferencedDamage({ report() {} }, kv, { store, isWhole: (hash) => hashesEqual(hash, tree) });
   const withoutPath = [...found.values()].filter(({ neededBy }) => neededBy === 'the tree "docs@1"');
   expect([found.size, withoutPath.length]).toEqual([items.length, items.length - limits.fsckPathsCountMax]);
 });
@@ -189,7 +190,7 @@ describe('the Remote Execution API', { timeout: 60_000 }, () => {
   const transport = () => createGrpcTransport({ baseUrl: served.url, sessionManager });
   const named = ({ hash, size }: Digest) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) });
 
-  it('sends a directory that GetTree meets 2 ** 60 times once', async () => {
+  it('sends a directory once although GetTree reaches it 2 ** 60 times', async () => {
     let digest = named(await put(toBinary(DirectorySchema, create(DirectorySchema, { files: [{ name: 'x' }] }))));
     for (let level = 0; level < 60; level++) {
       const directories = ['a', 'b'].map((name) => ({ name, digest }));
@@ -201,7 +202,7 @@ describe('the Remote Execution API', { timeout: 60_000 }, () => {
     expect(pages.flatMap(({ directories }) => directories)).toHaveLength(61);
   });
 
-  it('reads a tree that a result names thousands of times once', async () => {
+  it('reads a tree once although a result references it thousands of times', async () => {
     const files = times(10_000, { digest: named(await put(Buffer.from('x'))) });
     const treeDigest = named(await put(toBinary(TreeSchema, create(TreeSchema, { root: { files } }))));
     const actionResult = create(ActionResultSchema, { outputDirectories: times(10_000, { treeDigest }) });

@@ -1,4 +1,4 @@
-// What a check of a stopped store says of each thing that can be wrong, and what it leaves as it was.
+// What fsck reports for each kind of damage, and what it leaves unchanged.
 
 import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -45,7 +45,7 @@ async function check(repair = false, cutMetadata = false): Promise<Finding[]> {
   return findings;
 }
 
-/** Changes the byte at `at`, or behind the first place that has these bytes. */
+/** Changes the byte at offset `at`, or after the first occurrence of these bytes. */
 async function flip(path: string, at: number | Uint8Array): Promise<void> {
   const bytes = await readFile(join(data, path));
   bytes[typeof at === 'number' ? at : bytes.indexOf(at) + 10]! ^= 1;
@@ -63,7 +63,7 @@ async function content(): Promise<Map<string, string>> {
 
 const log = 'log/0000000000000001.log';
 
-it('finds nothing in a store that is whole, also after a kill, and changes nothing', async () => {
+it('finds nothing in an intact store, even after a kill, and changes nothing', async () => {
   const before = await content();
   expect(await check()).toEqual([]);
   expect(await content()).toEqual(before);
@@ -71,7 +71,7 @@ it('finds nothing in a store that is whole, also after a kill, and changes nothi
   expect(await check()).toEqual([]);
 });
 
-it('names a damaged blob, and what needs it', async () => {
+it('reports a damaged blob and its referrer', async () => {
   await flip(log, letter);
   const { hash } = digestBlob(letter);
   expect(await check()).toEqual([
@@ -81,7 +81,7 @@ it('names a damaged blob, and what needs it', async () => {
       advice: 'store the same bytes again once the server runs',
     },
   ]);
-  // The first bytes of its record, so that only the index knows that it was there.
+  // Damages the start of its record, so that only the index identifies the blob.
   const bytes = await readFile(join(data, log));
   await flip(log, bytes.indexOf(hash) - 8);
   expect(await check()).toEqual([
@@ -103,7 +103,7 @@ it('names a damaged blob, and what needs it', async () => {
   );
 });
 
-it('does not take a damaged note for a blob that could be stored again', async () => {
+it('does not report a damaged key record as a blob', async () => {
   const key = digestBlob(Buffer.from('a key')).hash;
   const store = await openStoreIn(data);
   await store.keyRecords.write([{ key, bytes: Buffer.from('its value') }]);
@@ -111,12 +111,12 @@ it('does not take a damaged note for a blob that could be stored again', async (
   expect(await check()).toEqual([]);
   const name = (await readdir(join(data, 'log'))).sort().at(-1)!;
   const bytes = await readFile(join(data, 'log', name));
-  // The first bytes of its record, so that only the index knows what was there.
+  // Damages the start of its record, so that only the index identifies it.
   await flip(`log/${name}`, bytes.lastIndexOf(key) - 8);
   expect(await check()).toEqual([expect.objectContaining({ where: expect.stringContaining(name) })]);
 });
 
-it('makes anew what can be derived, when it is told to', async () => {
+it('rebuilds derived data with --repair', async () => {
   const [table] = (await readdir(join(data, 'index'))).filter((name) => /\.(log|ldb)$/.test(name));
   await flip(`index/${table}`, 50);
   await flip('table.clean', 100);
@@ -133,7 +133,7 @@ it('makes anew what can be derived, when it is told to', async () => {
   expect(await check()).toHaveLength(1);
 });
 
-it('finds out that the promises of a cache are damaged', async () => {
+it('detects a damaged leases file', async () => {
   await savePromises(data, shareLeases(60));
   expect(await check()).toEqual([]);
   await flip('promises', 20);
@@ -141,7 +141,7 @@ it('finds out that the promises of a cache are damaged', async () => {
   expect(await check()).toEqual([]);
 });
 
-it('finds damage in what proofs are made from', async () => {
+it('detects a damaged outboard', async () => {
   const long = seededRandom(3).bytes(2 * limits.outboardlessBlobBytesMax);
   const { digest } = await serveDirectory(data, async (url) => {
     const client = connect(url);
@@ -159,13 +159,13 @@ it('finds damage in what proofs are made from', async () => {
   expect(await check()).toEqual([]);
 });
 
-it('finds an index that is known to be damaged', async () => {
+it('detects a damaged index', async () => {
   await writeFile(join(data, 'index/DAMAGED'), '');
   expect(await check(true)).toEqual([expect.objectContaining({ where: 'index', isDerived: true })]);
   expect(await check()).toEqual([]);
 });
 
-it('finds an index that says something else than the log', async () => {
+it('detects an index that does not match the log', async () => {
   const later = join(root, 'later');
   await cp(data, later, { recursive: true });
   await serveDirectory(later, async (url) => {
@@ -178,7 +178,7 @@ it('finds an index that says something else than the log', async () => {
   expect(await check()).toEqual([expect.objectContaining({ where: 'index', isDerived: true })]);
 });
 
-it('goes back to before a damaged change of the metadata, when it is told to', async () => {
+it('truncates the metadata before a damaged record with --cut-metadata', async () => {
   const [name] = (await readdir(join(data, 'meta'))).filter((each) => each.endsWith('.log'));
   await flip(`meta/${name}`, Buffer.from('"later"'));
   await expect(serveDirectory(data, async () => {})).rejects.toMatchObject({ code: 'corrupt' });

@@ -1,4 +1,4 @@
-// How one node uses the store of another: through its ordinary port, with and without worker threads.
+// Calls between nodes, through the client listener, with and without worker threads.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -90,7 +90,7 @@ describe.each([0, 2])('a node with %i workers', (workers) => {
     }
   });
 
-  it('takes nobody else for a node', async () => {
+  it('accepts no other caller as a node', async () => {
     const strangers = peersAt(url, async () => 'x.y.z');
     const bytes = random.bytes(500);
     await expect(strangers.storeOf('other').write(bytes)).rejects.toMatchObject({
@@ -100,14 +100,14 @@ describe.each([0, 2])('a node with %i workers', (workers) => {
     await expect(strangers.storeOf('other').list({ limit: 1 })).rejects.toMatchObject({ code: 'unavailable' });
     strangers.close();
     expect(await client.stat([digestBlob(bytes).hash])).toEqual([undefined]);
-    // Without accounts, everybody may do everything but this.
+    // Without accounts, this is the only thing that a client may not do.
     const transport = openNodeTransport(url);
     const agent = createClient(AgentService, transportOver(transport));
     await expect(agent.describe({})).rejects.toMatchObject({ code: 'unauthenticated' });
     transport.close();
   });
 
-  it('ends tokens with their key', async () => {
+  it('invalidates tokens together with their key', async () => {
     const store = peers.storeOf('other');
     await store.stat([digestBlob(random.bytes(1)).hash]);
     await (await client.accounts()).rotateKey(0);

@@ -1,4 +1,4 @@
-// Deleting what files and named trees need, over HTTP and by the client.
+// Deleting blobs that files and named trees reference, over HTTP and with the client.
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatHash, hashHex, parseHash } from '../../src/base/digest.js';
@@ -32,7 +32,7 @@ afterAll(async () => {
   await served.server.close();
 });
 
-it('is a conflict over HTTP that names what needs the blob, unless it is forced', async () => {
+it('is a conflict over HTTP that names the referrer, unless it is forced', async () => {
   const refused = await remove('chunk');
   expect([refused.status, await refused.json()]).toEqual([
     409,
@@ -44,7 +44,7 @@ it('is a conflict over HTTP that names what needs the blob, unless it is forced'
   expect((await remove('photo')).status).toBe(404);
 });
 
-it('deletes nothing of a call by RPC unless it is forced', async () => {
+it('deletes none of the blobs of an RPC unless it is forced', async () => {
   const loose = (await client.put(Buffer.from('loose'))).digest.hash;
   const both = [loose, hashOf('other')];
   await expect(client.delete(both)).rejects.toMatchObject({

@@ -1,4 +1,4 @@
-// What small or stalled requests can cost a real server with accounts, and that other callers do not pay for it.
+// The cost of small or stalled requests to a real server with accounts is bounded, and does not affect other callers.
 
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -76,7 +76,7 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     expect(status).toMatch(new RegExp(`^8 .*${exceeds}`));
   });
 
-  it('takes a login with the longest password, however JSON escapes it', async () => {
+  it('accepts a login with the longest password, however JSON escapes it', async () => {
     const body = `{"username": "root", "password": "${'\\u00e4'.repeat(limits.passwordCharactersMax)}"}`;
     expect(await (await post('/cairn.v1.AccountService/Login', json, body)).json()).toMatchObject({
       code: 'unauthenticated',
@@ -90,7 +90,7 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     );
   });
 
-  it('quotes a bounded part of a long name, also of one that is no Unicode', async () => {
+  it('quotes a bounded prefix of a long name, even one that is not valid Unicode', async () => {
     const check = '/grpc.health.v1.Health/Check';
     const body = JSON.stringify({ service: '😀'.repeat(1500) });
     const { code, message } = (await (await post(check, json, body)).json()) as Record<string, string>;

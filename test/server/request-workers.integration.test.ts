@@ -1,4 +1,5 @@
-// A server with workers, in a process of its own: what they share, what they leave to the owner, and how they end.
+// A server with workers, in its own process: what the workers share, what they forward to the main thread, and how they
+// stop.
 
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
@@ -18,7 +19,7 @@ import { formatHash, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
-import { FaceWorkers, type FaceWorkersDeps } from '../../src/server/request-workers.js';
+import { RequestWorkers, type RequestWorkersDeps } from '../../src/server/request-workers.js';
 import { newSharedNumbers } from '../../src/server/threads/shared-numbers.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
@@ -37,7 +38,7 @@ function pathOf(bytes: Uint8Array): string {
   return `/blobs/${hashHex(digestBlob(bytes).hash)}`;
 }
 
-/** On a connection of its own, so that any worker may get it. */
+/** Uses a new connection, so that any worker may get the request. */
 function ask(bytes: Uint8Array, method: string, body?: Uint8Array): Promise<Response> {
   return fetch(server.url + pathOf(bytes), { method, headers: { connection: 'close' }, ...(body && { body }) });
 }
@@ -49,12 +50,12 @@ function formOf(bytes: Uint8Array): FormData {
 }
 
 async function upload(bytes: Uint8Array): Promise<{ file_id: string }> {
-  const answer = await fetch(`${server.url}/api/v1/files`, { method: 'POST', body: formOf(bytes) });
-  expect(answer.status).toBe(200);
-  return ((await answer.json()) as { data: { file_id: string } }).data;
+  const reply = await fetch(`${server.url}/api/v1/files`, { method: 'POST', body: formOf(bytes) });
+  expect(reply.status).toBe(200);
+  return ((await reply.json()) as { data: { file_id: string } }).data;
 }
 
-/** Sum over the labels of a metric. */
+/** Sums a metric over its labels. */
 async function counted(metric: string, labels: string): Promise<number> {
   const text = await (await fetch(`${server.url}/metrics`)).text();
   const lines = text.split('\n').filter((line) => /^\w+/.exec(line)?.[0] === metric && line.includes(labels));
@@ -71,12 +72,12 @@ describe('workers', () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  it('see at once what another has answered, and count together', async () => {
+  it("immediately see each other's acknowledged writes, and share their metrics", async () => {
     for (let round = 0; round < 8; round++) {
       const bytes = round % 2 === 0 ? random.bytes(100 + round) : random.bytes(100_000 + round);
       expect((await ask(bytes, 'PUT', bytes)).status).toBe(201);
-      const answers = await Promise.all([1, 2, 3, 4].map(() => ask(bytes, 'GET')));
-      for (const answer of answers) expect(Buffer.from(await answer.arrayBuffer()).equals(bytes)).toBe(true);
+      const replies = await Promise.all([1, 2, 3, 4].map(() => ask(bytes, 'GET')));
+      for (const reply of replies) expect(Buffer.from(await reply.arrayBuffer()).equals(bytes)).toBe(true);
       expect((await ask(bytes, 'DELETE')).status).toBe(204);
       expect((await Promise.all([1, 2, 3, 4].map(() => ask(bytes, 'HEAD')))).map(({ status }) => status)).toEqual([
         404, 404, 404, 404,
@@ -86,19 +87,19 @@ describe('workers', () => {
     expect(await counted('cairn_store_operation_duration_seconds_count', 'operation="write"')).toBe(8);
   });
 
-  it('answer HTTP/1.0 without chunks, and for health want no Host', async () => {
+  it('serve HTTP/1.0 without chunked encoding, and need no Host for health checks', async () => {
     for (const path of ['/healthz', '/metrics']) {
       const socket = connect(Number(new URL(server.url).port), '127.0.0.1');
       socket.write(`GET ${path} HTTP/1.0\r\n\r\n`);
       const pieces: Buffer[] = [];
       for await (const piece of socket) pieces.push(piece as Buffer);
-      const answer = Buffer.concat(pieces).toString();
-      expect(answer).toMatch(/^HTTP\/1\.1 200 /);
-      expect(answer).not.toMatch(/transfer-encoding/i);
+      const reply = Buffer.concat(pieces).toString();
+      expect(reply).toMatch(/^HTTP\/1\.1 200 /);
+      expect(reply).not.toMatch(/transfer-encoding/i);
     }
   });
 
-  it('pass on requests with headers that only make sense on their own connection', async () => {
+  it('forward requests that have hop-by-hop headers', async () => {
     const socket = connect(Number(new URL(server.url).port), '127.0.0.1');
     socket.write('GET /api/v1/files HTTP/1.1\r\nHost: localhost\r\nTrailer: x\r\nConnection: close\r\n\r\n');
     expect(await text(socket)).toMatch(/^HTTP\/1\.1 200 /);
@@ -113,10 +114,10 @@ describe('workers', () => {
     const seen = new Map<number, number>();
     const readers = [small, large, small, large].map(async (bytes) => {
       while (!stop) {
-        const answer = await ask(bytes, 'GET');
-        const body = Buffer.from(await answer.arrayBuffer());
-        if (answer.status === 200) expect(body.equals(bytes)).toBe(true);
-        seen.set(answer.status, (seen.get(answer.status) ?? 0) + 1);
+        const reply = await ask(bytes, 'GET');
+        const body = Buffer.from(await reply.arrayBuffer());
+        if (reply.status === 200) expect(body.equals(bytes)).toBe(true);
+        seen.set(reply.status, (seen.get(reply.status) ?? 0) + 1);
       }
     });
     for (let round = 0; round < 12; round++) {
@@ -131,7 +132,7 @@ describe('workers', () => {
     expect(seen.get(200)).toBeGreaterThan(0);
   });
 
-  it('miss a damaged blob until somebody brings its bytes, and keep what is left of it for the file that needs it', async () => {
+  it('treat a damaged blob as missing until it is uploaded again, and keep its remains for the file that references it', async () => {
     await upload(large);
     const folder = join(directory, 'large', hashHex(digestBlob(large).hash).slice(0, 2));
     await writeFile(join(folder, (await readdir(folder))[0]!), new Uint8Array(large.length));
@@ -145,14 +146,14 @@ describe('workers', () => {
     for (const bytes of whole) expect(Buffer.from(bytes).equals(large)).toBe(true);
   });
 
-  it('delete what a file needs only by force', async () => {
+  it('delete a blob that a file references only by force', async () => {
     await upload(small);
     expect((await ask(small, 'DELETE')).status).toBe(409);
     expect((await fetch(`${server.url}${pathOf(small)}?force=true`, { method: 'DELETE' })).status).toBe(204);
     expect((await ask(small, 'DELETE')).status).toBe(404);
   });
 
-  it('leave nothing behind of uploads that are not what they were announced as', async () => {
+  it('leave nothing behind of uploads that do not match their digest', async () => {
     for (const bytes of [small, large]) {
       const other = Uint8Array.from(bytes, (byte) => byte ^ 1);
       expect((await ask(bytes, 'PUT', other)).status).toBe(400);
@@ -161,20 +162,20 @@ describe('workers', () => {
     expect(await counted('cairn_store_blobs', '')).toBe(0);
   });
 
-  it('pass on what is not theirs, with its caller, over both versions of HTTP', async () => {
+  it("forward other requests with their caller's address, over both versions of HTTP", async () => {
     expect(await (await fetch(`${server.url}/healthz`)).json()).toEqual({ status: 'serving' });
     const session = connectHttp2(server.url);
     const stream = session.request({ ':path': '/healthz' });
     const [headers] = await once(stream, 'response');
     expect(headers[':status']).toBe(200);
     session.destroy();
-    // Told to callers on this machine alone, so the owner must know that this one is.
+    // This is shown only to local callers, so the main thread must know that this one is local.
     await ask(large, 'PUT', large);
     const name = `blake3:${hashHex(digestBlob(large).hash)}`;
     expect((await runCairn(['path', name, '--server', server.url])).stdout.trim()).toContain(join(directory, 'large'));
   });
 
-  it('read files as the owner does, which finds them', async () => {
+  it('read files like the main thread, which looks them up', async () => {
     const { file_id: id } = await upload(large);
     const url = `${server.url}/api/v1/files/${id}`;
     const get = (headers: Record<string, string>, query = '') => fetch(url + query, { headers });
@@ -191,11 +192,11 @@ describe('workers', () => {
     expect((await get({})).status).toBe(404);
   });
 
-  it('store short files as the owner does, which names them', async () => {
+  it('store short files like the main thread, which commits their names', async () => {
     const api = `${server.url}/api/v1`;
     const post = async (bytes: Uint8Array, query = '', headers: Record<string, string> = {}) => {
-      const answer = await fetch(`${api}/files${query}`, { method: 'POST', body: formOf(bytes), headers });
-      return { status: answer.status, ...((await answer.json()) as object) };
+      const reply = await fetch(`${api}/files${query}`, { method: 'POST', body: formOf(bytes), headers });
+      return { status: reply.status, ...((await reply.json()) as object) };
     };
     const { file_id } = await upload(new Uint8Array(0));
     const checksum = `sha256:${hash('sha256', small)}`;
@@ -212,23 +213,23 @@ describe('workers', () => {
     expect(await post(small)).toMatchObject({ status: 503, message: expect.stringContaining('maintenance') });
   });
 
-  it('store a short form whose bytes come in many pieces', async () => {
+  it('store a short form whose bytes arrive in many pieces', async () => {
     const head = '--b\r\nContent-Disposition: form-data; name="file"; filename="slow"\r\n\r\n';
     const form = Buffer.concat([Buffer.from(head), small, Buffer.from('\r\n--b--')]);
     const headers = { 'content-type': 'multipart/form-data; boundary=b', 'content-length': form.length };
     const sending = request(`${server.url}/api/v1/files`, { method: 'POST', headers });
-    const answered = once(sending, 'response');
+    const responded = once(sending, 'response');
     for (let at = 0; at < form.length; at += 400) {
       sending.write(form.subarray(at, at + 400));
       await sleep(20);
     }
     sending.end();
-    const { data } = (await json((await answered)[0])) as { data: { file_id: string } };
+    const { data } = (await json((await responded)[0])) as { data: { file_id: string } };
     const stored = await fetch(`${server.url}/api/v1/files/${data.file_id}`);
     expect(Buffer.from(await stored.arrayBuffer()).equals(small)).toBe(true);
   });
 
-  it('send a whole file that is deleted meanwhile, and then let it go', async () => {
+  it('finish sending a file that is deleted meanwhile, and then release it', async () => {
     const bytes = random.bytes(48 << 20);
     const { file_id: id } = await upload(bytes);
     const { body } = await fetch(`${server.url}/api/v1/files/${id}`);
@@ -246,7 +247,7 @@ describe('workers', () => {
       .toBe(0);
   });
 
-  it('let what is under way end when the server stops, and take nothing new', async () => {
+  it('let requests in flight finish when the server stops, and accept no new ones', async () => {
     const bytes = random.bytes(32 << 20);
     await ask(bytes, 'PUT', bytes);
     const { port, hostname } = new URL(server.url);
@@ -258,7 +259,7 @@ describe('workers', () => {
       .poll(async () => {
         try {
           await fetch(`${server.url}/healthz`, { headers: { connection: 'close' } });
-          return 'answered';
+          return 'responded';
         } catch {
           return 'refused';
         }
@@ -290,7 +291,7 @@ describe('a worker that dies', () => {
     await ask(small, 'PUT', small);
     const puts = () => counted('cairn_calls_total', 'method="PUT /blobs/{hash}"');
     expect(await puts()).toBe(1);
-    // A download that the client does not take holds its file, and half an upload has a temporary file.
+    // A stalled download holds its file, and a partial upload has a temporary file.
     const download = await fetch(`${server.url}/api/v1/files/${id}`);
     const unfinished = request(server.url + pathOf(file), { method: 'PUT' }).on('error', () => {});
     unfinished.write(file.subarray(0, 1 << 20));
@@ -301,7 +302,7 @@ describe('a worker that dies', () => {
       await killWorker(server.url);
       const deaths = () => server.stderr().match(/"level":50.*a defect.*a worker has died/g);
       await expect.poll(deaths, { interval: 5 }).toHaveLength(round + 1);
-      // This connection comes while the next worker starts.
+      // This connection arrives while the replacement is starting.
       expect(Buffer.from(await (await ask(small, 'GET')).arrayBuffer()).equals(small)).toBe(true);
       if (process.platform === 'linux') descriptors.push((await readdir(`/proc/${server.child.pid}/fd`)).length);
     }
@@ -335,7 +336,7 @@ describe('connections', () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  /** Opens a connection that stays, asks something on it, and answers which worker took it. */
+  /** Opens a persistent connection, sends a request on it, and returns which worker served it. */
   async function workerOfNew(): Promise<string> {
     const { port, hostname } = new URL(server.url);
     const socket = connect(Number(port), hostname);
@@ -348,7 +349,7 @@ describe('connections', () => {
     return calls().find(([, , from]) => Number(from) === socket.localPort)![1]!;
   }
 
-  it('go to the worker that has the fewest, and to both by turns', async () => {
+  it('go to the worker that has the fewest, and round-robin among ties', async () => {
     const workers: string[] = [];
     for (let i = 0; i < 6; i++) workers.push(await workerOfNew());
     const [first, second] = workers as [string, string];
@@ -357,14 +358,14 @@ describe('connections', () => {
       open[at]!.end();
       await once(open[at]!.resume(), 'close');
     }
-    // Three that are left, and the one that asks, which is the second worker's.
+    // The three remaining connections, and that of this request, which belongs to the second worker.
     await expect.poll(() => counted('cairn_connections', '')).toBe(4);
     expect([await workerOfNew(), await workerOfNew()]).toEqual([second, second]);
   });
 });
 
-/** The parts of one worker over a store of its own. */
-async function withParts(body: (deps: Omit<FaceWorkersDeps, 'onFailure'>) => Promise<void>): Promise<void> {
+/** The dependencies of one worker, over its own store. */
+async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => Promise<void>): Promise<void> {
   await withDirectory(async (data) => {
     const store = await openStoreIn(data);
     try {
@@ -397,19 +398,19 @@ async function withParts(body: (deps: Omit<FaceWorkersDeps, 'onFailure'>) => Pro
 
 describe('a worker that fails', () => {
   it('leaves no request waiting, and ends the server only when no replacement starts', async () => {
-    await withParts(async (given) => {
+    await withDeps(async (given) => {
       // Only the first thread starts.
       const script = `
         import { connect } from 'node:net';
         import { parentPort, workerData } from 'node:worker_threads';
-        if (Atomics.add(workerData.numbers.keyTurn, 0, 1) > 0) throw new Error('cannot start');
+        if (Atomics.add(workerData.numbers.credentialGeneration, 0, 1) > 0) throw new Error('cannot start');
         connect(workerData.sockets);
-        parentPort.postMessage([{ kind: 'tell', name: 'ready' }]);
+        parentPort.postMessage([{ kind: 'notify', service: 'startup', method: 'ready', args: [] }]);
         parentPort.on('message', (messages) => {
-          if (messages.some(({ name }) => name === 'snapshot')) throw new Error('a defect');
+          if (messages.some(({ method }) => method === 'snapshot')) throw new Error('a defect');
         });`;
       const failures: Error[] = [];
-      const workers = await FaceWorkers.start({
+      const workers = await RequestWorkers.start({
         ...given,
         script: new URL(`data:text/javascript,${encodeURIComponent(script)}`),
         onFailure: (error) => failures.push(error),
@@ -420,8 +421,8 @@ describe('a worker that fails', () => {
     });
   });
 
-  it('gives back its share of the budgets', async () => {
-    await withParts(async (given) => {
+  it('returns its share of the budgets', async () => {
+    await withDeps(async (given) => {
       const script = `
         import { parentPort, workerData } from 'node:worker_threads';
         for (const name of ['budgetBytes', 'messageBytes']) {
@@ -432,19 +433,19 @@ describe('a worker that fails', () => {
       const { budgetBytes, messageBytes } = given.sharing.numbers;
       budgetBytes[0] = 7;
       const url = new URL(`data:text/javascript,${encodeURIComponent(script)}`);
-      await expect(FaceWorkers.start({ ...given, script: url, onFailure: () => {} })).rejects.toThrow('a defect');
+      await expect(RequestWorkers.start({ ...given, script: url, onFailure: () => {} })).rejects.toThrow('a defect');
       expect([budgetBytes[0], messageBytes[0]]).toEqual([7, 0]);
     });
   });
 
-  it('to begin is reported as it failed', async () => {
-    await withParts(async (given) => {
+  it('at startup is reported with its error', async () => {
+    await withDeps(async (given) => {
       const script = `
         import { parentPort } from 'node:worker_threads';
-        const news = { code: 'unavailable', message: 'no such address' };
-        parentPort.postMessage([{ kind: 'tell', name: 'failed', news }]);`;
+        const error = { code: 'unavailable', message: 'no such address' };
+        parentPort.postMessage([{ kind: 'notify', service: 'startup', method: 'failed', args: [error] }]);`;
       const failures: Error[] = [];
-      const starting = FaceWorkers.start({
+      const starting = RequestWorkers.start({
         ...given,
         script: new URL(`data:text/javascript,${encodeURIComponent(script)}`),
         onFailure: (error) => failures.push(error),

@@ -1,4 +1,4 @@
-// Calls without an end of their own, on a server with workers, after their token was revoked.
+// Open-ended calls on a server with workers, after their token is revoked.
 
 import { request } from 'node:http';
 import { createConnection } from 'node:net';

@@ -35,7 +35,7 @@ async function start(listen: readonly ListenAddress[], settings = {}): Promise<s
 }
 
 describe('listening', () => {
-  it('on several addresses, each with its face', async () => {
+  it('on several addresses, each with its protocol', async () => {
     const urls = await start([loopback(), loopback('grpc'), loopback('http'), loopback('all', '::1')]);
     expect(running?.listeners.map(({ face }) => face)).toEqual(['all', 'grpc', 'http', 'all']);
     expect(urls[3]).toMatch(/^http:\/\/\[::1\]:\d+$/);
@@ -71,7 +71,7 @@ describe('listening', () => {
     expect(outcome).toBe(want);
   });
 
-  it('on a taken port fails, and leaves nothing open', async () => {
+  it('on a port that is in use fails, and leaves nothing open', async () => {
     const other = await serve(new WatchedStore());
     const listen = [loopback(), { face: 'all' as const, host: '127.0.0.1', port: other.port }];
     expect(await start(listen).then(() => 'listens', errorCode)).toBe('unavailable');
@@ -81,7 +81,7 @@ describe('listening', () => {
 });
 
 describe('draining', () => {
-  it.each(['h1', 'h2'] as const)('lets a slow %s download end and refuses newcomers', async (version) => {
+  it.each(['h1', 'h2'] as const)('lets a slow %s download finish, and refuses new connections', async (version) => {
     const [url] = (await start([loopback()], { drainMilliseconds: 20_000 })) as [string];
     const download = await slowDownload(version, url);
     const closing = running?.close();
@@ -92,7 +92,7 @@ describe('draining', () => {
     expect(store.openHandles).toBe(0);
   });
 
-  it.each(['h1', 'h2'] as const)('breaks a %s download off when its time is over', async (version) => {
+  it.each(['h1', 'h2'] as const)('aborts a %s download after the drain timeout', async (version) => {
     const [url] = (await start([loopback()], { drainMilliseconds: 200 })) as [string];
     const download = await slowDownload(version, url);
     await running?.close();
@@ -100,7 +100,7 @@ describe('draining', () => {
     expect((await download.rest()).length).toBeLessThan(blob.length);
   });
 
-  it('an upload under way is stored before the store closes', async () => {
+  it('stores an upload in flight before the store closes', async () => {
     const [url] = (await start([loopback()], { drainMilliseconds: 20_000 })) as [string];
     const request = http1Request(`${url}/blobs`, { method: 'POST', agent: false });
     await new Promise((resolve) => request.write('first half, ', resolve));
@@ -114,7 +114,7 @@ describe('draining', () => {
     await closing;
   });
 
-  it('tells HTTP/1.1 clients that their connection ends', async () => {
+  it('notifies HTTP/1.1 clients that their connection closes', async () => {
     const [url] = (await start([loopback()], { drainMilliseconds: 20_000 })) as [string];
     const socket = connect(Number(new URL(url).port), '127.0.0.1');
     let heard = '';
@@ -131,7 +131,7 @@ describe('draining', () => {
     expect(heard).toMatch(/^HTTP\/1.1 201 .*\nHTTP\/1.1 503 .*Connection: close\r\n.*draining/is);
   });
 
-  it('idle connections do not hold it up, and closing twice is closing once', async () => {
+  it('does not wait for idle connections, and closing is idempotent', async () => {
     // Longer than the test may take.
     const [url] = (await start([loopback()], { drainMilliseconds: 600_000 })) as [string];
     const idle = connect(Number(new URL(url).port), '127.0.0.1');
@@ -157,7 +157,7 @@ async function slowDownload(version: 'h1' | 'h2', url: string): Promise<{ rest()
       try {
         for await (const piece of body) pieces.push(piece);
       } catch {
-        // Broken off: what came until then is the answer.
+        // The response was aborted: return what has arrived.
       }
       session?.close();
       return Buffer.concat(pieces);

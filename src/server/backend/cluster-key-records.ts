@@ -15,7 +15,7 @@ import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { type ClusterMap, refuseWhenCutOff } from '../../store/replicated/placement/cluster-map.js';
 import type { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 
-export interface ClusterNotesDeps {
+export interface ClusterKeyRecordsDeps {
   /** The key records on this node's disk. */
   readonly keyRecords: LocalKeyRecordStore;
   readonly map: ClusterMap;
@@ -27,7 +27,7 @@ export interface ClusterNotesDeps {
   nodeOf(nodeId: string): NodeKeyRecords;
 }
 
-export interface ClusterNotes {
+export interface ClusterKeyRecords {
   /** The local replica, which this node and its peers call. */
   readonly own: ReplicaKeyRecords;
   readonly replicated: ReplicatedKeyRecords;
@@ -36,11 +36,18 @@ export interface ClusterNotes {
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
 }
 
-export function composeNotes({ keyRecords, map, behind, blobs, clock, nodeOf }: ClusterNotesDeps): ClusterNotes {
+export function clusterKeyRecordsOf({
+  keyRecords,
+  map,
+  behind,
+  blobs,
+  clock,
+  nodeOf,
+}: ClusterKeyRecordsDeps): ClusterKeyRecords {
   const referenced = new ReferencedBlobs(keyRecords);
   const own = new ReplicaKeyRecords({
     ...{ keyRecords, map, clock, isLater },
-    findReferences: (some) => referenced.find(some),
+    findReferences: (hashes) => referenced.find(hashes),
   });
   const nodes = new NodeStores<NodeKeyRecords>({ of: (nodeId) => (nodeId === map.self ? own : nodeOf(nodeId)), clock });
   const written = keyRecords.written.bind(keyRecords);

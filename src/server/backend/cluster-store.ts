@@ -18,7 +18,7 @@ import type { OpenedNodes } from '../open/follow-nodes.js';
 export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'cache'>;
   readonly kv: Omit<KvStore, 'close'>;
-  readonly nodes: OpenedNodes;
+  readonly nodeView: OpenedNodes;
   readonly clock: Clock;
   readonly random: Random;
   localReplica(map: FollowedMap, behind: StaleMarks): Local;
@@ -26,7 +26,7 @@ export interface ClusterStoreDeps<Local extends BlobStore> {
 
 export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Local>) {
   const { config, kv, clock, random } = deps;
-  const { rows, nodes, peers } = deps.nodes;
+  const { rows, nodes, peers } = deps.nodeView;
   const self = config.nodeId;
   const map = new FollowedMap({ self, rows, nodes });
   const behind = new StaleMarks({ kv, map, clock });

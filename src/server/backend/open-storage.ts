@@ -31,7 +31,7 @@ export interface Storage {
   /** The store that was opened. The caller closes it after the metadata. */
   readonly store: Pick<BlobStore, 'close'>;
   /** A second step, because a replica needs the other nodes, which are read from the metadata. */
-  openBackend(nodes: ThisNode): Promise<Backend>;
+  openBackend(nodeView: ThisNode): Promise<Backend>;
 }
 
 export async function openStorage(deps: StorageDeps): Promise<Storage> {
@@ -47,10 +47,10 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
     return { store: injected, metadata, openBackend: async () => injectedBackend(injected) };
   }
   const { store, metadata } = await openServedStores({ ...deps, quota: cache?.evictor });
-  const openBackend = async (nodes: ThisNode) => {
+  const openBackend = async (nodeView: ThisNode) => {
     if (config.meta === 'level') return localBackend(deps, store);
     const replication = await openReplication({
-      ...{ ...deps, store, kv: metadata.kv, members: metadata.members, nodes, findHeld },
+      ...{ ...deps, store, kv: metadata.kv, members: metadata.members, nodeView, findHeld },
       leases: cache && new Leases(cache.leases),
       pendingDeletesCount: numbers.pendingDeletes,
       onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),

@@ -10,18 +10,18 @@ import { keyRecordCleaner, localBackend } from './local-backend.js';
 import type { Replication } from './replication.js';
 
 export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replication: Replication): Backend {
-  const local = localBackend(deps, disk);
+  const base = localBackend(deps, disk);
   const { own, replicated, groups, dropStale } = replication.clusterNotes;
   const onDisk = { find: (blobs: readonly BlobHash[]) => own.findReferences(blobs) };
   const anywhere = {
     find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : own).findReferences(blobs),
   };
   return {
-    ...local,
+    ...base,
     ...{ blobs: replication.store, nodeStore: replication.own, replication },
     keyRecords: {
       ...forwardKeyRecords(() => (replication.isReplicated ? replicated : disk.keyRecords)),
-      list: (after, limit) => (replication.isReplicated ? groups.list(after) : local.keyRecords!.list(after, limit)),
+      list: (after, limit) => (replication.isReplicated ? groups.list(after) : base.keyRecords!.list(after, limit)),
       // Without gateways an explicit delete should not wait for other nodes, or fail with them.
       referenced: deps.config.gateways.length > 0 ? anywhere : onDisk,
       referencedAnywhere: anywhere,
@@ -30,11 +30,11 @@ export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replicati
       ),
     },
     gc: {
-      ...local.gc,
+      ...base.gc,
       twoPhaseDelete: () => (replication.isReplicated ? replication.sweeps : undefined),
       listCandidates: replication.listCandidates,
     },
-    healthChecks: [comparisonCheck(replication), ...local.healthChecks],
+    healthChecks: [comparisonCheck(replication), ...base.healthChecks],
     hasPeers: () => replication.isReplicated,
   };
 }

@@ -45,7 +45,7 @@ import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js'
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import type { ThisNode } from '../open/this-node.js';
-import { type ClusterNotes, composeNotes } from './cluster-key-records.js';
+import { type ClusterKeyRecords, clusterKeyRecordsOf } from './cluster-key-records.js';
 import { clusterStore } from './cluster-store.js';
 
 export interface ReplicationDeps {
@@ -59,7 +59,7 @@ export interface ReplicationDeps {
   /** The leases that this node has granted. Undefined unless it is a cache. */
   readonly leases: StoredLeases | undefined;
   readonly pendingDeletesCount: Int32Array;
-  readonly nodes: ThisNode;
+  readonly nodeView: ThisNode;
   /** The members of the Raft group. Undefined if the metadata is in etcd. */
   readonly members: Pick<Members, 'list' | 'requireReplicas'> | undefined;
   /** Called once, when this node switches from the unreplicated store to the replicated one. */
@@ -81,7 +81,7 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   /** The blobs of the whole cluster. Closing it closes the local store. */
   readonly store: BlobStore;
   /** The key records of the whole cluster. Use them only while `isReplicated` is true. */
-  readonly clusterNotes: ClusterNotes;
+  readonly clusterNotes: ClusterKeyRecords;
   readonly listCandidates: BlobStore['list'];
   readonly isReplicated: boolean;
   /** False after a crash, until this node has compared its partitions with the other replicas. */
@@ -100,7 +100,7 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
 
 export async function openReplication(deps: ReplicationDeps): Promise<Replication> {
   const { config, logger, clock, random, kv, onReplicated } = deps;
-  const { rows, nodes, peers, generation } = deps.nodes;
+  const { rows, nodes, peers, generation } = deps.nodeView;
   const self = config.nodeId;
   const { map, behind, own, stores, tombstones, replicated, clients } = clusterStore({
     ...deps,
@@ -116,10 +116,10 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     if (node === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
     return agentAt(node.url);
   };
-  const clusterNotes = composeNotes({
+  const clusterNotes = clusterKeyRecordsOf({
     ...{ keyRecords: deps.store.keyRecords, map, behind, blobs: replicated, clock, nodeOf: agentOf },
   });
-  const swept: DeleteParticipant = {
+  const participant: DeleteParticipant = {
     condemn: (...sweep) => own.condemn(...sweep),
     endSweep: (...sweep) => own.endSweep(...sweep),
     findHeld: (blobs) => deps.findHeld(blobs),
@@ -133,25 +133,25 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
         members.map(({ name }) => name),
       );
     },
-    nodeOf: (nodeId) => (nodeId === self ? swept : agentOf(nodeId)),
+    nodeOf: (nodeId) => (nodeId === self ? participant : agentOf(nodeId)),
   });
   /** Undefined while the cluster has no settings, or no node that accepts replicas. */
-  const aims = (): PlacementTarget | undefined => {
+  const placementTarget = (): PlacementTarget | undefined => {
     const settings = settingsIn(rows);
     const candidates = dataNodes(nodes.list(), clock.now());
     if (settings === undefined || !candidates.some(({ use }) => use === 'open')) return undefined;
     return {
       nodes: candidates,
       copies: settings.replicas,
-      isBehind: (nodeId, group) => map.isBehind(nodeId, group),
+      isBehind: (nodeId, partition) => map.isBehind(nodeId, partition),
       fillsPerNodeMax: limits.backfillsAssignedCountMax,
     };
   };
   const rebalancing = new ReplicaRebalancing({
     ...{ kv, rows, clock },
     countMoves() {
-      const wanted = aims();
-      return wanted === undefined || rows.get(placementKey) === undefined ? 0 : countMoves(map.placement, wanted);
+      const target = placementTarget();
+      return target === undefined || rows.get(placementKey) === undefined ? 0 : countMoves(map.placement, target);
     },
     isHandingOff() {
       const isDraining = (nodeId: string) => nodes.find(nodeId)?.state === 'draining';
@@ -161,36 +161,36 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     },
     blobsPerGroup: async () => (await replicated.usage()).blobs / map.placement.groups.length,
   });
-  const pace = new RateLimiter(clock, () => {
+  const rateLimiter = new RateLimiter(clock, () => {
     const rate = rebalancing.bytesPerSecond;
-    const wanted = rate === undefined ? undefined : aims();
+    const target = rate === undefined ? undefined : placementTarget();
     // A node that rebuilds a lost replica may have to finish its other moves first, so repair lifts the throttle for
     // all.
-    if (rate === undefined || wanted === undefined || needsRepair(map.placement, wanted)) return undefined;
-    const movers = nodes.list().filter(({ isOnline, roles }) => isOnline && roles.includes('datanode')).length;
-    return rate / Math.max(1, movers);
+    if (rate === undefined || target === undefined || needsRepair(map.placement, target)) return undefined;
+    const dataNodesCount = nodes.list().filter(({ isOnline, roles }) => isOnline && roles.includes('datanode')).length;
+    return rate / Math.max(1, dataNodesCount);
   });
-  const writers = new Set<ReplicatedStore['settled']>([(...which) => replicated.settled(...which)]);
-  const writesSettled: ReplicatedStore['settled'] = async (...which) => {
-    await Promise.all(Array.from(writers, (settled) => settled(...which)));
+  const writers = new Set<ReplicatedStore['settled']>([(...args) => replicated.settled(...args)]);
+  const writesSettled: ReplicatedStore['settled'] = async (...args) => {
+    await Promise.all(Array.from(writers, (settled) => settled(...args)));
   };
   // A former replica that rejoins after it was forgotten must not contribute its blobs: they may have been deleted
   // since.
   const wasReplica = generation?.isReplica === true && settingsIn(rows) !== undefined;
   const hasOldBlobs = () => !wasReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
-  const hasPlace = map.placement.groups.some(({ replicas, joining, leaving }) =>
+  const isInPlacement = map.placement.groups.some(({ replicas, joining, leaving }) =>
     [...replicas, ...joining, ...leaving].includes(self),
   );
   // Whether this node has blobs from before it joined. A node that is in the placement, and was registered without such
   // blobs, received all its blobs from other nodes.
   const isHolder =
     !wasReplica &&
-    (!hasPlace || hasOldBlobs()) &&
+    (!isInPlacement || hasOldBlobs()) &&
     (settingsIn(rows) === undefined || (await deps.store.list({ limit: 1 })).length > 0);
   const moveDeps: MoveDeps = {
     ...{ map, nodes: stores, own, behind, tombstones, clock, random, replicated, hasOldBlobs },
     keyRecords: clusterNotes.groups,
-    pace: (...bytes) => pace.take(...bytes),
+    pace: (...bytes) => rateLimiter.take(...bytes),
     places: new Semaphore(limits.copiesConcurrencyMax),
     readMany: (nodeId, digests) => stores.ask(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
     isExpected: (nodeId) =>
@@ -205,7 +205,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       ]);
     },
   };
-  const mover = new Rebalancer({
+  const rebalancer = new Rebalancer({
     ...moveDeps,
     kv,
     needsComparison: generation?.needsComparison ?? false,
@@ -214,20 +214,24 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   });
 
   let isReplicated = false;
-  const look = () => {
+  const checkReplicated = () => {
     if (isReplicated || (isHolder && rows.get(placementKey) === undefined)) return;
     isReplicated = true;
     onReplicated();
   };
-  const stopLooking = map.onChange(look);
-  look();
-  const alone = new UnreplicatedStore({ store: deps.store, isReplicated: () => isReplicated, others: replicated });
-  const now = () => (isReplicated ? clients : alone);
+  const unsubscribe = map.onChange(checkReplicated);
+  checkReplicated();
+  const unreplicated = new UnreplicatedStore({
+    store: deps.store,
+    isReplicated: () => isReplicated,
+    others: replicated,
+  });
+  const current = () => (isReplicated ? clients : unreplicated);
 
   let sharedHoldsCount = 0;
   const openedAt = clock.monotonic();
   /** Whether initial members have yet to register. Waiting for them lets the first placement cover all of them. */
-  const awaitsFounders = () =>
+  const awaitsInitialMembers = () =>
     rows.get(placementKey) === undefined &&
     nodes.list().length < config.raft.founders.length &&
     clock.monotonic() - openedAt < limits.bootstrapMillisecondsMax;
@@ -235,13 +239,13 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const stopping = new AbortController();
   let repairing: Promise<void> | undefined;
 
-  let keeper: PlacementController | undefined;
-  const stateFor = (turn: number | undefined): PlacementState | undefined => {
-    const wanted = aims();
-    if (turn === undefined || wanted === undefined || !map.isCurrent || awaitsFounders()) return undefined;
+  let controller: PlacementController | undefined;
+  const stateFor = (term: number | undefined): PlacementState | undefined => {
+    const target = placementTarget();
+    if (term === undefined || target === undefined || !map.isCurrent || awaitsInitialMembers()) return undefined;
     const holders = nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return {
-      ...{ row: rows.get(placementKey), placement: map.placement, reports: map.reports, aims: wanted },
+      ...{ row: rows.get(placementKey), placement: map.placement, reports: map.reports, aims: target },
       holders: holders.map(({ nodeId }) => nodeId),
     };
   };
@@ -256,17 +260,17 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     own,
     map,
     store: {
-      stat: (...args) => now().stat(...args),
-      open: (hash) => now().open(hash),
-      write: (...blob) => now().write(...blob),
-      writeMany: (...blobs) => now().writeMany(...blobs),
-      delete: (...blobs) => now().delete(...blobs),
-      list: (options) => now().list(options),
-      usage: () => now().usage(),
+      stat: (...args) => current().stat(...args),
+      open: (hash) => current().open(hash),
+      write: (...blob) => current().write(...blob),
+      writeMany: (...blobs) => current().writeMany(...blobs),
+      delete: (...blobs) => current().delete(...blobs),
+      list: (options) => current().list(options),
+      usage: () => current().usage(),
       close: () => deps.store.close(),
     },
     get isCompared() {
-      return mover.isCompared;
+      return rebalancer.isCompared;
     },
     get isReplicated() {
       return isReplicated;
@@ -286,11 +290,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       };
     },
     listCandidates: (options) =>
-      isReplicated ? replicated.list({ ...options, everywhere: true }) : alone.list(options),
+      isReplicated ? replicated.list({ ...options, everywhere: true }) : unreplicated.list(options),
     clusterNotes,
     keyRecords: () => clusterNotes.own,
     sweeps,
-    swept: () => swept,
+    swept: () => participant,
     take: (...blob) => own.write(...blob),
     capabilities: [
       supportsTwoPhaseDelete,
@@ -298,11 +302,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       ...(isHolder ? [holdsBlobs] : []),
       ...cacheCapabilities(config.cache?.keepSeconds),
     ],
-    async fill(group, signal, onProgress) {
-      if (!map.placement.groups[group]?.replicas.includes(self)) {
-        throw new CairnError('failed_precondition', `this node is not a replica of partition ${group}`);
+    async fill(partition, signal, onProgress) {
+      if (!map.placement.groups[partition]?.replicas.includes(self)) {
+        throw new CairnError('failed_precondition', `this node is not a replica of partition ${partition}`);
       }
-      for await (const progress of backfillPartition(moveDeps, group, signal)) onProgress(progress);
+      for await (const progress of backfillPartition(moveDeps, partition, signal)) onProgress(progress);
     },
     writesSettled,
     addWriter(settled, gone) {
@@ -315,7 +319,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       return { isWhole: await isWholeIn(deps.store, chunk, signal), mendedCopies: 0 };
     },
     async start(member) {
-      keeper = new PlacementController({
+      controller = new PlacementController({
         ...{ kv, clock },
         state: () => stateFor(member.turn),
         compare: () => member.compare(),
@@ -323,13 +327,13 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
         onFailed: (err) => logger.warn({ err }, 'placement update failed; retrying'),
       });
       map.onChange(() => {
-        keeper?.look();
+        controller?.look();
         // If this fails, the next change of the map retries it.
         if (member.turn !== undefined) rebalancing.endIfDone().catch(() => {});
       });
-      keeper.look();
+      controller.look();
       member.whenJoined(() => {
-        mover.start();
+        rebalancer.start();
         const onFailed = (err: unknown) => logger.warn({ err }, 'repair of damaged replicas failed; retrying');
         repairing = repairDamage({ ...moveDeps, store: deps.store, onFailed }, stopping.signal);
         generation?.start({
@@ -344,13 +348,13 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       await untilTrue(isPlaced, (listener) => map.onChange(listener), clock, limits.firstPlacementMillisecondsMax);
     },
     async close() {
-      stopLooking();
+      unsubscribe();
       stopping.abort();
       await repairing;
-      await keeper?.close();
-      await mover.close();
+      await controller?.close();
+      await rebalancer.close();
       await clients.close();
-      await generation?.close(mover.isCompared);
+      await generation?.close(rebalancer.isCompared);
       map.close();
     },
   };

@@ -26,16 +26,16 @@ export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {
 /** Rejects if the metadata cannot be read. */
 export async function openWorkerReplication(deps: WorkerReplicationDeps): Promise<WorkerReplication> {
   const { config } = deps;
-  const nodes = await followNodes({ ...deps, durability: config.durability, tls: config.tls });
-  const { map, replicated, clients } = clusterStore({ ...deps, nodes, localReplica: () => deps.localReplica });
+  const nodeView = await followNodes({ ...deps, durability: config.durability, tls: config.tls });
+  const { map, replicated, clients } = clusterStore({ ...deps, nodeView, localReplica: () => deps.localReplica });
   return {
     blobs: clients,
-    refuseWrites: () => nodes.nodes.refuseWritesOfAll(),
+    refuseWrites: () => nodeView.nodes.refuseWritesOfAll(),
     settled: (...args) => replicated.settled(...args),
     async close() {
       await clients.close();
       map.close();
-      await nodes.close();
+      await nodeView.close();
     },
   };
 }

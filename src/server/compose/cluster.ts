@@ -30,7 +30,7 @@ type Logger = ReturnType<typeof createLogger>;
 export interface ClusterComposeDeps extends Pick<MemberClusterDeps, 'stats' | 'refuseWrites' | 'chunkCount'> {
   readonly replication: Replication | undefined;
   readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
-  readonly opened: OpenedNodes;
+  readonly nodeView: OpenedNodes;
   readonly health: ClusterHealthSource;
   readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly logger: Logger;
@@ -56,12 +56,12 @@ const rolesOf: Readonly<Record<ServerConfig['role'], readonly NodeRole[]>> = {
 };
 
 export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterComposition> {
-  const { config, opened, logger, kv, clock, random, stats, replication } = deps;
+  const { config, nodeView, logger, kv, clock, random, stats, replication } = deps;
   const { nodeId } = config;
-  const { rows, nodes, peers } = opened;
+  const { rows, nodes, peers } = nodeView;
   const member = new ClusterMember({
     ...{ kv, rows, nodes, clock, nodeId, stats, isAlone: config.meta === 'level' },
-    callOf: (url) => stewardAt(new ClusterClient(transportOver(peers.transportTo(url)))),
+    callOf: (url) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(url)))),
     onTrouble(err) {
       if (err === undefined) logger.info('this node has rejoined its cluster');
       else logger.warn({ err }, 'this node cannot participate in its cluster; retrying');
@@ -112,11 +112,11 @@ function recoveryReport(task: RecoveryTask): TaskReport {
   };
 }
 
-function stewardAt(client: ClusterClient): CoordinatorCalls {
+function coordinatorCalls(client: ClusterClient): CoordinatorCalls {
   return {
-    heartbeat: (turn, nodeId, stats) => client.heartbeat(nodeId, stats, { stewardTurn: BigInt(turn) }),
-    async reports(turn) {
-      const nodes = await client.nodes({ stewardTurn: BigInt(turn) });
+    heartbeat: (term, nodeId, stats) => client.heartbeat(nodeId, stats, { stewardTurn: BigInt(term) }),
+    async reports(term) {
+      const nodes = await client.nodes({ stewardTurn: BigInt(term) });
       return nodes.map(({ nodeId, status, heartbeat }) => ({ nodeId, isSuspect: status === 'suspect', heartbeat }));
     },
   };

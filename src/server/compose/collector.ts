@@ -29,7 +29,11 @@ export type MetadataGuard = CollectorDeps['witness'] & Pick<MetadataRollbackGuar
 export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<MetadataGuard> {
   const { config, logger, kv } = deps;
   const { knownMetadata, inventory } = deps.backend.gc;
-  const witness = new MetadataRollbackGuard({ kv, id: await ensureClusterId(kv, deps.random), place: knownMetadata });
+  const rollbackGuard = new MetadataRollbackGuard({
+    kv,
+    id: await ensureClusterId(kv, deps.random),
+    place: knownMetadata,
+  });
   const tables = new CheckedTables({ clock: deps.clock, directories: () => metadataDirectories(config) });
   const refuseIncomplete = async (rest: () => Promise<void>) => {
     // A GC root in a damaged table is invisible, so the collector would delete its blobs.
@@ -37,13 +41,13 @@ export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<Met
     inventory?.refuseForgetful();
   };
   // Records the current metadata before any collectable blob is written, so that a later rollback is detected.
-  await witness.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
+  await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
   return {
-    check: (rest) => refuseIncomplete(rest).then(() => witness.check()),
-    verify: () => refuseIncomplete(nextTurn).then(() => witness.verify()),
-    trust: () => witness.trust(),
+    check: (rest) => refuseIncomplete(rest).then(() => rollbackGuard.check()),
+    verify: () => refuseIncomplete(nextTurn).then(() => rollbackGuard.verify()),
+    trust: () => rollbackGuard.trust(),
     get refusal() {
-      return witness.refusal;
+      return rollbackGuard.refusal;
     },
   };
 }

@@ -25,7 +25,7 @@ export interface HealthDeps {
   readonly serving: ServingState;
   readonly backend: Backend;
   readonly metadata: OpenedMetadata;
-  readonly nodes: OpenedNodes;
+  readonly nodeView: OpenedNodes;
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing | undefined;
   lastWorkerDeathAt(): number | undefined;
@@ -35,7 +35,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { config, clock, monitor, backend, cache, scrub } = deps;
   const { replication } = backend;
   const { kv, members } = deps.metadata;
-  const { rows, nodes, peers } = deps.nodes;
+  const { rows, nodes, peers } = deps.nodeView;
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
   monitor.add(serverCheck(deps));

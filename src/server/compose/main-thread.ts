@@ -25,7 +25,7 @@ import type { Sharing } from '../threads/worker-services.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeFaces, type Faces } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
-import { composeFiles } from './names.js';
+import { composeNames } from './names.js';
 import { composeRetention } from './retention.js';
 
 export interface ComposeDeps {
@@ -103,10 +103,11 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The other nodes, and the backend. The node leaves its cluster only after replication has stopped.
   const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
-  const nodes = await openThisNode({ ...common, kv, signed: accounts.signed, keyTurn });
-  closers.add(() => nodes.close());
+  const nodeView = await openThisNode({ ...common, kv, signed: accounts.signed, keyTurn });
+  const { nodes } = nodeView;
+  closers.add(() => nodeView.close());
   const clusterClosers = closers.reserve();
-  const backend = await storage.openBackend(nodes);
+  const backend = await storage.openBackend(nodeView);
   const { replication } = backend;
   closers.add(() => replication?.close());
 
@@ -114,7 +115,16 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const background = new BackgroundTime(clock);
   const scrub = await backend.openScrubber(background);
   closers.add(() => scrub?.scrubber.close());
-  const health = await composeHealth({ ...common, monitor, backend, metadata, nodes, cache, scrub, lastWorkerDeathAt });
+  const health = await composeHealth({
+    ...common,
+    monitor,
+    backend,
+    metadata,
+    nodeView,
+    cache,
+    scrub,
+    lastWorkerDeathAt,
+  });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,
@@ -132,8 +142,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The store stack.
   const refuseWrites = () =>
-    replication?.isReplicated ? nodes.nodes.refuseWritesOfAll() : nodes.nodes.refuseWrites(config.nodeId);
-  const base = { ...common, kv, backend, nodes, numbers, monitor, metrics, closers, refuseWrites };
+    replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
+  const base = { ...common, kv, backend, nodeView, numbers, monitor, metrics, closers, refuseWrites };
   const retention = await composeRetention({ ...base, background, cache });
   const { store, retaining } = retention;
   voter.attach(retaining);
@@ -141,7 +151,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
-  const files = await composeFiles({
+  const files = await composeNames({
     ...{ ...base, budget, health, store, retention: retaining },
     connections: async () => connections() + connectionsIn(await workerSnapshots()),
   });
@@ -154,14 +164,14 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const gateways =
     keyRecords &&
     composeGateways({
-      ...{ ...common, keyRecords, store, kv, nodes: nodes.nodes, retention: retaining },
+      ...{ ...common, keyRecords, store, kv, nodes, retention: retaining },
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });
   keyRecords?.cleaner?.start();
   closers.add(() => keyRecords?.cleaner?.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeFaces({
-    ...{ ...base, tokens, budget, metadata, accounts, scrub },
+    ...{ ...base, tokens, budget, metadata, accounts, scrub, nodes: nodeView },
     ...{ retention, retentionCalls, files, gateways },
   });
 
@@ -182,7 +192,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     sharing: backend.disk && {
       ...{ store: backend.disk, retaining, numbers, maintenance: cluster.cluster, files: files.files },
       ...{ authorizer: accounts.authorizer, admit, verifyNode },
-      cluster: replication && { replication, kv, nodeToken: () => nodes.token.text() },
+      cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     async join(url) {
       await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues]);

@@ -36,11 +36,11 @@ import type { HealthMonitor } from '../health/health-monitor.js';
 import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 import { version } from '../version.js';
-import { readPageDocument, readPageFile } from '../web-files.js';
+import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import { nodeStats } from './node-stats.js';
 
-export interface FilesDeps {
+export interface NamesDeps {
   readonly config: Pick<
     ServerConfig,
     'data' | 'store' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
@@ -52,7 +52,7 @@ export interface FilesDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly budget: ByteBudget;
-  readonly nodes: OpenedNodes;
+  readonly nodeView: OpenedNodes;
   readonly backend: Backend;
   /** Throws during maintenance. */
   refuseWrites(): void;
@@ -73,9 +73,9 @@ export interface FilesComposition {
   readonly apiRoutes: readonly Route[];
 }
 
-export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
+export async function composeNames(deps: NamesDeps): Promise<FilesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
-  const { nodes: opened, connections, health } = deps;
+  const { nodeView, connections, health } = deps;
   const staging = await openStaging(config);
   const catalog = new FileCatalog({ store, retention, kv, clock, random });
   const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
@@ -87,14 +87,14 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
       onFailed: (err) => logger.warn({ err }, 'watching live streams failed; retrying'),
     }),
     announce: (change, key) => streamEvent(change, key, clock.now()),
-    standsInFor: (nodeId) => cluster.member.turn !== undefined && !opened.nodes.find(nodeId)?.isOnline,
+    standsInFor: (nodeId) => cluster.member.turn !== undefined && !nodeView.nodes.find(nodeId)?.isOnline,
     onFailed: (err) => logger.warn({ err }, 'converting an ended stream to a blob failed'),
     // The disk space of an injected store is unknown.
     diskSpace: async () => (config.store === undefined ? diskSpaceOf(config.data) : { totalBytes: 0, freeBytes: 0 }),
   });
   closers.add(() => streams.close());
   const cluster = await composeCluster({
-    ...{ ...deps, opened, replication: backend.replication },
+    ...{ ...deps, replication: backend.replication },
     stats: nodeStats({
       store: backend.nodeStore,
       freeBytes: backend.freeBytes,
@@ -111,7 +111,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
     report: (err) => logger.warn({ err }, 'removing expired upload sessions failed'),
   });
   closers.add(() => uploads.close());
-  const document = config.ui ? await readPageDocument() : undefined;
+  const document = config.ui ? await readUiDocument() : undefined;
   uploads.startSweeping();
   streams.startSweeping();
   return {
@@ -122,7 +122,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
     streams,
     apiRoutes: [
       // The first matching route wins. Without the web UI, `/` serves the start page.
-      ...(document === undefined ? [] : browserPageRoutes({ document, readFile: readPageFile })),
+      ...(document === undefined ? [] : browserPageRoutes({ document, readFile: readUiFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
       ...apiV1Routes({ cluster: cluster.cluster, health, kv, files, uploads, random, version }),
@@ -131,7 +131,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
 }
 
 /** The staging area holds the tails of unfinished uploads. With an injected store it is in memory. */
-async function openStaging({ data, store }: FilesDeps['config']): Promise<StagingArea> {
+async function openStaging({ data, store }: NamesDeps['config']): Promise<StagingArea> {
   if (store !== undefined) return new MemoryStaging();
   return StagingFiles.open(nodeFileSystem, join(data, 'staging'));
 }

@@ -7,7 +7,7 @@ import { transportOver } from '../../client/grpc/connect-transport.js';
 import { StreamClient } from '../../client/services/stream-client.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 
-export interface ReadersElsewhereDeps {
+export interface RemoteReadersDeps {
   readonly opened: Pick<OpenedNodes, 'nodes' | 'peers'>;
   readonly nodeId: string;
   readonly clock: Clock;
@@ -15,7 +15,7 @@ export interface ReadersElsewhereDeps {
 }
 
 /** A node that fails or times out counts as having no readers. */
-export function readersElsewhere({ opened, nodeId, clock, random }: ReadersElsewhereDeps) {
+export function readersElsewhere({ opened, nodeId, clock, random }: RemoteReadersDeps) {
   return async (key: string): Promise<number> => {
     const others = opened.nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     if (others.length === 0) return 0;

@@ -37,7 +37,7 @@ export interface RetentionDeps extends CacheDeps {
   readonly metrics: Metrics;
   /** Throws during maintenance. */
   refuseWrites(): void;
-  readonly nodes: Pick<OpenedNodes, 'rows'>;
+  readonly nodeView: Pick<OpenedNodes, 'rows'>;
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
   readonly monitor: Pick<HealthMonitor, 'add'>;
@@ -69,7 +69,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const kinds = dataKinds.roots({ store: blobs, kv });
   const byMetadata = new Reachability({ kv, clock, kinds });
   // A restore of etcd, also under running servers, interrupts the watch of these rows.
-  const { rows } = deps.nodes;
+  const { rows } = deps.nodeView;
   if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
   const needed = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
   const findReferenced = async (candidates: readonly BlobHash[]) =>

@@ -110,8 +110,8 @@ export interface WorkerComposition {
 }
 
 /** The handlers for client requests, over one store stack. */
-interface Answerers {
-  readonly lane: FastPath;
+interface ClientHandlers {
+  readonly fastPath: FastPath;
   readonly http: HttpHandler;
 }
 
@@ -134,8 +134,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const anonymous = new AnonymousRequests();
   const hasAccounts = () => Atomics.load(numbers.accountsExist, 0) !== 0;
   const auth = channel.proxy('auth');
-  const readmit: Readmit = async (principal, need) => {
-    if (hasAccounts()) await auth.readmit(principal, need);
+  const readmit: Readmit = async (principal, permission) => {
+    if (hasAccounts()) await auth.readmit(principal, permission);
   };
   const revocations = new RevocationWatch(clock, readmit);
   const tokenCache = new TokenCache({
@@ -145,11 +145,11 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   });
   const authorizer: Authorizer = {
     readmit,
-    watch: (principal, need, end) => revocations.watch(principal, need, end),
+    watch: (principal, permission, end) => revocations.watch(principal, permission, end),
     isOpen: () => !hasAccounts(),
-    admit: (caller, need) => (hasAccounts() ? tokenCache.admit(caller, need) : everybody),
+    admit: (caller, permission) => (hasAccounts() ? tokenCache.admit(caller, permission) : everybody),
   };
-  const laneDeps = {
+  const fastPathDeps = {
     ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },
     keptUntil: keptUntil(clock, numbers.leases),
     admit: mainThreadAdmission(channel, hasAccounts, config.transportTokens),
@@ -163,16 +163,16 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       ...{ backend, numbers, clock, metrics, refuseWrites },
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
-  const answerersOver = (
+  const handlersOver = (
     store: BlobStore,
     outboards: Outboards,
     gatewayMethods: readonly LaneMethod[] = [],
-  ): Answerers => {
-    const over = { ...laneDeps, store, outboards };
+  ): ClientHandlers => {
+    const over = { ...fastPathDeps, store, outboards };
     const files = filesProxy(channel.proxy('files'), { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
-      lane: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),
+      fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),
       http: httpHandler({ ...over, authorizer, anonymous, random, metrics, apiRoutes }),
     };
   };
@@ -191,21 +191,25 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     ...{ store, keyRecords: deps.store.keyRecords, durability: config.durability },
     countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
   });
-  const alone = answerersOver(store, outboards, enabledGateways(config.gateways).fastPathMethods(reading, laneDeps));
-  const { http } = alone;
-  let together: Answerers | undefined;
+  const unreplicated = handlersOver(
+    store,
+    outboards,
+    enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps),
+  );
+  const { http } = unreplicated;
+  let replicated: ClientHandlers | undefined;
   const nodeAuthorizer = new NodeAuthorizer({
     verify: auth.verifyNode,
     keyTurn: () => Atomics.load(numbers.keyTurn, 0),
     clock,
   });
-  const nodeLane = new FastPath(
-    { ...laneDeps, admit: nodeAdmission(nodeAuthorizer) },
-    ownMethods({ ...laneDeps, outboards, store: deps.own, keptUntil: undefined }),
+  const nodeFastPath = new FastPath(
+    { ...fastPathDeps, admit: nodeAdmission(nodeAuthorizer) },
+    ownMethods({ ...fastPathDeps, outboards, store: deps.own, keptUntil: undefined }),
   );
-  const answerers = () => (isReplicated() ? together : alone);
+  const currentHandlers = () => (isReplicated() ? replicated : unreplicated);
   const cors = createCors(config.corsOrigins);
-  const guardFor = guardsFor(config);
+  const originCheckFor = guardsFor(config);
 
   return {
     serving,
@@ -213,24 +217,24 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     anonymous,
     shutdown,
     async settled() {
-      await Promise.all([alone.http.settled(), together?.http.settled()]);
+      await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);
     },
     useReplication({ blobs, refuseWrites }) {
-      together = answerersOver(stackOver(blobs, refuseWrites), new Outboards(blobs));
+      replicated = handlersOver(stackOver(blobs, refuseWrites), new Outboards(blobs));
     },
     listenersFor({ face, host }, forwarder) {
-      const hasLane = face !== 'http' && config.lane;
+      const hasFastPath = face !== 'http' && config.lane;
       const fastPathFor: FastPathChoice = (headers, path) => {
-        if (!hasLane) return undefined;
-        if (isForNodes(headers, path)) return nodeLane;
-        return answerers()?.lane;
+        if (!hasFastPath) return undefined;
+        if (isForNodes(headers, path)) return nodeFastPath;
+        return currentHandlers()?.fastPath;
       };
-      const originCheck = guardFor(host);
+      const originCheck = originCheckFor(host);
       const enters = createEntrance({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
       const httpFor = (request: NodeRequest) =>
         face !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
-          ? answerers()?.http
+          ? currentHandlers()?.http
           : undefined;
       return {
         lmof: face === 'all' ? (socket) => forwarder.connection(socket) : undefined,
@@ -241,7 +245,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
           else if (enters(request, response)) serve(request, response);
         },
         streams: takesStream,
-        gets: face === 'grpc' ? undefined : plainGets({ originCheck, cors, serving, httpNow: () => answerers()?.http }),
+        gets:
+          face === 'grpc'
+            ? undefined
+            : plainGets({ originCheck, cors, serving, httpNow: () => currentHandlers()?.http }),
         budget,
         http2: config.http2,
       };

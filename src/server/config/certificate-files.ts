@@ -22,32 +22,32 @@ export interface CertificateFilesDeps {
 
 export class CertificateFiles {
   readonly #deps: CertificateFilesDeps;
-  #seen: string;
-  #cancelLook: () => void = () => {};
+  #lastFingerprint: string;
+  #cancelPoll: () => void = () => {};
   #isClosed = false;
 
-  private constructor(deps: CertificateFilesDeps, seen: string) {
+  private constructor(deps: CertificateFilesDeps, lastFingerprint: string) {
     this.#deps = deps;
-    this.#seen = seen;
-    this.#lookLater();
+    this.#lastFingerprint = lastFingerprint;
+    this.#schedulePoll();
   }
 
   /** Reads the files and starts polling them. Throws `failed_precondition` if they are missing or do not match. */
   static async open(deps: CertificateFilesDeps): Promise<{ files: CertificateFiles; certificates: Certificates }> {
-    const seen = await stamp(deps.files);
+    const lastFingerprint = await fingerprint(deps.files);
     const certificates = await read(deps.files);
-    warnOfTheEnd(certificates, deps);
-    return { files: new CertificateFiles(deps, seen), certificates };
+    warnIfExpiring(certificates, deps);
+    return { files: new CertificateFiles(deps, lastFingerprint), certificates };
   }
 
   /** Never rejects: failures are logged. */
   async reload(): Promise<void> {
     const { files, logger, onChange } = this.#deps;
     try {
-      this.#seen = await stamp(files);
+      this.#lastFingerprint = await fingerprint(files);
       const certificates = await read(files);
       onChange(certificates);
-      warnOfTheEnd(certificates, this.#deps);
+      warnIfExpiring(certificates, this.#deps);
       logger.info({ certificate: files.cert }, 'certificates reloaded');
     } catch (error) {
       logger.error({ err: error }, 'reloading the certificates failed; keeping the old ones');
@@ -56,42 +56,42 @@ export class CertificateFiles {
 
   close(): void {
     this.#isClosed = true;
-    this.#cancelLook();
+    this.#cancelPoll();
   }
 
-  #lookLater(): void {
-    this.#cancelLook = this.#deps.clock.after(limits.certificatesPollMilliseconds, () => void this.#look());
+  #schedulePoll(): void {
+    this.#cancelPoll = this.#deps.clock.after(limits.certificatesPollMilliseconds, () => void this.#poll());
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     // A file may be missing briefly while it is being replaced.
-    const now = await stamp(this.#deps.files).catch(() => this.#seen);
-    if (now !== this.#seen) await this.reload();
-    if (!this.#isClosed) this.#lookLater();
+    const now = await fingerprint(this.#deps.files).catch(() => this.#lastFingerprint);
+    if (now !== this.#lastFingerprint) await this.reload();
+    if (!this.#isClosed) this.#schedulePoll();
   }
 }
 
 /** Returns a fingerprint that changes when any of the files does. */
-async function stamp({ cert, key, clientCa }: TlsFiles): Promise<string> {
+async function fingerprint({ cert, key, clientCa }: TlsFiles): Promise<string> {
   const paths = [cert, key, ...(clientCa === undefined ? [] : [clientCa])];
-  const stats = await Promise.all(paths.map((path) => about(path, () => stat(path, { bigint: true }))));
+  const stats = await Promise.all(paths.map((path) => withTlsError(path, () => stat(path, { bigint: true }))));
   return stats.map(({ ino, size, mtimeNs }) => `${ino} ${size} ${mtimeNs}`).join('\n');
 }
 
 async function read(files: TlsFiles): Promise<Certificates> {
-  const content = (path: string) => about(path, async () => Buffer.from(decodeText(await readFile(path))));
+  const content = (path: string) => withTlsError(path, async () => Buffer.from(decodeText(await readFile(path))));
   const [cert, key, clientCa] = await Promise.all([
     content(files.cert),
     content(files.key),
     files.clientCa === undefined ? undefined : content(files.clientCa),
   ]);
   // OpenSSL's message is safe to show: it describes the format of the files, and does not quote their contents.
-  await about(`${files.cert} with ${files.key}`, () => createSecureContext({ cert, key }));
-  if (clientCa !== undefined) await about(files.clientCa!, () => new X509Certificate(clientCa));
+  await withTlsError(`${files.cert} with ${files.key}`, () => createSecureContext({ cert, key }));
+  if (clientCa !== undefined) await withTlsError(files.clientCa!, () => new X509Certificate(clientCa));
   return { cert, key, clientCa };
 }
 
-async function about<T>(path: string, work: () => Promise<T> | T): Promise<T> {
+async function withTlsError<T>(path: string, work: () => Promise<T> | T): Promise<T> {
   try {
     return await work();
   } catch (cause) {
@@ -100,7 +100,7 @@ async function about<T>(path: string, work: () => Promise<T> | T): Promise<T> {
   }
 }
 
-function warnOfTheEnd({ cert }: Certificates, { clock, files, logger }: CertificateFilesDeps): void {
+function warnIfExpiring({ cert }: Certificates, { clock, files, logger }: CertificateFilesDeps): void {
   const end = parseTime(new X509Certificate(cert).validTo);
   if (end - clock.now() > limits.certificateEndMilliseconds) return;
   logger.warn(

@@ -30,7 +30,10 @@ export function nodeUrl(
 }
 
 /** Whether `url` is a loopback address although a peer or an etcd endpoint is on another machine. */
-export function isOutOfReach({ meta, raft, etcd }: Pick<ServerConfig, 'meta' | 'raft' | 'etcd'>, url: string): boolean {
+export function isUnreachableByPeers(
+  { meta, raft, etcd }: Pick<ServerConfig, 'meta' | 'raft' | 'etcd'>,
+  url: string,
+): boolean {
   const isHere = (each: string) => isLoopback(new URL(each).hostname.replace(/^\[|\]$/g, ''));
   if (meta === 'level' || !isHere(url)) return false;
   const peers = [raft.advertise ?? [], raft.founders.map(({ address }) => address), raft.join].flat();

@@ -15,7 +15,7 @@ export function parseListenAddress(text: string): ListenAddress {
   const host = found?.ipv6 ?? found?.host;
   const port = Number(found?.port);
   if (host === undefined || port > 65_535 || (face !== 'all' && face !== 'grpc' && face !== 'http')) {
-    throw noSuch(text, 'listen address: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT or http=HOST:PORT');
+    throw invalidSetting(text, 'listen address: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT or http=HOST:PORT');
   }
   return { face, host, port };
 }
@@ -26,7 +26,8 @@ const fixedChunkBytes = 64 * 2 ** 20;
 /** Parses `fastcdc` or `fixed`, optionally followed by a colon and the average or fixed chunk size. */
 export function parseChunking(text: string): Chunking {
   const found = /^(fastcdc|fixed)(?::(\d{1,15})(KiB|MiB|GiB)?)?$/.exec(text);
-  if (found === null) throw noSuch(text, 'chunking method: expected fastcdc, fastcdc:512KiB, fixed or fixed:64MiB');
+  if (found === null)
+    throw invalidSetting(text, 'chunking method: expected fastcdc, fastcdc:512KiB, fixed or fixed:64MiB');
   const [, kind, count, unit] = found;
   const bytes = count === undefined ? undefined : bytesOf(count, unit);
   const chunking: Chunking =
@@ -40,7 +41,8 @@ export function parseChunking(text: string): Chunking {
 /** Parses a number of bytes with an optional binary unit, such as `512MiB`. */
 export function parseBytes(text: string): number {
   const [, count, unit] = /^(\d{1,9})(KiB|MiB|GiB|TiB)?$/.exec(text) ?? [];
-  if (count === undefined) throw noSuch(text, 'size: expected a number of bytes with an optional unit, such as 512MiB');
+  if (count === undefined)
+    throw invalidSetting(text, 'size: expected a number of bytes with an optional unit, such as 512MiB');
   return bytesOf(count, unit);
 }
 
@@ -57,7 +59,7 @@ export function parseOrigin(text: string): string {
     ? URL.canParse(text) && new URL(text).origin === text
     : /^(?:\*|null|[a-z][a-z0-9+.-]*:\/\/[^/?#@\s]+)$/.test(text);
   if (isOrigin) return text;
-  throw noSuch(text, 'origin: expected https://HOST, https://HOST:PORT or *');
+  throw invalidSetting(text, 'origin: expected https://HOST, https://HOST:PORT or *');
 }
 
 /** Parses a comma-separated list of gateways, or `all`. */
@@ -66,24 +68,24 @@ export function parseGateways(text: string): GatewayName[] {
   return [...new Set(text.split(','))].map((name) => {
     const known = gatewayNames.find((each) => each === name);
     if (known !== undefined) return known;
-    throw noSuch(name, `gateway: expected ${gatewayNames.join(', ')} or all`);
+    throw invalidSetting(name, `gateway: expected ${gatewayNames.join(', ')} or all`);
   });
 }
 
 export function parseNodeName(text: string): string {
   if (/^[\w.-]+$/.test(text)) return text;
-  throw noSuch(text, 'node name: expected letters, digits, "-", "_" and "."');
+  throw invalidSetting(text, 'node name: expected letters, digits, "-", "_" and "."');
 }
 
 export function parseZone(text: string): string {
   if (/^[\w.-]+$/.test(text) && text.length <= limits.nodeTextCharactersMax) return text;
-  throw noSuch(text, 'zone name: expected letters, digits, "-", "_" and "."');
+  throw invalidSetting(text, 'zone name: expected letters, digits, "-", "_" and "."');
 }
 
 /** Parses `HOST:PORT`, with IPv6 as `[::1]:9100`. */
 export function parsePeerAddress(text: string): PeerAddress {
   const { face, host, port } = parseListenAddress(text);
-  if (face !== 'all') throw noSuch(text, 'peer address: expected HOST:PORT');
+  if (face !== 'all') throw invalidSetting(text, 'peer address: expected HOST:PORT');
   return { host, port };
 }
 
@@ -100,6 +102,6 @@ export function parseInitialMembers(text: string): RaftConfig['founders'] {
   return founders;
 }
 
-function noSuch(text: string, what: string): CairnError {
+function invalidSetting(text: string, what: string): CairnError {
   return new CairnError('invalid_argument', `${JSON.stringify(text)} is not a valid ${what}`);
 }

@@ -45,7 +45,7 @@ const staleView: Omit<Condition, 'part'> = {
 
 export class ClusterHealth implements ClusterHealthSource {
   readonly #deps: ClusterHealthDeps;
-  #asking: Promise<Responses> | undefined;
+  #round: Promise<Responses> | undefined;
 
   constructor(deps: ClusterHealthDeps) {
     this.#deps = deps;
@@ -56,7 +56,7 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async report(): Promise<HealthReport> {
-    return this.#reportOf(await this.#ask());
+    return this.#reportOf(await this.#query());
   }
 
   /** Queries no other node and probes no bucket. For metrics, which are scraped from every node. */
@@ -71,8 +71,8 @@ export class ClusterHealth implements ClusterHealthSource {
     const { nodes, rows, isOnBucket } = this.#deps;
     if (nodes.find(nodeId) === undefined) throw noNode(nodeId);
     // A round that began before the call may have seen a node that the caller has stopped since.
-    await this.#asking;
-    const [responses, voters] = await Promise.all([this.#ask(), this.#voters()]);
+    await this.#round;
+    const [responses, voters] = await Promise.all([this.#query(), this.#voters()]);
     if (!rows.isCurrent) return [staleView.message];
     const votes = (name: string) =>
       responses
@@ -105,32 +105,32 @@ export class ClusterHealth implements ClusterHealthSource {
     return {
       nodes: nodes.list(),
       map: this.#deps.map(),
-      replicasWanted: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
+      replicationFactor: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
       responds: (name) => responses.has(name),
-      takesWrites: (name) =>
+      acceptsWrites: (name) =>
         nodes.find(name)?.state !== 'maintenance' &&
         responses.get(name)?.some(({ refusesWrites, code }) => refusesWrites || code === 'draining') === false,
     };
   }
 
   /** Concurrent callers share one round. */
-  #ask(): Promise<Responses> {
-    this.#asking ??= this.#askAll().finally(() => {
-      this.#asking = undefined;
+  #query(): Promise<Responses> {
+    this.#round ??= this.#queryAll().finally(() => {
+      this.#round = undefined;
     });
-    return this.#asking;
+    return this.#round;
   }
 
-  async #askAll(): Promise<Responses> {
+  async #queryAll(): Promise<Responses> {
     const { nodeId, nodes, rows, monitor, clock } = this.#deps;
     const responses = new Map<string, readonly Condition[]>([[nodeId, []]]);
     // An offline node would only make every report wait for the timeout.
     const waiting = nodes.list().filter((node) => node.nodeId !== nodeId && (node.isOnline || !rows.isCurrent));
     const timeout = new AbortController();
     const cancel = clock.after(limits.healthPeerMillisecondsMax, () => timeout.abort());
-    const askEach = async () => {
+    const queryEach = async () => {
       for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
-        const conditions = await this.#askNode(node.url, timeout.signal);
+        const conditions = await this.#queryNode(node.url, timeout.signal);
         if (conditions !== undefined)
           responses.set(
             node.nodeId,
@@ -138,14 +138,14 @@ export class ClusterHealth implements ClusterHealthSource {
           );
       }
     };
-    const askers = Array.from({ length: Math.min(waiting.length, limits.healthPeersConcurrencyMax) }, askEach);
-    const [own] = await Promise.all([monitor.conditions(true), ...askers]);
+    const queries = Array.from({ length: Math.min(waiting.length, limits.healthPeersConcurrencyMax) }, queryEach);
+    const [own] = await Promise.all([monitor.conditions(true), ...queries]);
     cancel();
     return responses.set(nodeId, own);
   }
 
   /** Undefined if the node does not respond. */
-  async #askNode(url: string, signal: AbortSignal): Promise<readonly Condition[] | undefined> {
+  async #queryNode(url: string, signal: AbortSignal): Promise<readonly Condition[] | undefined> {
     const { nodeId, clock, healthAt } = this.#deps;
     const skew = {
       part: 'nodes',

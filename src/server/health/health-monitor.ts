@@ -17,7 +17,7 @@ export interface HealthCheck {
   /** The polling interval, for a check that can make the server refuse writes. Other checks run only for a report. */
   readonly everyMilliseconds?: number;
   /** `isOnDemand` is true if an operator is waiting for the result, so the check may send a probe request. */
-  read(isAsked: boolean): readonly Finding[] | Promise<readonly Finding[]>;
+  read(isOnDemand: boolean): readonly Finding[] | Promise<readonly Finding[]>;
 }
 
 export interface HealthMonitorDeps {
@@ -65,10 +65,10 @@ export class HealthMonitor {
   }
 
   /** Runs all checks. Never rejects, and waits for at most `healthWaitMillisecondsMax`. */
-  async conditions(isAsked: boolean): Promise<Condition[]> {
+  async conditions(isOnDemand: boolean): Promise<Condition[]> {
     const { clock, nodeId } = this.#deps;
     const done = new AbortController();
-    void Promise.all(this.#sources.map((source) => this.#run(source, isAsked))).then(() => done.abort());
+    void Promise.all(this.#sources.map((source) => this.#run(source, isOnDemand))).then(() => done.abort());
     await sleep(clock, limits.healthWaitMillisecondsMax, done.signal);
     return this.#sources.flatMap(({ check: { part, isShared }, findings, running }) => {
       const isStale = running !== undefined && clock.monotonic() - running.since > limits.healthStaleMilliseconds;
@@ -81,13 +81,13 @@ export class HealthMonitor {
     this.#isClosed = true;
   }
 
-  #run(source: Source, isAsked: boolean): Promise<void> {
+  #run(source: Source, isOnDemand: boolean): Promise<void> {
     if (source.running !== undefined) return source.running.done;
     const { check } = source;
     const failed = (error: unknown) => [unknown(check.part, `failed: ${(error as Error).message}`)];
     let result: ReturnType<HealthCheck['read']>;
     try {
-      result = check.read(isAsked);
+      result = check.read(isOnDemand);
     } catch (error) {
       result = failed(error);
     }

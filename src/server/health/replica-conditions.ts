@@ -17,14 +17,14 @@ export interface ClusterView {
     | Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange' | 'withOldBlobs'>
     | undefined;
   /** The replication factor; 1 for a server that has never had peers. */
-  readonly replicasWanted: number;
+  readonly replicationFactor: number;
   responds(nodeId: string): boolean;
   /** Whether the node responds, has a writable disk, and is not in maintenance. */
-  takesWrites(nodeId: string): boolean;
+  acceptsWrites(nodeId: string): boolean;
 }
 
 /** Quotes a node's name as a shell argument. */
-function word(name: string): string {
+function shellWord(name: string): string {
   return /^\w[\w.:@-]*$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
 }
 
@@ -32,7 +32,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
   const { nodes, map, responds } = view;
   return nodes.flatMap(({ nodeId, url, state, isOnline }): Condition[] => {
     const about = { part: 'nodes', state: 'degraded', node: nodeId } as const;
-    const name = word(nodeId);
+    const name = shellWord(nodeId);
     const found: Condition[] = [];
     const held = partitionsOf(map, nodeId);
     if (!responds(nodeId)) {
@@ -48,7 +48,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
       found.push({
         ...about,
         code: 'maintenance',
-        state: nodes.some((node) => view.takesWrites(node.nodeId)) ? 'degraded' : 'failing',
+        state: nodes.some((node) => view.acceptsWrites(node.nodeId)) ? 'degraded' : 'failing',
         message: 'the node is in maintenance, and accepts no new blobs',
         advice,
       });
@@ -78,16 +78,16 @@ export function voterConditions({ nodes }: ClusterView, voters: readonly string[
   return orphans.map((name) => ({
     ...{ part: 'metadata', code: 'orphaned_voter', state: 'degraded' },
     message: `the Raft voter ${name} is not a node of the cluster, so the group tolerates fewer failures`,
-    advice: `start it, or remove it with \`cairn cluster leave ${word(name)}\``,
+    advice: `start it, or remove it with \`cairn cluster leave ${shellWord(name)}\``,
   }));
 }
 
-export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: ClusterView): Condition[] {
+export function replicaConditions({ nodes, map, replicationFactor, acceptsWrites }: ClusterView): Condition[] {
   if (map === undefined) return [];
   const { groups } = map.placement;
   const known = new Set(nodes.map(({ nodeId }) => nodeId));
   const isKnown = (nodeId: string) => known.has(nodeId);
-  const share = (partitions: number) => `${partitions} of ${count(groups.length, 'partition', 'partitions')}`;
+  const share = (affected: number) => `${affected} of ${count(groups.length, 'partition', 'partitions')}`;
   const found: Condition[] = [];
   const add = (condition: Omit<Condition, 'part'>) => found.push({ part: 'replicas', ...condition });
 
@@ -104,7 +104,7 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
     add({ code: 'partitions_lost', state: 'failing', message, advice });
   }
   const withoutQuorum = groups.filter(
-    (group, index) => !lost.has(index) && group.replicas.filter(takesWrites).length < majority(group),
+    (partition, index) => !lost.has(index) && partition.replicas.filter(acceptsWrites).length < majority(partition),
   );
   if (withoutQuorum.length > 0) {
     const message = `${share(withoutQuorum.length)} have no quorum of replicas, and refuse writes`;
@@ -120,23 +120,23 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
     add({ code: 'stale_replicas', state: 'degraded', message, advice });
   }
   const fewest = Math.min(...new Set(groups.map(({ replicas }) => replicas.filter(isKnown).length)));
-  if (fewest < replicasWanted) {
+  if (fewest < replicationFactor) {
     const candidates = nodes.filter(({ roles, state }) => roles.includes('datanode') && state !== 'draining').length;
     const advice =
-      candidates >= replicasWanted
+      candidates >= replicationFactor
         ? 'wait: the other nodes create the missing replicas'
-        : `add ${count(replicasWanted - candidates, 'node', 'nodes')}, or accept less redundancy with ` +
+        : `add ${count(replicationFactor - candidates, 'node', 'nodes')}, or accept less redundancy with ` +
           `\`cairn cluster replicas ${Math.max(1, candidates)}\``;
-    const message = `some blobs have only ${fewest} of ${replicasWanted} replicas`;
+    const message = `some blobs have only ${fewest} of ${replicationFactor} replicas`;
     add({ code: 'too_few_replicas', state: 'degraded', message, advice });
   }
   return found;
 }
 
-function drainObstacle({ nodes, map, replicasWanted, responds }: ClusterView, nodeId: string): string | undefined {
+function drainObstacle({ nodes, map, replicationFactor, responds }: ClusterView, nodeId: string): string | undefined {
   if (map === undefined) return undefined;
   // At time 0 no node counts as lost yet, which does not affect whether it can accept blobs.
-  const facts = { placement: map.placement, nodes: dataNodes(nodes, 0), replicas: replicasWanted };
+  const facts = { placement: map.placement, nodes: dataNodes(nodes, 0), replicas: replicationFactor };
   return drainProgress({ nodeId, isOnline: responds(nodeId) }, facts).waitsBecause;
 }
 

@@ -6,11 +6,11 @@ import type { Collector } from '../../store/gc/collector.js';
 import type { Evictor } from '../../store/gc/evictor.js';
 import type { HealthCheck } from './health-monitor.js';
 
-export function metadataTrustCheck(distrust: (isAsked: boolean) => Promise<CairnError | undefined>): HealthCheck {
+export function metadataTrustCheck(distrust: (isOnDemand: boolean) => Promise<CairnError | undefined>): HealthCheck {
   return {
     part: 'gc',
-    async read(isAsked) {
-      if ((await distrust(isAsked)) === undefined) return [];
+    async read(isOnDemand) {
+      if ((await distrust(isOnDemand)) === undefined) return [];
       const message =
         'the metadata was rolled back or replaced: newer names are missing, and garbage collection and eviction are suspended';
       const advice =

@@ -14,22 +14,22 @@ import type { createLogger } from '../config/logger.js';
 import { guardsFor } from '../config/origin-checks.js';
 import { type OpenedTls, openTls } from '../config/tls.js';
 
-export interface StartingPortsDeps {
+export interface StartupListenersDeps {
   readonly config: Pick<ServerConfig, 'listen' | 'tls' | 'allowedHosts' | 'corsOrigins'>;
   readonly clock: Clock;
   readonly logger: ReturnType<typeof createLogger>;
 }
 
-export class StartingPorts {
+export class StartupListeners {
   /** The names or addresses of the peers that this server is waiting for. */
   awaited: readonly string[] = [];
-  readonly #deps: StartingPortsDeps;
-  readonly #ports: ProtocolListener[] = [];
+  readonly #deps: StartupListenersDeps;
+  readonly #listeners: ProtocolListener[] = [];
   #tls: OpenedTls | undefined;
   #opening: Promise<void> | undefined;
   #cancel = () => {};
 
-  constructor(deps: StartingPortsDeps) {
+  constructor(deps: StartupListenersDeps) {
     this.#deps = deps;
   }
 
@@ -45,7 +45,7 @@ export class StartingPorts {
     this.#cancel();
     await this.#opening;
     this.#tls?.files.close();
-    for (const listener of this.#ports.splice(0)) {
+    for (const listener of this.#listeners.splice(0)) {
       listener.drain();
       listener.destroy();
       await listener.closed();
@@ -66,7 +66,7 @@ export class StartingPorts {
         response.end(JSON.stringify(body));
       };
       const listener = createProtocolListener({ handler, tls: this.#tls?.end, clock, logger, budget });
-      this.#ports.push(listener);
+      this.#listeners.push(listener);
       await listener.listen({ host, port });
     }
   }

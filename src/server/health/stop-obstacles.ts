@@ -16,19 +16,19 @@ export interface StopView extends ClusterView {
 
 /** Describes what would fail without the node. Empty if it is safe to stop. */
 export function stopObstacles(view: StopView, nodeId: string): string[] {
-  const { nodes, map, voters, isOnBucket, takesWrites, votes } = view;
+  const { nodes, map, voters, isOnBucket, acceptsWrites, votes } = view;
   const isOther = (name: string) => name !== nodeId;
   const names = (nodeIds: Iterable<string>) => [...new Set(nodeIds)].sort().join(', ');
   if (nodes.length === 1) return [`${nodeId} is the only server`];
   const obstacles: string[] = [];
 
   if (voters?.includes(nodeId) && new Set(voters.filter(isOther).filter(votes)).size <= voters.length / 2) {
-    const away = voters.filter(isOther).filter((name) => !votes(name));
-    const cause = away.length > 0 ? `unavailable: ${names(away)}` : `it has only ${voters.length} voters`;
+    const unavailable = voters.filter(isOther).filter((name) => !votes(name));
+    const cause = unavailable.length > 0 ? `unavailable: ${names(unavailable)}` : `it has only ${voters.length} voters`;
     obstacles.push(`the Raft group would lose its majority (${cause})`);
   }
   if (isOnBucket) {
-    if (!nodes.some((node) => isOther(node.nodeId) && takesWrites(node.nodeId))) {
+    if (!nodes.some((node) => isOther(node.nodeId) && acceptsWrites(node.nodeId))) {
       obstacles.push('no other server is ready');
     }
     return obstacles;
@@ -37,11 +37,11 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
     return [...obstacles, `${nodeId} may have blobs that no other node has`];
   }
   const unfit: string[] = [];
-  const atRisk = map.placement.groups.filter((group, index) => {
-    if (!group.replicas.includes(nodeId) && !group.leaving.includes(nodeId)) return false;
-    const isFit = (name: string) => takesWrites(name) && !map.isBehind(name, index);
-    const others = group.replicas.filter(isOther);
-    if (others.filter(isFit).length >= majority(group)) return false;
+  const atRisk = map.placement.groups.filter((partition, index) => {
+    if (!partition.replicas.includes(nodeId) && !partition.leaving.includes(nodeId)) return false;
+    const isFit = (name: string) => acceptsWrites(name) && !map.isBehind(name, index);
+    const others = partition.replicas.filter(isOther);
+    if (others.filter(isFit).length >= majority(partition)) return false;
     unfit.push(...others.filter((name) => !isFit(name)));
     return true;
   });

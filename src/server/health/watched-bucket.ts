@@ -78,11 +78,11 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
     check: {
       part: 'bucket',
       everyMilliseconds: limits.healthCheckMilliseconds,
-      async read(isAsked) {
+      async read(isOnDemand) {
         const isOld = clock.monotonic() - writtenAt > limits.bucketProbeMilliseconds;
         // Missing delete permission is a lasting state, which is not worth a probe every second.
         const isBroken = failures.has('writes') || failures.has('reads');
-        if (isBroken || (isAsked && (isOld || failures.size > 0))) {
+        if (isBroken || (isOnDemand && (isOld || failures.size > 0))) {
           probing ??= probe().finally(() => {
             probing = undefined;
           });

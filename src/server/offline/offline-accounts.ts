@@ -23,7 +23,7 @@ import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
 import { serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
-import { isOfGroup, openMetadata } from '../open/open-metadata.js';
+import { isRaftDirectory, openMetadata } from '../open/open-metadata.js';
 
 /**
  * Runs `work` on the accounts of a directory. Throws `failed_precondition` if a server has it open, if it is not a
@@ -33,7 +33,7 @@ export async function withOfflineAccounts<T>(
   { data, make }: { readonly data: string; readonly make: boolean },
   work: (admin: AccountAdmin) => Promise<T>,
 ): Promise<T> {
-  if (await isOfGroup(data)) {
+  if (await isRaftDirectory(data)) {
     throw new CairnError(
       'failed_precondition',
       `the accounts of ${data} belong to a Raft group: an admin must change them through a running server`,

@@ -25,7 +25,7 @@ export async function rebuildIndex(data: string): Promise<StoreUsage> {
   const config = serverConfig({ data });
   const logger = createLogger(config.logLevel);
   const deps = { config, logger, clock: systemClock, random: systemRandom };
-  const store = await openDataDirectory({ ...deps, adaptIndex: beginningEmpty });
+  const store = await openDataDirectory({ ...deps, adaptIndex: startingEmpty });
   try {
     return await store.usage();
   } finally {
@@ -61,7 +61,7 @@ export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Pro
 }
 
 /** The store holds its lock by the time it opens its index, so no index in use by another process is destroyed. */
-function beginningEmpty(home: IndexHome): IndexHome {
+function startingEmpty(home: IndexHome): IndexHome {
   return {
     async open(makeSpace) {
       await home.destroy();

@@ -4,9 +4,9 @@
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { Leases, type SharedLeases } from '../../store/gc/leases.js';
-import { decodePromises, encodePromises } from './leases-file.js';
+import { decodeLeases, encodeLeases } from './leases-file.js';
 
-export class BucketUse implements BlobUse {
+export class BucketLeases implements BlobUse {
   readonly #shared: SharedLeases;
   readonly #leases: Leases;
   #hasBegun = false;
@@ -23,12 +23,12 @@ export class BucketUse implements BlobUse {
   }
 
   findUsed(blobs: readonly BlobHash[], seconds: number): readonly BlobHash[] {
-    if (this.#isUnsure) return blobs;
+    if (this.#hasUnknownLeases) return blobs;
     const isUsed = (blob: BlobHash) => this.#leases.isKnown(blob) && this.#leases.secondsSince(blob) < seconds;
     return blobs.filter(isUsed);
   }
 
-  get #isUnsure(): boolean {
+  get #hasUnknownLeases(): boolean {
     return this.#unknown.some(({ until }) => this.#leases.now < until);
   }
 
@@ -39,12 +39,12 @@ export class BucketUse implements BlobUse {
     this.#hasBegun = true;
   }
 
-  onNodeGone(): (left: Uint8Array) => void {
+  onNodeGone(): (handOver: Uint8Array) => void {
     const { now } = this.#leases;
     const gone = { until: now + this.#shared.seconds };
     this.#unknown = [...this.#unknown.filter(({ until }) => now < until), gone];
-    return (left) => {
-      const leases = decodePromises(left, this.#shared.cells.length);
+    return (handOver) => {
+      const leases = decodeLeases(handOver, this.#shared.cells.length);
       if (leases === undefined) return;
       this.#leases.inherit(leases);
       this.#unknown = this.#unknown.filter((other) => other !== gone);
@@ -52,6 +52,6 @@ export class BucketUse implements BlobUse {
   }
 
   leave(): Uint8Array | undefined {
-    return this.#isUnsure ? undefined : encodePromises(this.#shared);
+    return this.#hasUnknownLeases ? undefined : encodeLeases(this.#shared);
   }
 }

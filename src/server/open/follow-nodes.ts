@@ -37,7 +37,7 @@ export async function followNodes(deps: FollowNodesDeps): Promise<OpenedNodes> {
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
     ...(tls && { ca: readPem(tls.ca), cert: readPem(tls.cert), key: readPem(tls.key) }),
   });
-  nodes.onChange(() => peers.keepOnly(nodes.list().map(({ url }) => url)));
+  nodes.onChange(() => peers.retainOnly(nodes.list().map(({ url }) => url)));
   return {
     rows,
     nodes,

@@ -14,13 +14,13 @@ const bytesFor = (cellsCount: number) => headBytes + 4 * cellsCount + 4;
 
 const pathIn = (directory: string) => join(directory, 'promises');
 
-interface SavedPromises {
+interface SavedLeases {
   readonly now: number;
   readonly cells: Uint32Array;
 }
 
 /** Loads the leases from the file, and removes it. Leaves the leases unchanged if the file is missing or damaged. */
-export async function takePromises(directory: string, { now, cells }: SharedLeases): Promise<void> {
+export async function restoreLeases(directory: string, { now, cells }: SharedLeases): Promise<void> {
   const saved = await readPromises(directory, cells.length);
   if (saved !== undefined) {
     now[0] = saved.now;
@@ -33,30 +33,30 @@ export async function takePromises(directory: string, { now, cells }: SharedLeas
 export async function readPromises(
   directory: string,
   cellsCount: number = limits.leaseCellsCount,
-): Promise<SavedPromises | undefined> {
+): Promise<SavedLeases | undefined> {
   const file = await nodeFileSystem.open(pathIn(directory), 'read');
   if (file === undefined) return undefined;
   const bytes = Buffer.alloc(bytesFor(cellsCount));
   const length = await file.read(bytes, 0).finally(() => file.close());
-  return decodePromises(bytes.subarray(0, length), cellsCount);
+  return decodeLeases(bytes.subarray(0, length), cellsCount);
 }
 
 export async function savePromises(directory: string, leases: SharedLeases): Promise<void> {
-  await replaceFile(nodeFileSystem, pathIn(directory), encodePromises(leases));
+  await replaceFile(nodeFileSystem, pathIn(directory), encodeLeases(leases));
 }
 
 /** Returns undefined if the bytes are damaged, or have another number of cells. */
-export function decodePromises(encoded: Uint8Array, cellsCount: number): SavedPromises | undefined {
+export function decodeLeases(encoded: Uint8Array, cellsCount: number): SavedLeases | undefined {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
-  const isWhole = bytes.length === bytesFor(cellsCount) && bytes.readUInt32LE(0) === version;
-  if (!isWhole || crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
+  const isIntact = bytes.length === bytesFor(cellsCount) && bytes.readUInt32LE(0) === version;
+  if (!isIntact || crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
   const cells = new Uint32Array(cellsCount);
   const view = viewOfCells(bytes);
   for (let i = 0; i < cells.length; i++) cells[i] = view.getUint32(4 * i, true);
   return { now: bytes.readUInt32LE(4), cells };
 }
 
-export function encodePromises({ now, cells }: SharedLeases): Buffer {
+export function encodeLeases({ now, cells }: SharedLeases): Buffer {
   const bytes = Buffer.alloc(bytesFor(cells.length));
   bytes.writeUInt32LE(version, 0);
   bytes.writeUInt32LE(now[0]!, 4);

@@ -52,7 +52,7 @@ export interface OpenedBucket {
 export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, takesBucket } = deps;
   const { data } = config;
-  refuseUnfit(config);
+  refuseUnsupported(config);
   const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...surroundings }));
   const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
@@ -106,7 +106,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
 }
 
 /** Throws `invalid_argument` for settings that a bucket does not support. */
-function refuseUnfit({ workers }: OpenStoresDeps['config']): void {
+function refuseUnsupported({ workers }: OpenStoresDeps['config']): void {
   if (workers > 0) {
     throw new CairnError('invalid_argument', '--store does not support worker threads: omit --workers');
   }

@@ -7,8 +7,8 @@ import { Evictor } from '../../store/gc/evictor.js';
 import { Leases, type SharedLeases, shareLeases } from '../../store/gc/leases.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { BucketUse } from './bucket-leases.js';
-import { savePromises, takePromises } from './leases-file.js';
+import { BucketLeases } from './bucket-leases.js';
+import { restoreLeases, savePromises } from './leases-file.js';
 
 export interface Cache {
   readonly evictor: Evictor;
@@ -44,9 +44,9 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
   return {
     evictor,
     leases,
-    use: new BucketUse(leases),
+    use: new BucketLeases(leases),
     async start(stores) {
-      if (isAlone) await takePromises(data, leases);
+      if (isAlone) await restoreLeases(data, leases);
       evictor.start(stores);
     },
     async close() {

@@ -54,7 +54,7 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
     const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
     try {
       await checkEtcdPrefix(kv, deps);
-      await refuseForgetting(config, kv);
+      await refuseEmptyEtcd(config, kv);
     } catch (error) {
       await kv.close();
       throw error;
@@ -106,7 +106,7 @@ async function openLocal(
     return { kv: new LevelKv(await KvState.open(new MemoryRowDb()), nodeId), members: undefined };
   }
   const directory = join(data, 'meta');
-  if (await isOfGroup(data)) {
+  if (await isRaftDirectory(data)) {
     throw new CairnError(
       'failed_precondition',
       `the metadata of ${data} belongs to a Raft group: pass --meta raft, or move ${join(data, 'raft')} away to start with empty metadata`,
@@ -116,7 +116,7 @@ async function openLocal(
 }
 
 /** Whether the directory has Raft state and no single-server metadata. */
-export async function isOfGroup(data: string): Promise<boolean> {
+export async function isRaftDirectory(data: string): Promise<boolean> {
   return !(await hasLocal(data)) && (await nodeFileSystem.list(join(data, 'raft/state'))).length > 0;
 }
 
@@ -126,7 +126,7 @@ async function hasLocal(data: string): Promise<boolean> {
 }
 
 /** Throws `failed_precondition` if the directory has metadata and etcd has none: all names would appear to be lost. */
-async function refuseForgetting({ data, store }: MetadataDeps['config'], kv: KvStore): Promise<void> {
+async function refuseEmptyEtcd({ data, store }: MetadataDeps['config'], kv: KvStore): Promise<void> {
   if (store !== undefined || !(await hasLocal(data))) return;
   if ((await kv.range(prefixRange(textKey('')), { limit: 1 })).items.length > 0) return;
   throw new CairnError(

@@ -49,7 +49,7 @@ export class Peers {
   }
 
   /** Closes the connections to all other addresses. */
-  keepOnly(urls: readonly string[]): void {
+  retainOnly(urls: readonly string[]): void {
     for (const [url, { transport }] of this.#peers) {
       if (urls.includes(url)) continue;
       this.#peers.delete(url);
@@ -58,7 +58,7 @@ export class Peers {
   }
 
   close(): void {
-    this.keepOnly([]);
+    this.retainOnly([]);
   }
 
   #peerAt(url: string): Peer {

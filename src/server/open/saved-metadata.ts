@@ -36,7 +36,7 @@ export class SavedMetadata {
   /** The bucket, with deferred deletions, for the store that uses this metadata. Closing it does nothing. */
   readonly objects: ObjectStore;
   readonly #deps: SavedMetadataDeps;
-  readonly #turns = new Semaphore(1);
+  readonly #saveLock = new Semaphore(1);
   /** The snapshots that this process has seen or written, including those whose `put` failed but may still succeed. */
   readonly #known = new Set<string>();
   #released: string[] = [];
@@ -53,8 +53,8 @@ export class SavedMetadata {
       deleteUnfinished: (...call) => objects.deleteUnfinished(...call),
       delete: async (names) => {
         // Objects beyond the limit are later found as orphans of their sessions.
-        const room = limits.bucketGarbageCountMax - this.#released.length;
-        this.#released = this.#released.concat(names.slice(0, Math.max(0, room)));
+        const capacity = limits.bucketGarbageCountMax - this.#released.length;
+        this.#released = this.#released.concat(names.slice(0, Math.max(0, capacity)));
       },
       close: async () => {},
     };
@@ -89,7 +89,7 @@ export class SavedMetadata {
 
   /** Saves the current metadata. Throws `conflict` if another process has saved a snapshot in the meantime. */
   save(): Promise<void> {
-    return this.#turns.run(() => this.#save());
+    return this.#saveLock.run(() => this.#save());
   }
 
   async #save(): Promise<void> {
@@ -122,7 +122,7 @@ export class SavedMetadata {
   }
 
   /** Saves periodically, until the returned function is called. After a failure, the next save catches up. */
-  saveRegularly(clock: Clock, onFailed: (error: unknown) => void): () => Promise<void> {
+  savePeriodically(clock: Clock, onFailed: (error: unknown) => void): () => Promise<void> {
     const stopping = new AbortController();
     const saving = (async () => {
       for (;;) {

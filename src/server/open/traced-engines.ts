@@ -7,9 +7,9 @@ import type { KvStore } from '../../meta/kv.js';
 export function tracedKv(kv: KvStore, tracer: Tracer | undefined): KvStore {
   if (tracer === undefined) return kv;
   return {
-    get: traced(tracer, 'metadata get', (...question) => kv.get(...question)),
-    range: traced(tracer, 'metadata range', (...question) => kv.range(...question)),
-    count: traced(tracer, 'metadata count', (...question) => kv.count(...question)),
+    get: traced(tracer, 'metadata get', (...args) => kv.get(...args)),
+    range: traced(tracer, 'metadata range', (...args) => kv.range(...args)),
+    count: traced(tracer, 'metadata count', (...args) => kv.count(...args)),
     txn: traced(tracer, 'metadata txn', (txn) => kv.txn(txn)),
     watch: (range, options) => kv.watch(range, options),
     compact: (revision) => kv.compact(revision),
@@ -21,7 +21,7 @@ export function tracedKv(kv: KvStore, tracer: Tracer | undefined): KvStore {
 export function tracedObjects(objects: ObjectStore, tracer: Tracer | undefined): ObjectStore {
   if (tracer === undefined) return objects;
   return {
-    get: traced(tracer, 'object get', (...question) => objects.get(...question)),
+    get: traced(tracer, 'object get', (...args) => objects.get(...args)),
     put: traced(tracer, 'object put', (...object) => objects.put(...object)),
     putLarge: traced(tracer, 'object put', (...object) => objects.putLarge(...object)),
     delete: traced(tracer, 'object delete', (names) => objects.delete(names)),

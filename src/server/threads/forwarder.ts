@@ -21,7 +21,7 @@ import type { NodeRequest, NodeResponse } from '../../api/common/request-listene
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import { openTunnel } from './forwarding-sockets.js';
+import { connectToMainThread } from './forwarding-sockets.js';
 
 /**
  * Headers that are not forwarded: hop-by-hop headers (RFC 9110 section 7.6.1), and `trailer`, since HTTP/1.1 trailers
@@ -55,33 +55,33 @@ export class Forwarder {
   request(request: NodeRequest, response: NodeResponse): void {
     request.on('error', () => {});
     response.on('error', () => {});
-    const onward =
+    const upstream =
       'http2' in request || 'http2' in response
         ? this.#overHttp2(request as Http2Request, response as Http2Response)
         : this.#overHttp1(request, response);
     response.once('close', () => {
-      if (!response.writableFinished) onward?.destroy();
+      if (!response.writableFinished) upstream?.destroy();
     });
     response.once('finish', () => {
       if (request.complete) return;
-      if (onward !== undefined) request.unpipe(onward);
-      onward?.destroy();
+      if (upstream !== undefined) request.unpipe(upstream);
+      upstream?.destroy();
       lingerOver(request, response.statusCode, this.#deps.clock);
     });
-    if (onward !== undefined) request.pipe(onward);
+    if (upstream !== undefined) request.pipe(upstream);
   }
 
   #overHttp2(request: Http2Request, response: Http2Response): ClientHttp2Stream | undefined {
-    let onward: ClientHttp2Stream;
+    let upstream: ClientHttp2Stream;
     try {
       const { 'http2-settings': _settings, ...headers } = request.headers;
-      onward = this.#sessionFor(request.socket).request(headers, { endStream: false });
+      upstream = this.#sessionFor(request.socket).request(headers, { endStream: false });
     } catch {
       response.destroy();
       return undefined;
     }
-    onward.on('error', () => {});
-    onward.on(
+    upstream.on('error', () => {});
+    upstream.on(
       'response',
       contained(this.#deps.logger, response, ({ ':status': status, [anonymousHeader]: mark, ...headers }, flags) => {
         if (mark !== undefined) this.#countAnonymous(request, response);
@@ -89,20 +89,20 @@ export class Forwarder {
         if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) response.end();
         else {
           response.flushHeaders();
-          onward.pipe(response, { end: false });
+          upstream.pipe(response, { end: false });
         }
       }),
     );
-    onward.on(
+    upstream.on(
       'trailers',
       contained(this.#deps.logger, response, (trailers) => response.addTrailers(trailers)),
     );
-    onward.on('continue', () => response.writeContinue());
-    forwardEnd(onward, response);
+    upstream.on('continue', () => response.writeContinue());
+    forwardEnd(upstream, response);
     request.once('close', () => {
-      if (!request.complete) onward.close(constants.NGHTTP2_CANCEL);
+      if (!request.complete) upstream.close(constants.NGHTTP2_CANCEL);
     });
-    return onward;
+    return upstream;
   }
 
   #countAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
@@ -113,7 +113,7 @@ export class Forwarder {
     const known = this.#sessions.get(client);
     if (known !== undefined && !known.destroyed && !known.closed) return known;
     const session = connect('http://main-thread', {
-      createConnection: () => openTunnel(this.#deps.path, client),
+      createConnection: () => connectToMainThread(this.#deps.path, client),
       settings: {
         enablePush: false,
         initialWindowSize: limits.wideStreamWindowBytes,
@@ -132,27 +132,27 @@ export class Forwarder {
   }
 
   #overHttp1(request: IncomingMessage, response: ServerResponse): ClientRequest {
-    const onward = requestHttp1({
+    const upstream = requestHttp1({
       agent: this.#agentFor(request.socket),
       method: request.method,
       path: request.url,
-      headers: [...endToEnd(request.rawHeaders), ...headersOfOldRequest(request)],
+      headers: [...endToEnd(request.rawHeaders), ...http10Headers(request)],
       setHost: false,
     });
-    onward.on('continue', () => response.writeContinue());
-    onward.on(
+    upstream.on('continue', () => response.writeContinue());
+    upstream.on(
       'response',
-      contained(this.#deps.logger, response, (answer: IncomingMessage) => {
-        if (anonymousHeader in answer.headers) this.#countAnonymous(request, response);
-        answerFrom(answer, response);
+      contained(this.#deps.logger, response, (reply: IncomingMessage) => {
+        if (anonymousHeader in reply.headers) this.#countAnonymous(request, response);
+        forwardResponse(reply, response);
       }),
     );
-    onward.on('error', () => {
+    upstream.on('error', () => {
       // Without a response, the client sees its connection close, as if the server had stopped.
       if (!response.writableEnded) response.destroy();
     });
-    if (request.headers.expect !== undefined) onward.flushHeaders();
-    return onward;
+    if (request.headers.expect !== undefined) upstream.flushHeaders();
+    return upstream;
   }
 
   #agentFor(client: Socket): Agent {
@@ -161,7 +161,7 @@ export class Forwarder {
       const timeout = this.#deps.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
       const made = new Agent({ keepAlive: true, maxSockets: 1, timeout });
       // The agent opens connections through this method, which its types do not declare.
-      Object.assign(made, { createConnection: () => openTunnel(this.#deps.path, client) });
+      Object.assign(made, { createConnection: () => connectToMainThread(this.#deps.path, client) });
       client.once('close', () => made.destroy());
       this.#agents.set(client, made);
       agent = made;
@@ -171,49 +171,49 @@ export class Forwarder {
 
   /** Forwards a whole connection, byte for byte. */
   connection(client: Socket): { run(): Promise<void>; drain(): void } {
-    const onward = openTunnel(this.#deps.path, client);
+    const upstream = connectToMainThread(this.#deps.path, client);
     return {
       run: () =>
         new Promise((resolve) => {
-          onward.on('error', () => {});
+          upstream.on('error', () => {});
           client.on('error', () => {});
-          onward.once('close', () => {
+          upstream.once('close', () => {
             client.destroySoon();
             resolve();
           });
-          client.once('close', () => onward.destroy());
-          client.pipe(onward);
-          onward.pipe(client);
+          client.once('close', () => upstream.destroy());
+          client.pipe(upstream);
+          upstream.pipe(client);
         }),
       drain() {
         // The main thread responds to the requests that it has received, and closes the connection.
-        client.unpipe(onward);
+        client.unpipe(upstream);
         client.resume();
-        onward.end();
+        upstream.end();
       },
     };
   }
 }
 
 function forwardEnd(from: ClientHttp2Stream, to: Http2Response): void {
-  const isWhole = () => from.rstCode === constants.NGHTTP2_NO_ERROR && to.headersSent;
+  const isComplete = () => from.rstCode === constants.NGHTTP2_NO_ERROR && to.headersSent;
   from.on('end', () => {
     // Node emits the trailers slightly later.
     nextTurn(() => {
-      if (isWhole()) to.end();
+      if (isComplete()) to.end();
     });
   });
   from.on('close', () => {
-    if (!isWhole()) to.destroy();
+    if (!isComplete()) to.destroy();
   });
 }
 
-function answerFrom(answer: IncomingMessage, response: ServerResponse): void {
-  if (answer.headers.connection === 'close') response.shouldKeepAlive = false;
+function forwardResponse(reply: IncomingMessage, response: ServerResponse): void {
+  if (reply.headers.connection === 'close') response.shouldKeepAlive = false;
   // The client's connection has its own transfer encoding: HTTP/1.0 does not support chunked.
-  const headers = endToEnd(answer.rawHeaders, 'transfer-encoding');
-  response.writeHead(answer.statusCode!, answer.statusMessage, headers);
-  answer.pipe(response);
+  const headers = endToEnd(reply.rawHeaders, 'transfer-encoding');
+  response.writeHead(reply.statusCode!, reply.statusMessage, headers);
+  reply.pipe(response);
   // The main thread's timeout does not cover bytes that it has already sent to the worker.
   response.setTimeout(limits.stalledBodyMillisecondsMax, () => {
     if (response.writableLength > 0) response.destroy();
@@ -222,23 +222,23 @@ function answerFrom(answer: IncomingMessage, response: ServerResponse): void {
   nextTurn(() => {
     if (!response.writableEnded) response.flushHeaders();
   });
-  answer.on('close', () => {
-    if (!answer.complete) response.destroy();
+  reply.on('close', () => {
+    if (!reply.complete) response.destroy();
   });
 }
 
 /** Headers that mark an HTTP/1.0 request for the main thread: its version, and a Host if it has none. */
-function headersOfOldRequest({ httpVersion, headers }: IncomingMessage): string[] {
+function http10Headers({ httpVersion, headers }: IncomingMessage): string[] {
   if (httpVersion !== '1.0') return [];
   return ['via', '1.0 worker', ...(headers.host === undefined ? ['host', hostOfOldRequests] : [])];
 }
 
 /** Returns the headers to forward, as alternating names and values. */
-function endToEnd(rawHeaders: readonly string[], leftOut?: string): string[] {
+function endToEnd(rawHeaders: readonly string[], omitted?: string): string[] {
   const kept: string[] = [];
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {
     const name = rawHeaders[i]!.toLowerCase();
-    if (!hopByHop.has(name) && name !== leftOut) kept.push(rawHeaders[i]!, rawHeaders[i + 1]!);
+    if (!hopByHop.has(name) && name !== omitted) kept.push(rawHeaders[i]!, rawHeaders[i + 1]!);
   }
   return kept;
 }

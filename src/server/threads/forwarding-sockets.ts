@@ -11,7 +11,7 @@ import { limits } from '../../base/limits.js';
 import { makeSocketDirectory } from './socket-directory.js';
 
 /** The endpoints of a client's connection. */
-interface Ends {
+interface Preamble {
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
   readonly localAddress: string | undefined;
@@ -25,16 +25,16 @@ type ClientSocket = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress'
   Partial<Pick<TLSSocket, 'authorized' | 'getPeerCertificate'>>;
 
 /** Opens a connection to the main thread on behalf of a client. */
-export function openTunnel(path: string, client: ClientSocket): Socket {
+export function connectToMainThread(path: string, client: ClientSocket): Socket {
   const { remoteAddress, remotePort, localAddress, localPort, authorized = false } = client;
   const commonName = authorized ? client.getPeerCertificate?.().subject?.CN : undefined;
-  const ends: Ends = { remoteAddress, remotePort, localAddress, localPort, authorized, commonName };
+  const preamble: Preamble = { remoteAddress, remotePort, localAddress, localPort, authorized, commonName };
   const socket = connect({ path, noDelay: true, allowHalfOpen: true });
-  socket.write(`${JSON.stringify(ends)}\n`);
+  socket.write(`${JSON.stringify(preamble)}\n`);
   return socket;
 }
 
-export interface TunnelEnds {
+export interface ForwardingSockets {
   /** The path of each receiver's socket, in the order of the receivers. */
   readonly paths: readonly string[];
   close(): Promise<void>;
@@ -44,16 +44,16 @@ export interface TunnelEnds {
  * Listens on one forwarding socket per receiver, and passes it each connection as if the client had connected directly.
  * `data` is the server's data directory.
  */
-export async function listenForTunnels(
+export async function openForwardingSockets(
   data: string,
   receivers: readonly ((socket: Socket) => void)[],
-): Promise<TunnelEnds> {
+): Promise<ForwardingSockets> {
   const directory = await makeSocketDirectory(data);
   const servers = receivers.map((receive) =>
     createServer({ allowHalfOpen: true }, (socket) => {
       // The receiver handles errors itself.
       socket.on('error', () => {});
-      readEnds(socket, (ends) => receive(disguised(socket, ends)));
+      readPreamble(socket, (preamble) => receive(asClientSocket(socket, preamble)));
     }),
   );
   const paths = receivers.map((_receive, index) => join(directory, String(index)));
@@ -75,7 +75,7 @@ export async function listenForTunnels(
   return { paths, close };
 }
 
-function readEnds(socket: Socket, done: (ends: Ends) => void): void {
+function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void {
   let line = Buffer.alloc(0);
   const onReadable = () => {
     for (let piece = socket.read(); piece !== null; piece = socket.read()) {
@@ -88,7 +88,7 @@ function readEnds(socket: Socket, done: (ends: Ends) => void): void {
         return;
       }
       if (end + 1 < line.length) socket.unshift(line.subarray(end + 1));
-      done(JSON.parse(line.subarray(0, end).toString()) as Ends);
+      done(JSON.parse(line.subarray(0, end).toString()) as Preamble);
       return;
     }
   };
@@ -96,8 +96,8 @@ function readEnds(socket: Socket, done: (ends: Ends) => void): void {
 }
 
 /** Gives the socket the addresses and the certificate of the client's connection. */
-function disguised(socket: Socket, { commonName, ...ends }: Ends): Socket {
-  const shown = { ...ends, isTunnel: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
+function asClientSocket(socket: Socket, { commonName, ...preamble }: Preamble): Socket {
+  const shown = { ...preamble, isTunnel: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
   for (const [name, value] of Object.entries(shown)) Object.defineProperty(socket, name, { value });
   return socket;
 }

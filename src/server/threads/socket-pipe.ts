@@ -106,7 +106,7 @@ export class SocketSender {
   readonly #accepted: Socket;
   readonly #pipe: PipeHandle;
   /** Connections that were sent but not yet acknowledged, oldest first. */
-  readonly #underWay: Socket[] = [];
+  readonly #unacknowledged: Socket[] = [];
 
   constructor(accepted: Socket) {
     const { newPipe, bytesRead } = bindings();
@@ -115,17 +115,17 @@ export class SocketSender {
     this.#pipe.open(handleOf(accepted).fd);
     this.#pipe.onread = () => {
       // The receiver acknowledges each connection with one byte.
-      for (let left = bytesRead(); left > 0; left--) this.#underWay.shift()?.destroy();
+      for (let left = bytesRead(); left > 0; left--) this.#unacknowledged.shift()?.destroy();
     };
     this.#pipe.readStart();
   }
 
   /** Sends an unread connection with a tag below 128. On failure, destroys the connection and returns false. */
-  send(socket: Socket, note: number): boolean {
+  send(socket: Socket, tag: number): boolean {
     // If an error closes the connection in the meantime, the receiver sees it.
     socket.on('error', () => {});
-    const error = this.#pipe.writeUtf8String(bindings().newWriteRequest(), String.fromCharCode(note), handleOf(socket));
-    if (error === 0) this.#underWay.push(socket);
+    const error = this.#pipe.writeUtf8String(bindings().newWriteRequest(), String.fromCharCode(tag), handleOf(socket));
+    if (error === 0) this.#unacknowledged.push(socket);
     else socket.destroy();
     return error === 0;
   }
@@ -135,7 +135,7 @@ export class SocketSender {
     // Both handles have the same descriptor. A second close could hit a file that another thread has opened meanwhile.
     this.#accepted.unref();
     this.#pipe.close();
-    for (const socket of this.#underWay.splice(0)) socket.destroy();
+    for (const socket of this.#unacknowledged.splice(0)) socket.destroy();
   }
 
   /** Lets the process end while the pipe is open. */
@@ -152,7 +152,7 @@ export class SocketSender {
  */
 export function receiveSockets(
   path: string,
-  receive: (socket: Socket | undefined, note: number) => void,
+  receive: (socket: Socket | undefined, tag: number) => void,
 ): Promise<void> {
   const { newPipe, newConnectRequest, newWriteRequest, bytesRead } = bindings();
   const pipe = newPipe();

@@ -91,13 +91,13 @@ export interface SharedWithWorker {
 /** Shares the store with one worker, which needs `deps` and `shares` to start. */
 export function shareWithWorker(sharing: Sharing): SharedWithWorker {
   const changes = new Listeners<[SharedChange]>();
-  const { deps, owner, end } = sharing.store.share((change) => changes.emit(change));
+  const { deps, owner: mainThread, end } = sharing.store.share((change) => changes.emit(change));
   const shares = newBudgetShares();
   /** Aborts only when no commit of the worker is in flight. */
   const exited = new AbortController();
   const serve = (channel: MainThreadChannel) => {
     changes.add(channel.notifier('worker').changed);
-    const store = inMaintenance(owner, sharing.maintenance);
+    const store = inMaintenance(mainThread, sharing.maintenance);
     channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
     channel.expose('files', filesService(sharing.files));
     channel.expose('auth', authService(sharing));
@@ -143,7 +143,7 @@ function authService({ authorizer, admit, verifyNode }: Sharing): AuthService {
 }
 
 /** Refuses new blobs from the worker while the node is in maintenance, as `MaintenanceStore` does. */
-function inMaintenance(owner: MainThreadStore, maintenance: Sharing['maintenance']): MainThreadStore {
+function inMaintenance(mainThread: MainThreadStore, maintenance: Sharing['maintenance']): MainThreadStore {
   const unlessRefused = async <T>(commit: () => Promise<T>): Promise<T> => {
     maintenance.refuseWrites();
     const committed = await commit();
@@ -151,8 +151,8 @@ function inMaintenance(owner: MainThreadStore, maintenance: Sharing['maintenance
     return committed;
   };
   return {
-    ...owner,
-    commitLarge: (...blob) => unlessRefused(() => owner.commitLarge(...blob)),
-    commitMany: (...blobs) => unlessRefused(() => owner.commitMany(...blobs)),
+    ...mainThread,
+    commitLarge: (...blob) => unlessRefused(() => mainThread.commitLarge(...blob)),
+    commitMany: (...blobs) => unlessRefused(() => mainThread.commitMany(...blobs)),
   };
 }

@@ -8,7 +8,7 @@ import { BucketNodes } from '../../support/bucket-nodes.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
-it('removes outboards with their blobs, and those that an earlier process left behind', () =>
+it('removes outboards with their blobs, and orphaned ones at startup', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory, { durability: 'memory' });
     const files = () => readdir(join(directory, 'outboards'));
@@ -28,7 +28,7 @@ it('removes outboards with their blobs, and those that an earlier process left b
     }
   }));
 
-it('keeps those of blobs in a bucket on this disk', () =>
+it('keeps the outboards of a bucket on the local disk', () =>
   withDirectory(async (data) => {
     const nodes = await BucketNodes.open();
     const directory = bucketDirectory(data);

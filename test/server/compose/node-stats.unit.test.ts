@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { nodeStats } from '../../../src/server/compose/node-stats.js';
 
 it.each([
-  { name: 'a store can fill its disk', bytesMax: undefined, capacityBytes: 1010 },
-  { name: 'a cache keeps no more than it may', bytesMax: 100, capacityBytes: 100 },
+  { name: "a store's capacity is that of its disk", bytesMax: undefined, capacityBytes: 1010 },
+  { name: "a cache's capacity is its size limit", bytesMax: 100, capacityBytes: 100 },
 ])('$name', async ({ bytesMax, capacityBytes }) => {
   const stats = nodeStats({
     store: { usage: async () => ({ blobs: 1, bytes: 10 }) },

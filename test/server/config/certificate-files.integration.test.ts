@@ -1,4 +1,4 @@
-// The files are looked at now and then, on a clock that the test holds.
+// Polling of certificate files, on a manual clock.
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { pino } from 'pino';
@@ -30,7 +30,7 @@ async function setUp(first: CertificateFile) {
     onChange: (to: Certificates) => changes.push(to),
   };
   const { files } = await CertificateFiles.open(deps);
-  /** Lets the time for a look come, and waits until the next is due. */
+  /** Advances the clock to the next poll, and waits until that has finished. */
   const look = async () => {
     waiting.shift()!();
     await expect.poll(() => waiting.length).toBe(1);
@@ -41,7 +41,7 @@ async function setUp(first: CertificateFile) {
 const warning = 40;
 const error = 50;
 
-it('sees new files, bad ones, and those that are being replaced', async () => {
+it('detects new and invalid files, and tolerates files that are being replaced', async () => {
   const { live, put, files, waiting, logged, changes, look } = await setUp(authority.issue('localhost', { days: 99 }));
   await look();
   expect(changes).toHaveLength(0);
@@ -64,7 +64,7 @@ it('sees new files, bad ones, and those that are being replaced', async () => {
   expect(waiting).toHaveLength(0);
 });
 
-it('warns of a certificate that ends soon, or has', async () => {
+it('warns of a certificate that has expired or expires soon', async () => {
   for (const days of [0, 1]) {
     const { files, logged } = await setUp(authority.issue('localhost', { days }));
     expect(logged.filter(({ level }) => level === warning)).toHaveLength(1);

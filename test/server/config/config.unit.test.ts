@@ -11,12 +11,12 @@ describe('defaultWorkers', () => {
     expect(defaultWorkers(processors)).toBe(want);
   });
 
-  it('are for servers that run by themselves', () => {
+  it('applies only to cairn serve', () => {
     expect(serverConfig().workers).toBe(0);
   });
 });
 
-it('defaults are safe ones, and settings replace them', () => {
+it('has safe defaults, which settings override', () => {
   expect(serverConfig()).toMatchObject({
     listen: [{ face: 'all', host: '127.0.0.1', port: 9000 }],
     durability: 'disk',

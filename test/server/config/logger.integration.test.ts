@@ -1,4 +1,4 @@
-// A log on a disk that is full for a while: the system's writes fail when the test says so.
+// Logging to a disk that is temporarily full. The test injects the write errors.
 
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -37,7 +37,7 @@ function lines(): Record<string, unknown>[] {
 }
 
 it.each(['ENOSPC', 'EPIPE', 'EAGAIN'])(
-  'goes on after %s, with what was held and the number of lost lines',
+  'resumes after %s, with the buffered lines and the number of dropped ones',
   async (code) => {
     const logger = createLogger('info', fd, clock);
     logger.info('before');
@@ -47,7 +47,7 @@ it.each(['ENOSPC', 'EPIPE', 'EAGAIN'])(
     const long = 'x'.repeat(limits.logHeldBytesMax / 20);
     const count = 200;
     for (let i = 0; i < count; i++) logger.info(i < 100 ? { i, long } : { i }, 'meanwhile');
-    // What was written before is told of only now.
+    // The result of an earlier write is reported only now.
     await new Promise(setImmediate);
     tryAgain();
     failing.mockRestore();

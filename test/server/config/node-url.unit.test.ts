@@ -7,10 +7,10 @@ const { raft } = serverConfig();
 
 it.each([
   { name: 'a listener', urls: ['http://10.0.0.1:9000'], want: 'http://10.0.0.1:9000' },
-  { name: 'the first that takes RPCs', urls: ['http=http://a:1', 'grpc=https://b:2'], want: 'https://b:2' },
-  { name: 'all addresses', urls: ['http://0.0.0.0:9000'], want: `http://${hostname().toLowerCase()}:9000` },
+  { name: 'the first that serves RPCs', urls: ['http=http://a:1', 'grpc=https://b:2'], want: 'https://b:2' },
+  { name: 'a wildcard address', urls: ['http://0.0.0.0:9000'], want: `http://${hostname().toLowerCase()}:9000` },
   {
-    name: 'all addresses, in a group',
+    name: 'a wildcard address, in a Raft group',
     urls: ['http://[::]:9000'],
     raft: { ...raft, advertise: '10.0.0.7:9100' },
     want: 'http://10.0.0.7:9000',
@@ -21,7 +21,7 @@ it.each([
     advertise: { ip: 'fd00::1', port: 80 },
     want: 'http://[fd00::1]',
   },
-])('others reach a node at $want: $name', ({ urls, want, advertise, ...given }) => {
+])('peers reach a node at $want: $name', ({ urls, want, advertise, ...given }) => {
   const listeners = urls.map((text) => {
     const [, face = 'all', url = ''] = /^(?:(http|grpc)=)?(.*)$/.exec(text) ?? [];
     return { face: face as 'all' | 'http' | 'grpc', url };

@@ -46,7 +46,7 @@ describe('parseListenAddress', () => {
 
 describe('parseOrigin', () => {
   it.each(['*', 'null', 'https://app.example', 'http://localhost:5173', 'https://[::1]:8443', 'tauri://localhost'])(
-    'takes %s',
+    'accepts %s',
     (text) => expect(parseOrigin(text)).toBe(text),
   );
 

@@ -1,4 +1,4 @@
-// A server behind TLS: what it speaks with and without ALPN, whom it lets in, and that its certificates may change.
+// A server with TLS: protocol negotiation with and without ALPN, client certificates, and certificate reloads.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect as http2Connect } from 'node:http2';
@@ -26,7 +26,7 @@ async function start(settings: Partial<ServerConfig> = {}): Promise<Served> {
   return each;
 }
 
-/** What comes back on one connection after these bytes, until the server ends it or enough has come. */
+/** Sends these bytes, and returns the response once the server closes the connection or enough has arrived. */
 function say(port: number, bytes: string, options: ConnectionOptions, enough: RegExp): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = tlsConnect({ host: '127.0.0.1', port, ca: authority.trusted, ...options }, () =>
@@ -70,23 +70,23 @@ function getByHttps(url: string, options: object = {}): Promise<number> {
   });
 }
 
-describe('a server behind TLS', () => {
-  it('says so in its address', async () => {
+describe('a server with TLS', () => {
+  it('has an https URL', async () => {
     expect((await start()).url).toMatch(/^https:/);
   });
 
-  it('agrees on HTTP/2 or HTTP/1.1', async () => {
+  it('negotiates HTTP/2 or HTTP/1.1', async () => {
     const { url } = await start();
     expect(await getByHttp2(url)).toBe(200);
     expect(await getByHttps(url)).toBe(200);
     expect(await getByHttps(url, { ALPNProtocols: ['http/1.1'] })).toBe(200);
   });
 
-  it('finds out by the first bytes where nothing was agreed on', async () => {
+  it('detects the protocol from the first bytes without ALPN', async () => {
     const { port, url } = await start();
     expect(await say(port, request, {}, healthy)).toMatch(/^HTTP\/1\.1 200/);
     const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0';
-    // A SETTINGS frame of the server's own, long enough for what it sets.
+    // The server's SETTINGS frame, long enough for its settings.
     expect((await say(port, preface, {}, /^[\s\S]{9,}/)).slice(3, 5)).toBe('\x04\0');
     const head = encodeHeader({ version: 1, type: 0x0010, length: 2n, requestId: 7n });
     expect(await say(port, `${head.toString('latin1')}{}`, {}, /LMOF/)).toMatch(/^LMOF/);
@@ -95,7 +95,7 @@ describe('a server behind TLS', () => {
     expect(socket.alpnProtocol).toBe(false);
   });
 
-  it('does not speak to who speaks plain text, and goes on', async () => {
+  it('drops a plaintext client, and keeps serving', async () => {
     const { port, url } = await start();
     const text = await new Promise<string>((resolve) => {
       let heard = '';
@@ -110,18 +110,18 @@ describe('a server behind TLS', () => {
     expect(await getByHttps(url)).toBe(200);
   });
 
-  it('speaks no old TLS', async () => {
+  it('refuses old TLS versions', async () => {
     const { port } = await start();
     const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
     await expect(say(port, request, old, healthy)).rejects.toBeDefined();
   });
 
-  it('is not believed with a certificate that has ended', async () => {
+  it('is not trusted with an expired certificate', async () => {
     const { url } = await start({ tls: { ...authority.issue('localhost', { days: 0 }), clientCa: undefined } });
     await expect(getByHttps(url)).rejects.toMatchObject({ code: 'CERT_HAS_EXPIRED' });
   });
 
-  it('drains without waiting for who is still shaking hands', async () => {
+  it('drains without waiting for unfinished handshakes', async () => {
     const { server, port } = await start({ drainMilliseconds: 60_000 });
     const socket = tcpConnect({ host: '127.0.0.1', port });
     const closed = new Promise((resolve) => socket.on('close', resolve));
@@ -139,10 +139,10 @@ async function metrics(port: number): Promise<string> {
 describe('clients with certificates', () => {
   it.each([
     { name: 'none', client: () => undefined, lets: false },
-    { name: 'one of the authority', client: () => authority.issue('ann'), lets: true },
-    { name: 'one that has ended', client: () => authority.issue('ann', { days: 0 }), lets: false },
+    { name: 'one from the CA', client: () => authority.issue('ann'), lets: true },
+    { name: 'an expired one', client: () => authority.issue('ann', { days: 0 }), lets: false },
     {
-      name: 'one of another authority',
+      name: 'one from another CA',
       client: () => others.issue('ann'),
       lets: false,
     },
@@ -156,7 +156,7 @@ describe('clients with certificates', () => {
     else await expect(getByHttp2(url, identity)).rejects.toBeDefined();
   });
 
-  it('come as the account that their certificate names', async () => {
+  it('authenticate as the account that their certificate names', async () => {
     const { url } = await start({ tls: { ...authority.server, clientCa: authority.ca } });
     const [root, ann, bob] = ['root', 'ann', 'bob'].map((name) => {
       const { cert, key } = authority.issue(name);
@@ -194,7 +194,7 @@ describe('certificates', () => {
       socket.on('error', reject);
     });
 
-  it('are read anew without a restart; bad ones change nothing', async () => {
+  it('are reloaded without a restart; invalid ones are ignored', async () => {
     const { files, put } = authority.place(authority.server);
     const { server, port } = await start({ tls: { ...files, clientCa: undefined } });
     const before = await serial(port);
@@ -212,10 +212,13 @@ describe('certificates', () => {
   it.each([
     { name: 'a missing certificate', files: () => ({ cert: '/none', key: authority.server.key }) },
     { name: 'a missing key', files: () => ({ cert: authority.server.cert, key: '/none' }) },
-    { name: 'a key of another', files: () => ({ cert: authority.server.cert, key: authority.issue('x').key }) },
-    { name: 'a key for a certificate', files: () => ({ cert: authority.server.key, key: authority.server.key }) },
-    { name: 'no authority', files: () => ({ ...authority.server, clientCa: authority.server.key }) },
-  ])('$name keeps the server from starting', async ({ files }) => {
+    { name: 'a mismatched key', files: () => ({ cert: authority.server.cert, key: authority.issue('x').key }) },
+    {
+      name: 'a key in place of the certificate',
+      files: () => ({ cert: authority.server.key, key: authority.server.key }),
+    },
+    { name: 'an invalid CA file', files: () => ({ ...authority.server, clientCa: authority.server.key }) },
+  ])('$name prevents the server from starting', async ({ files }) => {
     await expect(start({ tls: { clientCa: undefined, ...files() } })).rejects.toMatchObject({
       code: 'failed_precondition',
     });

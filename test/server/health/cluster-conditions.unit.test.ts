@@ -32,9 +32,9 @@ function viewOf(situation: Situation): StopView {
       isBehind: (name) => stale.includes(name),
       onChange: () => () => {},
     },
-    replicasWanted: 3,
+    replicationFactor: 3,
     responds,
-    takesWrites: (name) => responds(name) && !full.includes(name) && states[name] !== 'maintenance',
+    acceptsWrites: (name) => responds(name) && !full.includes(name) && states[name] !== 'maintenance',
     votes: responds,
     voters: [...nodes],
     isOnBucket: false,
@@ -63,7 +63,13 @@ describe('conditions', () => {
     { name: 'the end of a drain', nodes: 'abcd', states: { d: 'draining' }, want: ['node_drained d'] },
     { name: 'a replaced node without a successor', nodes: 'ab', want: ['too_few_replicas'] },
     { name: 'a lost partition', nodes: 'a', stale: 'a', want: ['partitions_lost', 'too_few_replicas'] },
-    { name: 'nothing where one replica is wanted', nodes: 'a', replicas: 'a', view: { replicasWanted: 1 }, want: [] },
+    {
+      name: 'nothing where one replica is wanted',
+      nodes: 'a',
+      replicas: 'a',
+      view: { replicationFactor: 1 },
+      want: [],
+    },
   ])('reports $name', ({ want, ...situation }) => {
     const view = viewOf(situation);
     const found = [...nodeConditions(view), ...replicaConditions(view)];
@@ -86,13 +92,13 @@ it.each<Situation & { name: string; want: RegExp[] }>([
   { name: 'a healthy cluster', want: [] },
   { name: 'a node that is down itself', silent: 'a', stale: 'a', want: [] },
   { name: 'another node down', silent: 'b', want: [/majority \(unavailable: b\)/, /stale: b\)/] },
-  { name: 'another node that still catches up', stale: 'c', want: [/stale: c\)/] },
+  { name: 'another node that is still catching up', stale: 'c', want: [/stale: c\)/] },
   { name: 'another node with a full disk', full: 'c', want: [/stale: c\)/] },
   { name: 'a node without replicas or a vote', replicas: 'bc', view: { voters: ['b', 'c'] }, silent: 'c', want: [] },
   { name: 'a group with two voters of one name', view: { voters: ['a', 'b', 'c', 'c'] }, want: [/majority/] },
   { name: 'five voters, one down', nodes: 'abcde', silent: 'e', want: [] },
   { name: 'two nodes', nodes: 'ab', replicas: 'ab', want: [/only 2 voters/, /too few replicas/] },
-  { name: 'nodes that keep their own blobs', view: { map: undefined }, want: [/no other node has/] },
+  { name: 'unreplicated nodes', view: { map: undefined }, want: [/no other node has/] },
   { name: 'a bucket with a ready server', view: { isOnBucket: true, voters: undefined }, silent: 'b', want: [] },
   {
     name: 'a bucket without one',
@@ -101,6 +107,6 @@ it.each<Situation & { name: string; want: RegExp[] }>([
     full: 'c',
     want: [/no other server/],
   },
-])('knows whether a node may stop in $name', ({ want, ...situation }) => {
+])('decides whether a node can stop in $name', ({ want, ...situation }) => {
   expect(stopObstacles(viewOf(situation), 'a')).toEqual(want.map((text) => expect.stringMatching(text)));
 });

@@ -1,4 +1,4 @@
-// What status, the probes and the metrics say of real processes while the metadata or other nodes fail.
+// What status, the probes and the metrics report for real processes while the metadata or other nodes fail.
 
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ async function probe(url: string): Promise<object> {
   return { http: response?.status, ...((await response?.json()) as object) };
 }
 
-it('reports dead nodes at once, a lost quorum, and the peers that a starting node waits for', () =>
+it('reports dead nodes immediately, a lost quorum, and the peers that a starting node waits for', () =>
   withDirectory(async (directory) => {
     const group = await RaftProcesses.start(directory, 3);
     try {

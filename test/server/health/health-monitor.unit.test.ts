@@ -24,7 +24,7 @@ async function pass(milliseconds: number): Promise<void> {
   await new Promise(setImmediate);
 }
 
-it('reports the worst state of each part, and names the node unless a check is shared', async () => {
+it('reports the worst state of each component, and names the node unless a check is shared', async () => {
   monitor.add({ part: 'cache', read: () => [] });
   monitor.add({ part: 'bucket', isShared: true, read: async () => [slow] });
   monitor.add({ part: 'disk', read: () => [slow, full] });
@@ -37,7 +37,7 @@ it('reports the worst state of each part, and names the node unless a check is s
   ]);
 });
 
-it('takes readiness away while a condition refuses writes, without a report being requested', async () => {
+it('withdraws readiness while a condition refuses writes, even if no report is requested', async () => {
   let findings = [slow];
   monitor.add({ part: 'metadata', everyMilliseconds: 1000, read: () => findings });
   expect(serving.status).toBe('serving');
@@ -53,7 +53,7 @@ it('takes readiness away while a condition refuses writes, without a report bein
   expect(serving.status).toBe('serving');
 });
 
-it('reports a check that throws or hangs as unknown, and never runs it twice at a time', async () => {
+it('reports a check that throws or hangs as unknown, and never runs it concurrently', async () => {
   let runs = 0;
   monitor.add({
     part: 'disk',

@@ -1,4 +1,4 @@
-// Garbage collection that keeps failing is reported, and a failure that passes is not.
+// Persistent GC failures are reported, and transient ones are not.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -29,7 +29,7 @@ function openCollector() {
     onFailed: () => state.loggedCount++,
   });
   collector.release({ mark: async () => true });
-  /** Lets the next collection in the background fail with this code, or succeed. Returns what the check finds then. */
+  /** Makes the next background collection fail with this code, or succeed. Returns the check's findings afterwards. */
   const attempt = async (code: ErrorCode | undefined, after: number = limits.collectionRetryMilliseconds) => {
     state.code = code;
     clock.advance(after);
@@ -47,7 +47,7 @@ it.each(['failed_precondition', 'corrupt'] as const)('reports %s from its retry 
   expect(await attempt(undefined)).toEqual([]);
 });
 
-it('ends the condition when a collection that was asked for succeeds', async () => {
+it('clears the condition when a requested collection succeeds', async () => {
   const { attempt, state, collector } = openCollector();
   await attempt('corrupt');
   await attempt('corrupt');
@@ -58,21 +58,21 @@ it('ends the condition when a collection that was asked for succeeds', async () 
   expect(collectionCheck(collector).read(true)).toEqual([]);
 });
 
-it('reports nothing of failures that pass', async () => {
+it('does not report transient failures', async () => {
   const { attempt } = openCollector();
   for (const code of ['unavailable', 'timeout', 'corrupt', 'unavailable', 'corrupt', 'no_space', undefined] as const) {
     expect(await attempt(code)).toEqual([]);
   }
 });
 
-it('reports a node that does not respond for long', async () => {
+it('reports a node that is unresponsive for a long time', async () => {
   const { attempt } = openCollector();
   await attempt('unavailable');
   expect(await attempt('unavailable', limits.collectionOutageMilliseconds)).toMatchObject(reported);
   expect(await attempt(undefined)).toEqual([]);
 });
 
-it('leaves metadata that is not trusted to its own condition', async () => {
+it('leaves distrusted metadata to its own condition', async () => {
   const { attempt, state } = openCollector();
   await attempt('corrupt');
   expect(await attempt('corrupt')).toMatchObject(reported);

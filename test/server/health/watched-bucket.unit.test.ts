@@ -16,7 +16,7 @@ let clock: ManualClock;
 let bucket: WatchedBucket;
 let stored: Set<string>;
 let putsCount: number;
-/** The largest object that the bucket takes, and whether it deletes. */
+/** The largest object that the bucket accepts, and whether it allows deletes. */
 let rules: { bytesMax: number; deletes: boolean };
 
 beforeEach(() => {
@@ -40,7 +40,7 @@ beforeEach(() => {
   bucket = watchBucket(objects as ObjectStore, clock);
 });
 
-const codes = async (isAsked = false) => (await bucket.check.read(isAsked)).map(({ code }) => code);
+const codes = async (isOnDemand = false) => (await bucket.check.read(isOnDemand)).map(({ code }) => code);
 const put = (sizeBytes: number, signal?: AbortSignal) =>
   bucket.objects.put('a', [new Uint8Array(sizeBytes)], { signal });
 
@@ -74,7 +74,7 @@ it('names the bucket to a client, but not its address', () => {
 });
 
 it.each([false, true])(
-  'takes a server out of service for forgotten objects only if it is superseded: %s',
+  'refuses writes for unlisted objects only if the metadata is superseded: %s',
   async (isSuperseded) => {
     const found = await bucketInventoryCheck({ difference: { forgotten: 1, missing: 0 }, isSuperseded }).read(false);
     expect(found.map(({ code, refusesWrites = false }) => [code, refusesWrites])).toEqual([

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { BucketUse } from '../../../src/server/open/bucket-leases.js';
+import { BucketLeases } from '../../../src/server/open/bucket-leases.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 
 const [wanted, other] = ['wanted', 'other'].map((text) => digestBlob(Buffer.from(text)).hash);
@@ -10,7 +10,7 @@ const keepSeconds = 60;
 function openUse() {
   const shared = shareLeases(keepSeconds, 2 ** 10);
   const leases = new Leases(shared);
-  const use = new BucketUse(shared);
+  const use = new BucketLeases(shared);
   return {
     use,
     findUsed: () => use.findUsed(blobs, 0),
@@ -20,7 +20,7 @@ function openUse() {
   };
 }
 
-it('minds what a server has left that stopped, and lets nothing go after one that died', () => {
+it('honors the leases of a server that stopped, and evicts nothing after one that crashed', () => {
   const [first, second] = [openUse(), openUse()];
   first.use.begin(false);
   expect(first.findUsed()).toEqual(blobs);
@@ -43,7 +43,7 @@ it('minds what a server has left that stopped, and lets nothing go after one tha
   expect(second.findUsed()).toEqual([]);
 });
 
-it('lets nothing go when a server joins once more, and finds nobody who knows what was promised meanwhile', () => {
+it('evicts nothing when a server rejoins, and no peer knows the leases that were granted meanwhile', () => {
   const { use, findUsed, passSeconds } = openUse();
   use.begin(true);
   use.begin(true);

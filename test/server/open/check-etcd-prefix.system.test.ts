@@ -49,7 +49,7 @@ describeWith('in one etcd', 'etcd', etcdProgram, (program) => {
         const { signal } = new AbortController();
         await importFile(outer, path, signal);
 
-        // As release 0.2.0 has allowed it.
+        // Release 0.2.0 allowed this.
         const inner = at('cairn/staging/');
         const id = await ensureClusterId(inner, systemRandom);
         expect([await check('cairn/'), await check('cairn/staging/'), warnings.length]).toEqual(['ok', 'ok', 1]);

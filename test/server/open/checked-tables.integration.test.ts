@@ -16,7 +16,7 @@ await serveDirectory(data, async (url) => {
   await files.uploadBatch(Array.from({ length: 200 }, (_, i) => ({ name: `file ${i}`, content: Buffer.from([i]) })));
   files.close();
 });
-// LevelDB makes a table of its log when it is opened again.
+// LevelDB turns its log into a table when it is reopened.
 await serveDirectory(data, async () => {});
 const meta = join(data, 'meta');
 const table = join(meta, (await readdir(meta)).find((name) => name.endsWith('.ldb'))!);
@@ -25,12 +25,12 @@ afterAll(() => rm(root, { recursive: true }));
 
 async function damage(path: string): Promise<void> {
   const bytes = Buffer.from(sound);
-  // Rows of the files, which no start reads.
+  // Rows of files, which the server does not read at startup.
   bytes[Math.floor(bytes.length * 0.75)]! ^= 1;
   await writeFile(path, bytes);
 }
 
-it('finds a table that has changed, once a day, and takes one that is being written for whole', async () => {
+it('detects a damaged table once a day, and tolerates one that is being written', async () => {
   const copy = join(root, 'meta');
   await cp(meta, copy, { recursive: true });
   const path = join(copy, table.slice(meta.length + 1));

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Closers } from '../../../src/server/open/closers.js';
 
-it('closes the last first, each once, and the others also when one fails', async () => {
+it('closes in reverse order, each once, and continues after a failure', async () => {
   const closers = new Closers();
   const closed: string[] = [];
   const failure = new Error('cannot be closed');

@@ -3,7 +3,7 @@ import { limits } from '../../../src/base/limits.js';
 import { knownMetadataObject } from '../../../src/server/open/known-metadata-object.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
-it('remembers the last metadata in a single object, and writes it no more often than it must', async () => {
+it('stores the latest revision in a single object, and skips unnecessary writes', async () => {
   const objects = new MemoryObjectStore();
   let now = 0;
   const open = () => knownMetadataObject(objects, { monotonic: () => now });
@@ -15,7 +15,7 @@ it('remembers the last metadata in a single object, and writes it no more often 
   now += limits.bucketKnownMilliseconds;
   await place.write({ id: 'cairn-1', revision: 9 }, true);
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 9 });
-  // One server does not trust it any more, and another one does again.
+  // One server distrusts the metadata, and another one trusts it again.
   for (const [revision, by] of [
     [Number.MAX_SAFE_INTEGER, open()],
     [10, place],
@@ -26,7 +26,7 @@ it('remembers the last metadata in a single object, and writes it no more often 
   }
 });
 
-it('takes the greatest where a server has died before it deleted the others, in whatever order they are listed', async () => {
+it('reads the greatest name if a server died before deleting the others, in any listing order', async () => {
   const objects = new MemoryObjectStore();
   for (const revision of [8, 10, 9])
     await objects.put(`known/${`${revision}`.padStart(16, '0')}-a`, [Buffer.from('\n')]);

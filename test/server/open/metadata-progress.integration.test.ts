@@ -1,4 +1,4 @@
-// An older copy of `meta/` is put back under a server with newer blobs.
+// An older copy of `meta/` is restored under a server with newer blobs.
 
 import { randomBytes } from 'node:crypto';
 import { cp, rename, rm } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { FileClient } from '../../../src/client/files/file-client.js';
 import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 
-it('deletes nothing on the word of a copy that was made just before the last write and a kill', () =>
+it('deletes nothing based on a copy that was made just before the last write and a kill', () =>
   withDirectory(async (work) => {
     const [data, meta, older, newer] = [
       join(work, 'data'),
@@ -43,7 +43,7 @@ it('deletes nothing on the word of a copy that was made just before the last wri
     expect((await run('backup', join(work, 'place'), '--list')).stdout.match(/^\d+/gm)).toEqual(['2', '1']);
     const [chunk] = (await run('ls')).stdout.split(/\s/);
     expect((await run('rm', chunk!)).stderr).toContain('--trust-metadata');
-    // The cache fills up instead of evicting, and says why.
+    // The cache fills up instead of evicting, and reports why.
     const put = async () => (await fetch(`${server.url}/blobs`, { method: 'POST', body: randomBytes(200_000) })).text();
     await expect.poll(put).toContain('--trust-metadata');
     await server.stop();

@@ -1,5 +1,4 @@
-// A server whose blobs are in an object store: everything works, nothing of the blobs is on its disk, and what does not fit together is
-// refused.
+// A server that is backed by a bucket: it serves everything without local blobs, and refuses mismatched configurations.
 
 import { cp, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -33,7 +32,7 @@ const codeOf = (starting: ReturnType<typeof serve>) =>
     return 'ok';
   }, errorCode);
 
-it('keeps blobs and files in the bucket, also when all of its disk but the metadata is lost', () =>
+it('keeps blobs and files in the bucket, even if all local data but the metadata is lost', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Uint8Array>();
     const first = await inBucket(data, objects);
@@ -70,7 +69,7 @@ it('refuses buckets, metadata and directories that do not belong together', () =
       await server.close();
     };
     await put(inBucket(one, objects));
-    // Another server, with metadata of its own.
+    // Another server, with its own metadata.
     expect(await codeOf(inBucket(two, objects))).toBe('failed_precondition');
     // The same server, with another bucket, or with none.
     expect(await codeOf(inBucket(one, new Map()))).toBe('failed_precondition');
@@ -80,7 +79,7 @@ it('refuses buckets, metadata and directories that do not belong together', () =
     const three = join(directory, 'three');
     await put(serve(undefined, { data: three }));
     expect(await codeOf(inBucket(three, new Map()))).toBe('failed_precondition');
-    // Metadata of a cluster that would not start again.
+    // Metadata of a cluster that could no longer start.
     const four = join(directory, 'four');
     await mkdir(four);
     const kv = await LevelKv.open({ directory: join(four, 'meta'), nodeId: 'test' });
@@ -89,7 +88,7 @@ it('refuses buckets, metadata and directories that do not belong together', () =
     expect(await codeOf(inBucket(four, new Map()))).toBe('failed_precondition');
   }));
 
-it('refuses at once what it cannot do with a bucket', () =>
+it('immediately refuses settings that a bucket does not support', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Uint8Array>();
     expect(await codeOf(inBucket(data, objects, { workers: 1 }))).toBe('invalid_argument');
@@ -97,7 +96,7 @@ it('refuses at once what it cannot do with a bucket', () =>
     expect(await readdir(data)).toEqual([]);
   }));
 
-it('lets blobs go that nobody uses, as a cache, and none that a name needs', () =>
+it('evicts unused blobs as a cache, but no referenced ones', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Uint8Array>();
     const bytesMax = 10_000_000;
@@ -109,14 +108,14 @@ it('lets blobs go that nobody uses, as a cache, and none that a name needs', () 
     for (let i = 0; i < 10; i++) await client.put(random.bytes(1_000_000));
     const storedBytes = async () =>
       Number(/cairn_store_bytes (\d+)/.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
-    // Up to that part of its size a cache is left alone. The last blobs may have come after it had made room.
+    // A cache evicts nothing below this share of its size. The last blobs may have arrived after the last eviction.
     await expect.poll(storedBytes).toBeLessThanOrEqual(0.85 * bytesMax);
     expect(Buffer.compare(await files.download(fileId), film)).toBe(0);
     client.close();
     await server.close();
   }));
 
-it('does not take the directory of a server with a bucket for a store of its own', () =>
+it('does not mistake the directory of a server with a bucket for a local store', () =>
   withDirectory(async (data) => {
     expect(await codeOf(inBucket(data, new Map()))).toBe('ok');
     const progress = { expect() {}, advance() {} };
@@ -125,7 +124,7 @@ it('does not take the directory of a server with a bucket for a store of its own
     expect(await rebuildIndex(data).catch(errorCode)).toBe('failed_precondition');
   }));
 
-it('checks a bucket, says what names have lost, and takes its word', () =>
+it('checks a bucket, reports the names that have lost blobs, and rebuilds the metadata', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Uint8Array>();
     const { server, url } = await inBucket(data, objects);
@@ -155,7 +154,7 @@ it('checks a bucket, says what names have lost, and takes its word', () =>
     expect((await check()).join()).toMatch(/^the blob is missing; needed by .*"film"/);
   }));
 
-it('gives a backup what build tools have stored', () =>
+it('backs up the data of build tools', () =>
   withDirectory(async (data) => {
     const { server, url } = await inBucket(data, new Map(), { gateways: ['http'] });
     expect((await fetch(`${url}/cache/builds/key`, { method: 'PUT', body: 'built' })).ok).toBe(true);
@@ -167,7 +166,7 @@ it('gives a backup what build tools have stored', () =>
     await server.close();
   }));
 
-it('collects nothing when the metadata had to be told what the bucket has', () =>
+it('suspends GC after the metadata was rebuilt from the bucket', () =>
   withDirectory(async (directory) => {
     const data = join(directory, 'data');
     const objects = new Map<string, Uint8Array>();

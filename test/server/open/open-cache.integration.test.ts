@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { emptyDigest } from '../../../src/base/digest.js';
 import { serverConfig } from '../../../src/server/config/config.js';
-import { savePromises, takePromises } from '../../../src/server/open/leases-file.js';
+import { restoreLeases, savePromises } from '../../../src/server/open/leases-file.js';
 import { startServer } from '../../../src/server/server.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 
@@ -23,13 +23,13 @@ const start = () =>
     }),
   );
 
-it('touches nothing in a directory that is no store', async () => {
+it('modifies nothing in a directory that is not a store', async () => {
   await writeFile(join(data, 'promises'), 'to myself');
   await expect(start()).rejects.toMatchObject({ code: 'failed_precondition' });
   expect(await readFile(join(data, 'promises'), 'utf8')).toBe('to myself');
 });
 
-it('leaves its promises when it stops, and takes them when it starts', async () => {
+it('saves its leases when it stops, and loads them when it starts', async () => {
   for (let round = 0; round < 2; round++) {
     const server = await start();
     expect(await readdir(data)).not.toContain('promises');
@@ -38,14 +38,14 @@ it('leaves its promises when it stops, and takes them when it starts', async () 
   }
 });
 
-it('keeps the ends of promises, and forgets them where the file is damaged', async () => {
+it('preserves the expiry of leases, and discards them if the file is damaged', async () => {
   const before = shareLeases(60);
   const leases = new Leases(before);
   for (let second = 0; second < 100; second++) leases.passSecond();
   leases.give([emptyDigest.hash]);
   const endAfter = async () => {
     const after = shareLeases(60);
-    await takePromises(data, after);
+    await restoreLeases(data, after);
     return [new Leases(after).now, new Leases(after).endOf(emptyDigest.hash)];
   };
   await savePromises(data, before);

@@ -11,7 +11,7 @@ import { withDirectory } from '../../support/local-store.js';
 const open = (settings: Partial<ServerConfig>) =>
   openMetadata({ config: serverConfig(settings), logger: createLogger('silent'), clock: systemClock });
 
-it('refuses to keep alone what a data node needs others for', () =>
+it('refuses local metadata for a data node', () =>
   withDirectory(async (data) => {
     expect(await open({ data, role: 'data' }).catch(errorCode)).toBe('invalid_argument');
   }));

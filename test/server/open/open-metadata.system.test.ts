@@ -1,4 +1,4 @@
-// A server refuses an etcd in which its names would seem to be lost.
+// A server refuses an etcd in which its names would appear to be lost.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
@@ -21,7 +21,7 @@ async function openAndPut(settings: Partial<ServerConfig>): Promise<void> {
 }
 
 describeWith('with a real etcd', 'etcd', etcdProgram, (program) => {
-  it('refuses an empty etcd to a directory that has names', () =>
+  it('refuses an empty etcd for a directory that has names', () =>
     withDirectory(async (data) => {
       const cluster = await startEtcd(program, 1);
       try {

@@ -1,4 +1,4 @@
-// What a collector learns of calls at a server. `test/e2e/replicas.system.test.ts` follows one over several.
+// The spans that one server exports. `test/e2e/replicas.system.test.ts` traces a call across several.
 
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
@@ -8,7 +8,7 @@ import { TraceCollector } from '../../support/trace-collector.js';
 
 const caller = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };
 
-it('tells of calls by every protocol, and of what they wait for', async () => {
+it('traces calls of every protocol, and the requests that they wait for', async () => {
   const collector = await TraceCollector.start();
   const { server, url } = await serve(new MemoryStore(), { openTelemetry: collector.variables, nodeId: 'one' });
   const client = connect(url);
@@ -44,7 +44,7 @@ it('tells of calls by every protocol, and of what they wait for', async () => {
   }
 });
 
-it('goes without traces where the variables of the machine make no sense', async () => {
+it('starts without tracing if the environment variables are invalid', async () => {
   const openTelemetry = { OTEL_EXPORTER_OTLP_ENDPOINT: 'nowhere' };
   const { server, url } = await serve(new MemoryStore(), { openTelemetry });
   expect((await fetch(`${url}/healthz`)).status).toBe(200);

@@ -1,4 +1,4 @@
-// The modes of what holds secrets, under a umask that takes nothing away.
+// The modes of files that hold secrets, under a umask of 0.
 
 import { chmod, mkdir, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -57,7 +57,7 @@ it.each([
       }
       expect(first.stderr()).not.toContain('chmod');
       expect(await openAmong([...(await pathsIn(join(data, secret))), ...(await filesWithSecrets(data))])).toEqual([]);
-      // What `cairn path` names, and the directories that lead there.
+      // The file that `cairn path` prints, and its parent directories.
       const blobs = [data, ...(await pathsIn(join(data, 'large')))];
       expect(blobs.length).toBeGreaterThan(2);
       expect(await openAmong(blobs)).toEqual(blobs);

@@ -1,13 +1,13 @@
-// What becomes of a server whose metadata thread fails: threads that do nothing but that.
+// How a server handles a failure of its Raft thread, tested with stub threads.
 
 import { expect, it, vi } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { startRaftThread } from '../../../src/server/open/raft-thread.js';
 
-// Threads load compiled code alone.
+// Threads load only compiled code.
 const channelModule = new URL('../../../dist/server/threads/channel.js', import.meta.url);
 
-/** Answers that it is open, and does this. */
+/** A thread that reports that it is open, and then runs this code. */
 function thread(work: string): URL {
   const code = `
     import { parentPort } from 'node:worker_threads';
@@ -22,8 +22,8 @@ const data = {} as Parameters<typeof startRaftThread>[0]['data'];
 
 it.each([
   { name: 'throws', work: "setTimeout(() => { throw new Error('broken'); })" },
-  { name: 'ends', work: 'setTimeout(() => process.exit(0))' },
-])('a thread that $name is told of once, and answers nothing any more', async ({ work }) => {
+  { name: 'ends', work: 'exits' },
+])('a thread that $name is reported once, and later calls fail', async ({ work }) => {
   const onFailed = vi.fn();
   const { kv } = await startRaftThread({ data, logger, onFailed, script: thread(work) });
   await expect.poll(() => onFailed).toHaveBeenCalledTimes(1);
@@ -32,7 +32,7 @@ it.each([
   expect(onFailed).toHaveBeenCalledTimes(1);
 });
 
-it('a node that says it has failed is told of once', async () => {
+it('a node that announces its failure is reported once', async () => {
   const say = "channel.notifier('host').failed({ code: 'storage', message: 'the disk is gone' })";
   const onFailed = vi.fn();
   const { kv } = await startRaftThread({ data, logger, onFailed, script: thread(`${say}, ${say}`) });
@@ -41,7 +41,7 @@ it('a node that says it has failed is told of once', async () => {
   expect(onFailed).toHaveBeenCalledTimes(1);
 });
 
-it('one that is closed has not failed', async () => {
+it('a thread that is closed is not reported as failed', async () => {
   const onFailed = vi.fn();
   const { kv } = await startRaftThread({ data, logger, onFailed, script: thread('0') });
   await kv.close();

@@ -1,4 +1,4 @@
-// What a worker passes on, here to an owner that is an ordinary server of HTTP/1.1.
+// A worker's forwarder, with an ordinary HTTP/1.1 server in place of the main thread.
 
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -9,17 +9,17 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { Forwarder } from '../../../src/server/threads/forwarder.js';
-import { listenForTunnels } from '../../../src/server/threads/forwarding-sockets.js';
+import { openForwardingSockets } from '../../../src/server/threads/forwarding-sockets.js';
 import { portParts } from '../../support/stream-memory.js';
 
 interface Worker {
-  /** Asks the worker, and resolves when the answer has begun. */
+  /** Sends a request to the worker, and resolves when the response headers arrive. */
   ask(): Promise<IncomingMessage>;
 }
 
 async function throughWorker(owner: Server, work: (worker: Worker) => Promise<void>): Promise<void> {
   const data = await mkdtemp(join(tmpdir(), 'cairn-forwarder-'));
-  const tunnels = await listenForTunnels(data, [(socket) => owner.emit('connection', socket)]);
+  const tunnels = await openForwardingSockets(data, [(socket) => owner.emit('connection', socket)]);
   const forwarder = new Forwarder({ ...portParts(), path: tunnels.paths[0]!, idleMilliseconds: 100 });
   const worker = createServer((request, response) => forwarder.request(request, response)).listen(0, '127.0.0.1');
   await once(worker, 'listening');
@@ -28,8 +28,8 @@ async function throughWorker(owner: Server, work: (worker: Worker) => Promise<vo
   try {
     await work({
       async ask() {
-        const [answer] = await once(request({ agent, port, host: '127.0.0.1' }).end(), 'response');
-        return answer;
+        const [reply] = await once(request({ agent, port, host: '127.0.0.1' }).end(), 'response');
+        return reply;
       },
     });
   } finally {
@@ -40,7 +40,7 @@ async function throughWorker(owner: Server, work: (worker: Worker) => Promise<vo
   }
 }
 
-it('answers a client whose connection to the owner has been idle', async () => {
+it('serves a client whose connection to the main thread has been idle', async () => {
   const owner = createServer({ keepAliveTimeout: 2000 }, (_request, response) => response.end('from the owner'));
   await throughWorker(owner, async ({ ask }) => {
     const connected = once(owner, 'connection');
@@ -51,15 +51,15 @@ it('answers a client whose connection to the owner has been idle', async () => {
   });
 });
 
-it('passes on that an answer has begun before its first byte has come', async () => {
+it('forwards the response headers before the first byte of the body', async () => {
   let end = (_bytes: string) => {};
   const owner = createServer((_request, response) => {
     end = (bytes) => response.end(bytes);
     response.flushHeaders();
   });
   await throughWorker(owner, async ({ ask }) => {
-    const answer = await ask();
+    const reply = await ask();
     end('late');
-    expect(await text(answer)).toBe('late');
+    expect(await text(reply)).toBe('late');
   });
 });

@@ -1,4 +1,4 @@
-// Both ends of a pipe in one thread: what comes over it cannot tell.
+// Both ends of the pipe run in one thread, which makes no difference to the connections.
 
 import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
@@ -17,15 +17,15 @@ afterEach(async () => {
   if (listener?.isListening) await listener.close();
 });
 
-/** A listener whose connections go over a pipe; answers how to connect to it. */
-async function passOn(receive: (socket: Socket, note: number) => void): Promise<() => Socket> {
+/** Starts a listener that passes its connections over a pipe, and returns a function that connects to it. */
+async function passOn(receive: (socket: Socket, tag: number) => void): Promise<() => Socket> {
   const pipe = await openSocketPipe(tmpdir());
-  const receiving = receiveSockets(pipe.path, (socket, note) => socket && receive(socket, note));
+  const receiving = receiveSockets(pipe.path, (socket, tag) => socket && receive(socket, tag));
   const [sender] = await Promise.all([pipe.sender, receiving]);
   await pipe.close();
   sender.unref();
-  let note = 0;
-  listener = createListener((socket) => void sender.send(socket, note++), true);
+  let tag = 0;
+  listener = createListener((socket) => void sender.send(socket, tag++), true);
   const { port } = await listener.listen({ host: '127.0.0.1', port: 0 });
   return () => {
     const client = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
@@ -35,14 +35,14 @@ async function passOn(receive: (socket: Socket, note: number) => void): Promise<
 }
 
 describe('a socket pipe', () => {
-  it('passes on connections with all that was sent over them, and with their ends', async () => {
+  it('passes connections with all their data and their endpoints', async () => {
     const seen: { note: number; port: number | undefined }[] = [];
-    const open = await passOn((socket, note) => {
-      seen.push({ note, port: socket.remotePort });
+    const open = await passOn((socket, tag) => {
+      seen.push({ note: tag, port: socket.remotePort });
       socket.on('data', (piece: Buffer) => socket.write(piece.toString().toUpperCase()));
       socket.on('end', () => socket.end(' and out'));
     });
-    const answers = await Promise.all(
+    const replies = await Promise.all(
       Array.from({ length: 100 }, async (_, index) => {
         const client = open();
         client.write(`over ${index}`);
@@ -53,22 +53,22 @@ describe('a socket pipe', () => {
         return { text, port: client.localPort };
       }),
     );
-    expect(answers.map(({ text }) => text)).toEqual(answers.map((_, index) => `OVER ${index} and out`));
-    expect(seen.map(({ note }) => note)).toEqual(Array.from({ length: 100 }, (_, index) => index));
+    expect(replies.map(({ text }) => text)).toEqual(replies.map((_, index) => `OVER ${index} and out`));
+    expect(seen.map(({ note: tag }) => tag)).toEqual(Array.from({ length: 100 }, (_, index) => index));
   });
 
-  it('leaves a connection to its receiver alone, so that it ends when the receiver destroys it', async () => {
+  it('leaves a connection to its receiver, so that it closes when the receiver destroys it', async () => {
     const open = await passOn((socket) => {
       socket.on('data', () => socket.destroy());
     });
     const client = open();
     client.write('that is all');
     await once(client.resume(), 'end');
-    // Waits for every connection that it has not let go of.
+    // Waits for every connection that the sender still has open.
     await listener?.close();
   });
 
-  it('leaves no files, and is unavailable where nobody hands out connections', async () => {
+  it('leaves no files, and is unavailable if there is no sender', async () => {
     const pipe = await openSocketPipe(tmpdir());
     const path = pipe.path;
     await pipe.close();

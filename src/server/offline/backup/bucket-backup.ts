@@ -28,14 +28,14 @@ import { SavedMetadata } from '../../open/saved-metadata.js';
 export interface BucketBackupDeps {
   /** Closed together with the repository. */
   readonly objects: ObjectStore;
-  readonly isWritten: boolean;
+  readonly isWritable: boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: ReturnType<typeof createLogger>;
 }
 
 export async function openBucketBackup(deps: BucketBackupDeps): Promise<RepositoryStore> {
-  const { objects, isWritten, clock, random, logger } = deps;
+  const { objects, isWritable, clock, random, logger } = deps;
   const directory = await makeScratchDirectory();
   const closers = new Closers();
   closers.add(() => fs.removeDirectory(directory));
@@ -43,14 +43,14 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
   try {
     const db = await openLevelRowDb(join(directory, 'meta'));
     const saved = new SavedMetadata({ objects, db, directory });
-    const isThere = await saved.load().catch(async (error) => {
+    const exists = await saved.load().catch(async (error) => {
       await db.close();
       throw error;
     });
     const kv = new LevelKv(await KvState.open(db), 'backup');
     closers.add(() => kv.close());
-    if (!isThere) {
-      if (!isWritten) throw new CairnError('not_found', 'there is no backup in the bucket');
+    if (!exists) {
+      if (!isWritable) throw new CairnError('not_found', 'there is no backup in the bucket');
       // Save the store id before the bucket records it. Otherwise an interruption in between would lock out every later
       // backup.
       if ((await objects.get('CAIRN')) === undefined) {
@@ -70,7 +70,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       index: levelIndexHome(join(directory, 'index')),
       cacheBytesMax: limits.backupCacheBytesMax,
       // A reader must not modify the bucket.
-      maintenanceIntervalMilliseconds: isWritten
+      maintenanceIntervalMilliseconds: isWritable
         ? maintenanceIntervalMilliseconds
         : limits.bucketReaderUpkeepMilliseconds,
       findHeld: async () => [],
@@ -78,14 +78,14 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       isMetadataInBucket: true,
       report: (level, message, details) => logger[level](details, message),
     });
-    if (isWritten) {
+    if (isWritable) {
       closers.add(async () => {
         await kv.compact((await kv.status()).revision);
         await saved.save();
       });
     }
     closers.add(() => store.close());
-    if (isWritten) {
+    if (isWritable) {
       const { isNewer, missing } = await store.takeInventory();
       if (isNewer || missing.length > 0) {
         // A writer was interrupted before it saved its metadata, or objects are lost. The bucket is authoritative.
@@ -93,7 +93,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
         await saved.save();
       }
       closers.add(
-        saved.saveRegularly(clock, (err) => logger.warn({ err }, 'saving the progress of the backup failed')),
+        saved.savePeriodically(clock, (err) => logger.warn({ err }, 'saving the progress of the backup failed')),
       );
     }
     return {

@@ -36,20 +36,20 @@ const machine = { clock: systemClock, random: systemRandom };
  * `location` is a directory, or `s3://BUCKET/FOLDER`. A missing repository is created if `isWritable`, and is
  * `not_found` otherwise. Throws `failed_precondition` if the location holds other data, or another process is using it.
  */
-export async function openRepository(location: string, isWritten: boolean): Promise<BackupRepository> {
+export async function openRepository(location: string, isWritable: boolean): Promise<BackupRepository> {
   const open = location.startsWith('s3://') ? openBucket : openDirectory;
-  return BackupRepository.open({ ...machine, ...(await open(location, isWritten)), kinds: dataKinds });
+  return BackupRepository.open({ ...machine, ...(await open(location, isWritable)), kinds: dataKinds });
 }
 
-async function openBucket(url: string, isWritten: boolean): Promise<RepositoryStore> {
+async function openBucket(url: string, isWritable: boolean): Promise<RepositoryStore> {
   const objects = await openObjectStore(url, { ...machine, ...surroundings });
-  return openBucketBackup({ ...machine, objects, isWritten, logger: createLogger('warn') });
+  return openBucketBackup({ ...machine, objects, isWritable, logger: createLogger('warn') });
 }
 
-async function openDirectory(data: string, isWritten: boolean): Promise<RepositoryStore> {
+async function openDirectory(data: string, isWritable: boolean): Promise<RepositoryStore> {
   const names = await nodeFileSystem.list(data);
-  if (!isWritten && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
-  if (!isWritten && (await isReadOnly(data))) return openReadOnly(data);
+  if (!isWritable && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
+  if (!isWritable && (await isReadOnly(data))) return openReadOnly(data);
   // The blobs of a backup include password hashes.
   if (names.length === 0) await makePrivateDirectory(data);
   const repository = await openStopped(data, privateFileSystem);

@@ -32,7 +32,7 @@ export async function checkMetadata(
   deps: CheckDeps,
   directory: string,
   blobs: BlobsToCheck,
-): Promise<ReadonlyMap<string, NeedyBlob> | undefined> {
+): Promise<ReadonlyMap<string, ReferencedDamage> | undefined> {
   const { data, report } = deps;
   const advice = `${restore}; without one, --cut-metadata drops the first damaged record of a .log file and all later ones`;
   return withLevelView(deps, directory, { advice }, async (copy) => {
@@ -52,27 +52,27 @@ export async function checkMetadata(
       await checkTails(deps, kv);
       const { table, damaged, store } = blobs;
       const isWhole = (hash: BlobHash) => table.sizeOf(hash) >= 0 && !damaged.has(hashKey(hash));
-      return await findNeeds(deps, kv, { store, isWhole });
+      return await findReferencedDamage(deps, kv, { store, isWhole });
     } finally {
       await kv.close();
     }
   });
 }
 
-export interface NeedyBlob {
+export interface ReferencedDamage {
   readonly hash: BlobHash;
-  readonly neededBy: string;
+  readonly referrer: string;
 }
 
 /**
  * Marks from all GC roots, and returns one referrer for each reachable blob that is damaged or missing, by `hashKey`.
  */
-export async function findNeeds(
+export async function findReferencedDamage(
   { report }: Pick<CheckDeps, 'report'>,
   kv: KvStore,
   { store, isWhole }: { readonly store: Pick<BlobStore, 'open'>; readonly isWhole: (hash: BlobHash) => boolean },
-): Promise<ReadonlyMap<string, NeedyBlob>> {
-  const found = new Map<string, NeedyBlob>();
+): Promise<ReadonlyMap<string, ReferencedDamage>> {
+  const found = new Map<string, ReferencedDamage>();
   const wrong = new Map<string, BlobHash>();
   const marks = new PassedMarks((hash) => {
     const isFine = hashesEqual(hash, emptyDigest.hash) || isWhole(hash);
@@ -89,7 +89,7 @@ export async function findNeeds(
     const withoutPath =
       wrong.size > limits.fsckPathsCountMax ? await root.describe(toHash(new Uint8Array(hashLength))) : '';
     for (const [index, [key, hash]] of [...wrong].entries()) {
-      found.set(key, { hash, neededBy: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
+      found.set(key, { hash, referrer: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
     }
     // If a damaged or missing blob was found, it explains the incomplete mark.
     if (!isWhole && wrong.size === 0 && found.size === 0) {

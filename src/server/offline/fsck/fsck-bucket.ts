@@ -7,10 +7,10 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ServerConfig } from '../../config/config.js';
 import { withBucket } from '../with-bucket.js';
-import { findNeeds } from './check-metadata.js';
+import { findReferencedDamage } from './check-metadata.js';
 import type { FsckOptions } from './fsck.js';
 
-const takeBucketsWord = '`cairn rebuild`, with the same flags, rebuilds the metadata from the bucket';
+const rebuildAdvice = '`cairn rebuild`, with the same flags, rebuilds the metadata from the bucket';
 const storeAgain = 'store the same bytes again';
 
 /** Returns the bucket's usage. Throws `invalid_argument` for options that apply only to a data directory. */
@@ -40,24 +40,24 @@ export async function fsckBucket(
     });
     if (store.isSuperseded) {
       const what = 'it is older than the bucket, or is a copy of the metadata that the bucket belongs to';
-      report({ where: 'the metadata', what, advice: takeBucketsWord });
+      report({ where: 'the metadata', what, advice: rebuildAdvice });
     }
     for (const { name } of isNewer ? unnamed : []) {
-      report({ where: name, what: 'the metadata does not list this object', advice: takeBucketsWord });
+      report({ where: name, what: 'the metadata does not list this object', advice: rebuildAdvice });
     }
     for (const { name } of missing) {
       report({
         where: name,
         what: 'the metadata lists this object, but it is missing from the bucket',
-        advice: takeBucketsWord,
+        advice: rebuildAdvice,
       });
     }
-    const isWhole = (hash: BlobHash) => store.hasWhole(hash) && !damaged.has(hashKey(hash));
-    const needs = await findNeeds({ report }, kv, { store, isWhole });
-    for (const key of new Set([...damaged, ...needs.keys()])) {
+    const isIntact = (hash: BlobHash) => store.hasWhole(hash) && !damaged.has(hashKey(hash));
+    const referrers = await findReferencedDamage({ report }, kv, { store, isWhole: isIntact });
+    for (const key of new Set([...damaged, ...referrers.keys()])) {
       const what = damaged.has(key) ? 'damaged' : 'missing';
-      const need = needs.get(key);
-      const use = need === undefined ? 'not referenced' : `referenced by ${need.neededBy}`;
+      const reference = referrers.get(key);
+      const use = reference === undefined ? 'not referenced' : `referenced by ${reference.referrer}`;
       report({ where: formatHash(hashOfKey(key)), what: `the blob is ${what}; ${use}`, advice: storeAgain });
     }
     return usage;

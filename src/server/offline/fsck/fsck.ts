@@ -29,7 +29,7 @@ import { readPromises } from '../../open/leases-file.js';
 import { readReachedRevision } from '../../open/metadata-progress.js';
 import { unfinishedRestoreFile } from '../../open/unfinished-restore.js';
 import { rebuildIndex } from '../rebuild.js';
-import { checkMetadata, type NeedyBlob } from './check-metadata.js';
+import { checkMetadata, type ReferencedDamage } from './check-metadata.js';
 import { checkOutboards } from './check-outboards.js';
 import type { CheckDeps, Finding } from './finding.js';
 import { withLevelView } from './level-view.js';
@@ -82,7 +82,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     }
     await checkSavedTables(deps, names);
     await checkScrubRecord(deps);
-    await checkPromises(deps, names);
+    await checkLeasesFile(deps, names);
     checkReachedRevision(deps, names);
     const onFlaw = (flaw: LogFlaw) => {
       if (flaw.isLoss) lost.push(flaw);
@@ -90,7 +90,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     };
     const blobs = await checkIndexed(deps, lost, onFlaw, progress);
     try {
-      await checkNeeds(deps, blobs, names);
+      await reportDamagedBlobs(deps, blobs, names);
       await checkOutboards(deps, blobs);
       usage = blobs.usage;
       damaged = [...blobs.damaged.values()].map(({ hash }) => hash).filter((hash) => !blobs.table.get(hash)?.damaged);
@@ -110,12 +110,12 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     }
     await rebuildIndex(data);
   }
-  if (repair && damaged.length > 0 && lost.length === 0) await setAside(data, damaged);
+  if (repair && damaged.length > 0 && lost.length === 0) await markDamaged(data, damaged);
   return usage;
 }
 
 /** Marks damaged blobs as missing, so that the next upload or backup of their bytes replaces them. */
-async function setAside(data: string, blobs: readonly BlobHash[]): Promise<void> {
+async function markDamaged(data: string, blobs: readonly BlobHash[]): Promise<void> {
   const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
   const store = await openDataDirectory({ ...machine, config: serverConfig({ data }) });
   try {
@@ -160,7 +160,7 @@ async function checkSavedTables({ data, report }: CheckDeps, names: readonly str
   }
 }
 
-async function checkPromises({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
+async function checkLeasesFile({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   if (!names.includes('promises') || (await readPromises(data)) !== undefined) return;
   const what = "the cache's saved leases and LRU order are damaged";
   report({ where: 'promises', what, ...derived });
@@ -242,27 +242,28 @@ function holds({ segment, offset, length }: LogFlaw, place: LogPosition): boolea
   return place.segment === segment && place.offset >= offset && place.offset < offset + length;
 }
 
-async function checkNeeds(deps: CheckDeps, blobs: CheckedBlobs, names: readonly string[]): Promise<void> {
-  const needs = await checkGroupOrLocal(deps, blobs, names);
-  const about = ({ neededBy }: Pick<NeedyBlob, 'neededBy'>) => `referenced by ${neededBy}`;
-  const byNotes = new Map<string, NeedyBlob>();
-  for await (const note of blobs.damaged.size > 0 ? blobs.keyRecords() : []) {
-    const hash = dataKinds.referenceIn(note);
-    if (hash && blobs.damaged.has(hashKey(hash))) byNotes.set(hashKey(hash), { hash, neededBy: 'a cache key' });
+async function reportDamagedBlobs(deps: CheckDeps, blobs: CheckedBlobs, names: readonly string[]): Promise<void> {
+  const referrers = await checkGroupOrLocal(deps, blobs, names);
+  const about = ({ referrer }: Pick<ReferencedDamage, 'referrer'>) => `referenced by ${referrer}`;
+  const byKeyRecords = new Map<string, ReferencedDamage>();
+  for await (const record of blobs.damaged.size > 0 ? blobs.keyRecords() : []) {
+    const hash = dataKinds.referenceIn(record);
+    if (hash && blobs.damaged.has(hashKey(hash))) byKeyRecords.set(hashKey(hash), { hash, referrer: 'a cache key' });
   }
   for (const [key, { hash, what }] of blobs.damaged) {
-    const need = needs?.get(key) ?? byNotes.get(key);
-    const use = needs === undefined ? 'its references are unknown' : need ? about(need) : 'not referenced';
+    const reference = referrers?.get(key) ?? byKeyRecords.get(key);
+    const use =
+      referrers === undefined ? 'its references are unknown' : reference ? about(reference) : 'not referenced';
     deps.report({
       where: formatHash(hash),
       what: `the blob is damaged (${what}); ${use}`,
       advice: 'store the same bytes again once the server is running',
     });
   }
-  for (const [key, need] of needs ?? []) {
+  for (const [key, reference] of referrers ?? []) {
     if (blobs.damaged.has(key)) continue;
     const advice = 'store the same bytes again once the server is running';
-    deps.report({ where: formatHash(need.hash), what: `the blob is missing; ${about(need)}`, advice });
+    deps.report({ where: formatHash(reference.hash), what: `the blob is missing; ${about(reference)}`, advice });
   }
 }
 
