@@ -7,9 +7,7 @@ import type { NodeRequest } from './request-listener.js';
 
 const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
 
-/**
- * The default Host for HTTP/1.0. It passes the host check: load balancers send such health checks, browsers never do.
- */
+/** The default Host for HTTP/1.0, which load balancers use and browsers do not. It passes the host check. */
 export const hostOfOldRequests = 'localhost';
 
 /** Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. */
@@ -24,9 +22,7 @@ export function normalizeAuthority({
   }
 }
 
-/**
- * Duplicate Host headers are invalid (RFC 9112 section 3.2): a proxy may have routed by a different one than we use.
- */
+/** Duplicate Host headers are invalid (RFC 9112 section 3.2): a proxy may have routed by the other one. */
 export function hasTwoHosts(request: NodeRequest): boolean {
   if ('http2' in request) return false;
   const { rawHeaders } = request;

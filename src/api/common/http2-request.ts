@@ -39,10 +39,7 @@ export class Http2Request extends Readable {
   /** Whether the whole body has arrived. */
   complete = false;
   receivedBytes = 0;
-  /**
-   * Bytes that arrived before a reader wanted them. Short pieces are coalesced here; a Readable would keep each
-   * separately.
-   */
+  /** Bytes that no reader has wanted yet. Unlike a Readable's buffer, this list coalesces short pieces. */
   #held = new RunList();
   #heldBytes = 0;
   #isWanted = false;

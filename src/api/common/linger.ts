@@ -22,10 +22,7 @@ const afterRefusal: LingerBounds = {
   bytes: limits.lingerBytesMax,
 };
 
-/**
- * After a success, for example for a blob that already exists, the client may send the whole body. Only the idle
- * timeout applies.
- */
+/** After a success (the blob exists, say) the client may send the whole body. Only the idle timeout applies. */
 const afterSuccess: LingerBounds = {
   silentMilliseconds: limits.stalledBodyMillisecondsMax,
   milliseconds: Number.POSITIVE_INFINITY,

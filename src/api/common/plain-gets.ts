@@ -16,10 +16,7 @@ export interface PlainGet {
 }
 
 export interface GetListener {
-  /**
-   * Whether GETs with these headers are eligible. The result is cached per connection, so it must not depend on
-   * credentials.
-   */
+  /** Whether GETs with these headers are eligible. Cached per connection, so it must not check credentials. */
   admits(headers: IncomingHttpHeaders): boolean;
   /** Returns whether the request was served. If not, nothing was sent. Never rejects. */
   serve(get: PlainGet, socket: Socket): boolean | Promise<boolean>;
@@ -48,10 +45,7 @@ export class PlainGets {
   readonly #busy = new Set<Socket>();
   #isDraining = false;
 
-  /**
-   * `handOver` receives sockets with their unserved bytes. An exception of the listener closes the socket and goes to
-   * `onException`.
-   */
+  /** `handOver` gets sockets with their unserved bytes. A listener's exception closes the socket. */
   constructor(listener: GetListener, handOver: (socket: Socket) => void, onException: (error: unknown) => void) {
     this.#onException = onException;
     this.#listener = listener;
@@ -143,9 +137,7 @@ export class PlainGets {
   }
 }
 
-/**
- * Splits off the Range header, the only one that varies between range requests. A second Range header stays in `lines`.
- */
+/** Splits off the first Range header, the only line that varies between a client's range requests. */
 function withoutRange(lines: string): { readonly range: ByteRange | undefined; readonly lines: string } {
   const found = rangeLine.exec(lines);
   if (found === null) return { range: undefined, lines };

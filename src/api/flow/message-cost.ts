@@ -74,10 +74,7 @@ export function countJsonFields(bytes: Uint8Array, countMax: number): number {
   return count;
 }
 
-/**
- * An invalid field number that marks the shape of a map entry. The decoder does not skip unknown fields there, so they
- * are refused.
- */
+/** An invalid field number that marks a map entry, in which the decoder does not skip unknown fields. */
 const mapEntryMark = 0;
 const shapes = new WeakMap<DescMessage, MessageShape>();
 

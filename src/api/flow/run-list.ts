@@ -6,9 +6,7 @@ import { limits } from '../../base/limits.js';
 
 export class RunList {
   readonly #runs: Uint8Array[] = [];
-  /**
-   * The block that short runs are copied into, its fill level, and the start of the last run if that is in the block.
-   */
+  /** The block that short runs are copied into, its fill level, and where the last run starts in it. */
   #block: Uint8Array | undefined;
   #filled = 0;
   #start: number | undefined;

@@ -10,10 +10,7 @@ export function partBytes(part: Part): number {
   return part instanceof Uint8Array ? part.length : part.end - part.start;
 }
 
-/**
- * Takes ownership of the handle. A single part of at most `firstReadBytes` is read immediately; anything else is
- * streamed.
- */
+/** Takes ownership of the handle. Streams the body unless it is one part of at most `firstReadBytes`. */
 export async function blobBody(
   exchange: Exchange,
   handle: BlobHandle,

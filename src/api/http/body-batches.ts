@@ -73,10 +73,7 @@ class BodyBatches implements BatchFeed {
     this.source.advance();
   }
 
-  /**
-   * Fails the upload if the client sends nothing for too long without backpressure. Polling is cheaper than a timer per
-   * piece.
-   */
+  /** Fails the upload if the client stalls without backpressure. Polling is cheaper than a timer per piece. */
   #watch(): void {
     this.#cancelWatch = this.#exchange.clock.after(limits.stalledBodyMillisecondsMax / checksPerTimeout, () => {
       const isIdle = this.#receivedBytes === this.#seenBytes && this.#rest === undefined;

@@ -51,10 +51,7 @@ function endOf(time: number): number {
   return Math.ceil(time / 1000) * 1000;
 }
 
-/**
- * Throws `failed_precondition` unless the preconditions hold. Must be called atomically with the change that they
- * guard.
- */
+/** Throws `failed_precondition` unless the preconditions hold. Must be atomic with the guarded change. */
 export function requireConditions(exchange: Exchange, tag: string | undefined, modifiedAt?: number): void {
   if (checkConditions(exchange, tag, modifiedAt) === 'met') return;
   throw new CairnError(
@@ -63,10 +60,7 @@ export function requireConditions(exchange: Exchange, tag: string | undefined, m
   );
 }
 
-/**
- * Throws `failed_precondition` for a conditional write, on routes that cannot evaluate conditions. Reads may ignore
- * them.
- */
+/** Throws `failed_precondition` for a conditional write. For routes that cannot evaluate conditions. */
 export function refuseConditions(exchange: Exchange): void {
   const name = conditionOf(exchange);
   if (name === undefined) return;

@@ -44,9 +44,7 @@ async function sendPieces(
   response.end();
 }
 
-/**
- * Resolves when the response has drained or the client has disconnected. Rejects with `timeout` if the client stalls.
- */
+/** Resolves on drain or disconnect. Rejects with `timeout` if the client stalls. */
 function drained(exchange: Exchange): Promise<void> {
   const { response, signal, clock } = exchange;
   return new Promise((resolve, reject) => {

@@ -68,9 +68,7 @@ export function createEntrance({
   };
 }
 
-/**
- * Applies the same checks to HTTP/2 streams on the RPC fast path. A stream that fails them goes to the general handler.
- */
+/** Applies the same checks before the RPC fast path. A stream that fails them goes to the general handler. */
 export function fastPathStreams({
   originCheck,
   cors,
@@ -87,10 +85,7 @@ export function fastPathStreams({
   };
 }
 
-/**
- * Applies the same checks to the fast path for blob GETs. A request that fails them, or needs CORS headers, goes to the
- * general handler.
- */
+/** Applies the same checks before the GET fast path, which also declines requests that need CORS headers. */
 export function plainGets({
   originCheck,
   cors,

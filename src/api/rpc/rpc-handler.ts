@@ -36,15 +36,10 @@ import { decodeText, encodeText, textResponseType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { FastPath } from './fast-path/fast-path.js';
 
-/**
- * Larger than any response, which disables compression. Services whose responses compress well set a lower threshold.
- */
+/** Disables compression by default. Services whose responses compress well set a lower threshold. */
 const compressNothing = 0xffff_ffff;
 
-/**
- * Serves these services over Connect, gRPC and gRPC-Web, on the fast path where possible. Other requests go to
- * `fallback`.
- */
+/** Serves Connect, gRPC and gRPC-Web, on the fast path where possible. Other requests go to `fallback`. */
 export function rpcHandler(
   deps: RpcDeps,
   services: readonly RpcService[],

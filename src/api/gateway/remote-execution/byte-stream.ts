@@ -64,10 +64,7 @@ const patterns = {
   write: new RegExp(`^(?:.*/)?uploads/[^/]+/${blob}(?:/.*)?$`),
 };
 
-/**
- * Parses a ByteStream resource name, whose instance name may contain slashes. Throws `invalid_argument` if it is
- * malformed.
- */
+/** The instance name at the start may contain slashes. Throws `invalid_argument` for a malformed name. */
 function parseResourceName(name: string, use: keyof typeof patterns): BlobResource {
   const found = name.length <= limits.resourceNameCharactersMax ? patterns[use].exec(name)?.groups : undefined;
   if (found === undefined) {

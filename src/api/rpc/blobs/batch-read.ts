@@ -65,10 +65,7 @@ export function batchReadResponse(
   };
 }
 
-/**
- * Replaces the digests of blobs that are missing or do not fit with errors. Throws `overloaded` if the budget is
- * exhausted.
- */
+/** Replaces missing blobs and those that do not fit with errors. Throws `overloaded` if over budget. */
 export async function planBatch(
   { store }: Pick<BatchReadDeps, 'store'>,
   requested: readonly Planned[],

@@ -17,10 +17,7 @@ export async function* blobBlocks(
   yield* untilCanceled({ next: () => blocks.next(), close }, signal);
 }
 
-/**
- * Closes `blocks` when they end, fail or are abandoned. An abort closes them immediately, even if the consumer is not
- * reading.
- */
+/** Closes `blocks` when they end, fail or are abandoned, and immediately on abort, even between reads. */
 export async function* untilCanceled(
   blocks: { next(): Promise<Uint8Array | undefined>; close(): Promise<void> },
   signal: AbortSignal,

@@ -111,10 +111,7 @@ async function missingInSlice(
   return missing;
 }
 
-/**
- * A set of digests, keyed by a numeric hash prefix, which is much cheaper than a string. The rare collisions go into a
- * set of strings.
- */
+/** A set of digests keyed by a numeric hash prefix, which is cheaper than a string. Collisions use strings. */
 class SeenDigests {
   readonly #first = new Map<number, number>();
   readonly #others = new Set<string>();

@@ -14,10 +14,7 @@ import { streamingProtocol } from './protocols.js';
 export interface MessageSource {
   readonly pieces: AsyncIterable<Uint8Array>;
   readonly method: Pick<DescMethod, 'input' | 'methodKind'>;
-  /**
-   * The request headers. Length and encoding headers are removed where they no longer describe the bytes that Connect
-   * gets.
-   */
+  /** The request headers. Length and encoding headers are removed if Connect gets different bytes. */
   readonly header: Headers;
   readonly cost: MessageCost;
   /** Called before each read of an enveloped stream, with whether a message is incomplete. */

@@ -73,18 +73,12 @@ export async function* eventsFrom(
   }
 }
 
-/**
- * Writes a marker. A named marker ends the matching `eventsFrom` after all earlier events; an unnamed one only shows
- * progress.
- */
+/** Writes a marker. A named one ends the matching `eventsFrom`; an unnamed one only shows progress. */
 export function sendMark(deps: EventSourceDeps, mark = ''): Promise<void> {
   return send(deps, create(EventSchema, { nodeId: mark }));
 }
 
-/**
- * Broadcasts an event to all watchers. Throws `invalid_argument` without a payload, and `too_large` above
- * `eventBytesMax`.
- */
+/** Broadcasts an event. Throws `invalid_argument` without a payload, and `too_large` above `eventBytesMax`. */
 export async function sendEvent(deps: EventSourceDeps, event: Event): Promise<void> {
   if (event.payload.case === undefined) throw new CairnError('invalid_argument', 'the event has no payload');
   await send(deps, { ...event, timestampMs: event.timestampMs || BigInt(deps.clock.now()) });

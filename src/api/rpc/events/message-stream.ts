@@ -73,10 +73,7 @@ class Subscription {
     return this.#state();
   }
 
-  /**
-   * Returns the next subscribed event or progress report. A failure ends the subscription, and the client may start
-   * another.
-   */
+  /** Returns the next event or progress report. After a failure the client must subscribe again. */
   async next(): Promise<Payload> {
     for (;;) {
       this.#events ??= eventsWithProgress(this.#deps, await this.#start.promise, this.#signal);

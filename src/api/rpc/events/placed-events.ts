@@ -16,9 +16,7 @@ export interface EventProgressDeps extends EventSourceDeps {
 /** An event, or the id after which a disconnected client should resume. */
 export type EventOrProgress = { readonly event: Event } | { readonly afterEventId: string };
 
-/**
- * Wraps `eventsFrom`. The first item is the starting position, which confirms to the client that the watch has begun.
- */
+/** Wraps `eventsFrom`. The first item is the starting position, which confirms that the watch has begun. */
 export async function* eventsWithProgress(
   deps: EventProgressDeps,
   position: EventPosition,

@@ -147,10 +147,7 @@ export class FastPathCall implements CallSignal {
     wake?.();
   }
 
-  /**
-   * Resolves when the pieces have been sent and their memory can be reused. Also resolves on abort, when they may still
-   * be in use.
-   */
+  /** Resolves when the pieces' memory can be reused, or on abort, when it may still be in use. */
   send(pieces: readonly Uint8Array[]): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;

@@ -75,10 +75,7 @@ export class RequestEnvelopes {
     this.#exchange.resume();
   }
 
-  /**
-   * Reads the next head. Returns false at the end, and undefined if more bytes are needed. Throws if the head is
-   * truncated.
-   */
+  /** Returns false at the end, and undefined if more bytes are needed. Throws if the head is truncated. */
   nextHead(): boolean | undefined {
     this.throwIfFailed();
     if (this.reader.readHead()) return true;

@@ -91,10 +91,7 @@ export class RequestMessages {
     return message;
   }
 
-  /**
-   * Resolves when the request is complete or the buffer limit is reached. A small request then needs no further
-   * waiting.
-   */
+  /** Resolves when the request is complete or fills the buffer, so that a small request waits only once. */
   #arrival(): Promise<void> {
     const { envelopes } = this;
     return new Promise((resolve) => {

@@ -21,9 +21,7 @@ import { ChunkPrefix, type MessagePrefix } from './chunk-prefix.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readMessage = messageReader(UploadRequestSchema);
-/**
- * Decodes a copy. The digest is a view of the message, and would keep the whole socket buffer alive during the upload.
- */
+/** Decodes a copy: the digest is a view, and would keep the socket's buffer alive during the upload. */
 const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(message.slice(), cost);
 
 export async function serveUpload(

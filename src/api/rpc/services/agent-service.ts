@@ -34,10 +34,7 @@ export interface AgentDeps {
   freeBytes(): Promise<number>;
   /** Backfills a partition. Throws `failed_precondition` if this node is not one of its replicas. */
   fill(group: number, signal: AbortSignal, onProgress: (progress: FillProgress) => void): Promise<void>;
-  /**
-   * Resolves when this node uses at least that placement revision, and the writes of these blobs in flight then have
-   * ended.
-   */
+  /** Waits until this node has that placement revision, then for the writes of these blobs in flight. */
   writesSettled(blobs: readonly BlobHash[], placementRevision: number): Promise<void>;
   /** Stores a blob on this node only. */
   take(

@@ -7,10 +7,7 @@ import { firstAborted } from '../call/until-aborted.js';
 import { untilDone } from '../call/until-done.js';
 
 export interface HoldBlobsDeps {
-  /**
-   * Holds the collectable blobs that are found or stored from now on, or all of them, until the returned function is
-   * called.
-   */
+  /** Holds the collectable blobs found or stored from now on, or all of them. Returns a release function. */
   beginHold(ofAll: boolean): Promise<() => void>;
   readonly serving: ServingState;
   readonly clock: Pick<Clock, 'after'>;

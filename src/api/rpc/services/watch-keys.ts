@@ -13,9 +13,7 @@ export interface WatchKeysDeps {
   readonly clock: Pick<Clock, 'after'>;
 }
 
-/**
- * Throws `unavailable` if this server is partitioned from the metadata, which the client could not detect by itself.
- */
+/** Throws `unavailable` if this server is partitioned from the metadata, which the client cannot detect. */
 export async function* watchKeys(
   { kv, clock }: WatchKeysDeps,
   request: Pick<WatchKeysRequest, 'range' | 'from' | 'withProgress'>,
