@@ -70,7 +70,7 @@ export async function fillWithFiles(data: string, count: number): Promise<string
 
 /** Stores the contents of `count` files durably and returns their manifest roots. */
 async function storeContents(log: Log, count: number): Promise<BlobHash[]> {
-  await log.waitForRoom();
+  await log.waitForSpace();
   const writes: Promise<void>[] = [];
   const write = (bytes: Uint8Array) => {
     const digest = digestBlob(bytes);

@@ -145,7 +145,7 @@ async function collect(
       return samples;
     };
     const until = async (milliseconds: number) => {
-      if (waitsForScan) await sleep(start + limits.firstCollectionMilliseconds + milliseconds - performance.now());
+      if (waitsForScan) await sleep(start + limits.firstFullGcMilliseconds + milliseconds - performance.now());
     };
     await takeSamples();
     await until(-1000 * (2 * samplesCount + 1) * seconds);

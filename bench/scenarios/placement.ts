@@ -7,7 +7,7 @@ import { firstPlacement } from '../../src/store/replicated/placement/placement-e
 import type { DataNode, PlacementTarget } from '../../src/store/replicated/placement/placement-target.js';
 import { type SeededRandom, seededRandom } from '../../test/support/random.js';
 
-const copies = 3;
+const replicationFactor = 3;
 /** For the comparison with copyset replication: the number of copysets that each node belongs to. */
 const limitedSetsPerNode = 5;
 
@@ -19,20 +19,22 @@ export function placements(nodeCounts: readonly number[], trials: number): strin
   for (const count of nodeCounts) {
     const nodes = Array.from({ length: count }, (_, i) => dataNode(i));
     const placement = settled(firstPlacement(targetOf(nodes), []), nodes);
-    const groups = placement.groups.length;
-    const mean = (groups * copies) / count;
+    const partitions = placement.partitions.length;
+    const mean = (partitions * replicationFactor) / count;
     const loads = [...loadsOf(placement, nodes).values()];
-    const hashed = [...loadsOf({ ...placement, groups: chosenAtRandom(nodes, groups, random) }, nodes).values()];
+    const hashed = [
+      ...loadsOf({ ...placement, partitions: chosenAtRandom(nodes, partitions, random) }, nodes).values(),
+    ];
     const joined = settled(placement, [...nodes, dataNode(count)]);
     const left = settled(placement, nodes.slice(1));
     const moved = (after: Placement, least: number) => `${copied(placement, after)} (${Math.floor(least)})`;
     shares.push(
       row(
         count.toLocaleString('en-US'),
-        groups.toLocaleString('en-US'),
+        partitions.toLocaleString('en-US'),
         (Math.max(...loads) / mean).toFixed(2),
         (Math.max(...hashed) / mean).toFixed(2),
-        moved(joined, (groups * copies) / (count + 1)),
+        moved(joined, (partitions * replicationFactor) / (count + 1)),
         moved(left, loadsOf(placement, nodes).get(nodes[0]!.nodeId)!),
       ),
     );
@@ -50,7 +52,7 @@ export function placements(nodeCounts: readonly number[], trials: number): strin
     }
   }
   return [
-    `## Placement: ${copies} replicas on ${nodeCounts[0]} to ${nodeCounts.at(-1)!.toLocaleString('en-US')} nodes`,
+    `## Placement: ${replicationFactor} replicas on ${nodeCounts[0]} to ${nodeCounts.at(-1)!.toLocaleString('en-US')} nodes`,
     '',
     'Simulated, with equal nodes. The load of a node is the number of partitions it has. Moves count partition replicas; the minimum',
     'possible is in parentheses.',
@@ -74,7 +76,7 @@ function dataNode(number: number): DataNode {
 }
 
 function targetOf(nodes: readonly DataNode[]): PlacementTarget {
-  return { nodes, copies, isBehind: () => false, fillsPerNodeMax: Number.POSITIVE_INFINITY };
+  return { nodes, replicationFactor, isStale: () => false, backfillsPerNodeMax: Number.POSITIVE_INFINITY };
 }
 
 /** Iterates the placement until it converges. Backfills and hand-offs complete instantly. */
@@ -82,43 +84,43 @@ function settled(placement: Placement, nodes: readonly DataNode[]): Placement {
   for (let now = placement; ; ) {
     const next = nextPlacement(now, targetOf(nodes));
     if (next === now) return now;
-    const groups = next.groups.map((group) =>
-      group.joining.length + group.leaving.length === 0
-        ? group
-        : { replicas: [...group.joining, ...group.replicas], joining: [], leaving: [] },
+    const partitions = next.partitions.map((partition) =>
+      partition.joining.length + partition.leaving.length === 0
+        ? partition
+        : { replicas: [...partition.joining, ...partition.replicas], joining: [], leaving: [] },
     );
-    now = { ...next, groups };
+    now = { ...next, partitions };
   }
 }
 
-function loadsOf({ groups }: Placement, nodes: readonly DataNode[]): Map<string, number> {
+function loadsOf({ partitions }: Placement, nodes: readonly DataNode[]): Map<string, number> {
   const loads = new Map(nodes.map(({ nodeId }) => [nodeId, 0]));
-  for (const { replicas } of groups) {
+  for (const { replicas } of partitions) {
     for (const nodeId of replicas) loads.set(nodeId, loads.get(nodeId)! + 1);
   }
   return loads;
 }
 
 /** Approximates rendezvous hashing, or a hash ring with many virtual nodes. */
-function chosenAtRandom(nodes: readonly DataNode[], count: number, random: SeededRandom): Placement['groups'] {
+function chosenAtRandom(nodes: readonly DataNode[], count: number, random: SeededRandom): Placement['partitions'] {
   return Array.from({ length: count }, () => {
     const replicas = new Set<string>();
-    while (replicas.size < copies) replicas.add(random.pick(nodes).nodeId);
+    while (replicas.size < replicationFactor) replicas.add(random.pick(nodes).nodeId);
     return { replicas: [...replicas], joining: [], leaving: [] };
   });
 }
 
 function copied(before: Placement, after: Placement): number {
-  const added = after.groups.map(
-    ({ replicas }, i) => replicas.filter((nodeId) => !before.groups[i]!.replicas.includes(nodeId)).length,
+  const added = after.partitions.map(
+    ({ replicas }, i) => replicas.filter((nodeId) => !before.partitions[i]!.replicas.includes(nodeId)).length,
   );
   return added.reduce((sum, count) => sum + count, 0);
 }
 
 /** The distinct replica sets, as node numbers. */
-function distinctSets({ groups }: Placement, nodes: readonly DataNode[]): readonly (readonly number[])[] {
+function distinctSets({ partitions }: Placement, nodes: readonly DataNode[]): readonly (readonly number[])[] {
   const numbers = new Map(nodes.map(({ nodeId }, i) => [nodeId, i]));
-  const sets = groups.map(({ replicas }) => replicas.map((nodeId) => numbers.get(nodeId)!).sort((a, b) => a - b));
+  const sets = partitions.map(({ replicas }) => replicas.map((nodeId) => numbers.get(nodeId)!).sort((a, b) => a - b));
   return [...new Map(sets.map((set) => [set.join(), set])).values()];
 }
 
@@ -126,7 +128,9 @@ function distinctSets({ groups }: Placement, nodes: readonly DataNode[]): readon
 function limitedSets(nodeCount: number, random: SeededRandom): readonly (readonly number[])[] {
   return Array.from({ length: limitedSetsPerNode }, () => {
     const order = sample(nodeCount, nodeCount, random);
-    return Array.from({ length: Math.floor(nodeCount / copies) }, (_, i) => order.slice(i * copies, (i + 1) * copies));
+    return Array.from({ length: Math.floor(nodeCount / replicationFactor) }, (_, i) =>
+      order.slice(i * replicationFactor, (i + 1) * replicationFactor),
+    );
   }).flat();
 }
 
@@ -138,9 +142,9 @@ function chanceOfLoss(
   random: SeededRandom,
 ): number {
   let expected = sets.length;
-  for (let i = 0; i < copies; i++) expected *= (deadCount - i) / (nodeCount - i);
+  for (let i = 0; i < replicationFactor; i++) expected *= (deadCount - i) / (nodeCount - i);
   // The expected number of lost sets equals the probability of loss if it is small, or if at most one set can be lost.
-  if (expected < 0.01 || deadCount === copies) return expected;
+  if (expected < 0.01 || deadCount === replicationFactor) return expected;
   let lost = 0;
   for (let trial = 0; trial < trials; trial++) {
     const isDead = new Uint8Array(nodeCount);

@@ -2,7 +2,7 @@
 // verifies each blob against its digest. An unreadable source blob is reported and does not stop the copy.
 
 import { allDone } from '../base/async/all-done.js';
-import { refuseWhenCanceled } from '../base/async/interruptible.js';
+import { throwIfCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore, NamedBlob } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
@@ -48,7 +48,7 @@ export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> |
   const copy = async () => {
     try {
       for (let next = await batches.next(); !next.done; next = await batches.next()) {
-        refuseWhenCanceled(deps.signal);
+        throwIfCanceled(deps.signal);
         const { blobs, bytes } = await copyBatch(deps, next.value);
         total.blobs += blobs;
         total.bytes += bytes;

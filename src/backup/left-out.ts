@@ -13,14 +13,14 @@ export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreVi
     if (missing.size > 0) for await (const name of kind.list(to)) missing.delete(name);
     if (missing.size === 0) continue;
     const advice = `add them on that server, or skip them with --without-${kind.name}s`;
-    const message = `a running server keeps its own ${kind.name}s, so these were left out: ${someOf([...missing])}; ${advice}`;
+    const message = `a running server keeps its own ${kind.name}s, so these were left out: ${summarizeNames([...missing])}; ${advice}`;
     errors.push(new CairnError('failed_precondition', message));
   }
   return errors;
 }
 
 /** Joins the first `backupNamedCountMax` names, and counts the rest. */
-export function someOf(names: readonly string[]): string {
+export function summarizeNames(names: readonly string[]): string {
   const more = names.length - limits.backupNamedCountMax;
   return names.slice(0, limits.backupNamedCountMax).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }

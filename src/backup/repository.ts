@@ -18,7 +18,7 @@ import { HashSet } from '../store/gc/hash-set.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import type { Root } from '../store/gc/root.js';
 import { addingTo, type CopyProgress } from './copy-blobs.js';
-import { someOf } from './left-out.js';
+import { summarizeNames } from './left-out.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import { allBlobs } from './snapshot.js';
 import { type VerifyDeps, verifyBlobs } from './verify-blobs.js';
@@ -171,7 +171,7 @@ export class BackupRepository {
     await findReachable({ store, kv, kinds, present, onIncomplete: (root) => void incomplete.push(root) });
     const errors: CairnError[] = [];
     if (damaged.length > 0) {
-      const names = someOf(damaged.map(({ hash }) => formatHash(hash)));
+      const names = summarizeNames(damaged.map(({ hash }) => formatHash(hash)));
       errors.push(
         new CairnError('corrupt', `damaged: ${names}; the next backup copies them again if the server has them`),
       );

@@ -11,7 +11,7 @@ import { TxnWriter } from '../meta/txn-writer.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { addingTo, type CopyProgress, copyBlobs, readerOf } from './copy-blobs.js';
-import { someOf } from './left-out.js';
+import { summarizeNames } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import type { BackupSnapshot } from './snapshot.js';
@@ -27,7 +27,7 @@ export interface RestoreTarget {
 }
 
 export interface RestoreDeps {
-  readonly moment: BackupSnapshot;
+  readonly snapshot: BackupSnapshot;
   readonly kinds: DataKinds;
   /** The repository's blob store. */
   readonly from: Pick<BlobStore, 'open'>;
@@ -38,7 +38,7 @@ export interface RestoreDeps {
 
 /** Returns an error for each loss in the snapshot. Throws `failed_precondition` if the target has other data. */
 export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
-  const { moment: snapshot, kinds, from, to, signal, progress } = deps;
+  const { snapshot, kinds, from, to, signal, progress } = deps;
   const takes = (key: Uint8Array) => !to.isRunning || kinds.isPortable(key);
   for await (const { key, value } of allRows(to.kv)) {
     if (kinds.isContent(key) && takes(key)) await refuseOther(snapshot, key, value);
@@ -79,7 +79,7 @@ export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
 function damagedInBackup(blobs: readonly string[]): CairnError {
   return new CairnError(
     'corrupt',
-    `damaged in the backup and not restored: ${someOf(blobs)}; all other blobs were restored`,
+    `damaged in the backup and not restored: ${summarizeNames(blobs)}; all other blobs were restored`,
   );
 }
 

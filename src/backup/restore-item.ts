@@ -6,14 +6,14 @@ import { limits } from '../base/limits.js';
 import { absent, compareKeys, keyName, keyText } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore } from '../meta/kv.js';
 import type { Selection } from '../store/gc/data-kind.js';
-import { PassedMarks } from '../store/gc/marks.js';
+import { CallbackMarks } from '../store/gc/marks.js';
 import { copyBlobs, readerOf } from './copy-blobs.js';
-import { someOf } from './left-out.js';
+import { summarizeNames } from './left-out.js';
 import type { RestoreDeps } from './restore-all.js';
 
 export interface RestoreItemDeps extends RestoreDeps {
   /** Whether the blob is reachable from a GC root on the server. */
-  isNeeded(blob: BlobHash): Promise<boolean>;
+  isReachable(blob: BlobHash): Promise<boolean>;
 }
 
 /**
@@ -22,7 +22,7 @@ export interface RestoreItemDeps extends RestoreDeps {
  * server's collectable blobs.
  */
 export async function restoreItem(deps: RestoreItemDeps, selection: Selection): Promise<boolean> {
-  const { moment: snapshot, to } = deps;
+  const { snapshot, to } = deps;
   const { rows: ranges = [], keyRecords = [], blobs = [], isSet = false } = selection;
   const rows = await rowsIn(snapshot.rows, ranges);
   if (ranges.length > 0 && rows.length === 0) return false;
@@ -42,7 +42,7 @@ export async function restoreItem(deps: RestoreItemDeps, selection: Selection): 
   await copy(deps, collectable, true);
   if (rows.length === 0) {
     // A blob requested by digest that no root references would be garbage-collected again, so make it standalone.
-    for (const blob of collectable) if (!(await deps.isNeeded(blob.hash))) await copy(deps, [blob], undefined);
+    for (const blob of collectable) if (!(await deps.isReachable(blob.hash))) await copy(deps, [blob], undefined);
   }
 
   if (keyRecords.length > 0) await to.keyRecords.write(keyRecords);
@@ -73,13 +73,9 @@ async function rowsIn(kv: Pick<KvStore, 'range'>, ranges: readonly KeyRange[]): 
 }
 
 /** Returns the given blobs and all that the rows reference, keyed by `hashKey`. */
-async function blobsOf(
-  { moment: snapshot, kinds, from }: RestoreDeps,
-  rows: readonly KeyValue[],
-  given: readonly BlobHash[],
-) {
+async function blobsOf({ snapshot, kinds, from }: RestoreDeps, rows: readonly KeyValue[], given: readonly BlobHash[]) {
   const wanted = new Map<string, BlobHash>();
-  const marks = new PassedMarks((hash) => {
+  const marks = new CallbackMarks((hash) => {
     if (!hashesEqual(hash, emptyDigest.hash)) wanted.set(hashKey(hash), hash);
   });
   for (const hash of given) marks.add(hash);
@@ -93,11 +89,7 @@ async function blobsOf(
 }
 
 /** Removes from `wanted` the blobs that are in this folder of the snapshot, and returns them. */
-async function take(
-  { moment: snapshot }: RestoreDeps,
-  folder: 'standalone' | 'collectable',
-  wanted: Map<string, BlobHash>,
-) {
+async function take({ snapshot }: RestoreDeps, folder: 'standalone' | 'collectable', wanted: Map<string, BlobHash>) {
   const found: Digest[] = [];
   for await (const digest of snapshot.blobs(folder)) {
     if (wanted.size === 0) break;
@@ -122,6 +114,6 @@ function exists(): CairnError {
 }
 
 function damaged(blobs: readonly BlobHash[]): CairnError {
-  const what = blobs.length === 0 ? 'a list of its blobs' : someOf(blobs.map(formatHash));
+  const what = blobs.length === 0 ? 'a list of its blobs' : summarizeNames(blobs.map(formatHash));
   return new CairnError('corrupt', `damaged or missing in the backup: ${what}`);
 }

@@ -18,7 +18,7 @@ import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
 import { BlobBatcher } from './blob-batcher.js';
 import { addingTo, type BlobReader, type CopyDeps, type CopyProgress, copyBlobs } from './copy-blobs.js';
-import { someOf } from './left-out.js';
+import { summarizeNames } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import type { BackupRepository } from './repository.js';
@@ -44,7 +44,7 @@ export interface BackupSource extends BlobReader {
 
 export interface TakeBackupDeps {
   readonly source: BackupSource;
-  readonly place: BackupRepository;
+  readonly repository: BackupRepository;
   readonly kinds: DataKinds;
   readonly clock: Pick<Clock, 'now'>;
   /** This machine's host name. */
@@ -56,7 +56,7 @@ export interface TakeBackupDeps {
 }
 
 export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
-  const { source, place: repository, host, onLoss } = deps;
+  const { source, repository, host, onLoss } = deps;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
   await repository.belongTo(cluster);
   await repository.begin();
@@ -85,7 +85,7 @@ interface CopiedSnapshot extends Pick<NamedTree, 'tree' | 'itemCount' | 'fileByt
 }
 
 async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<CopiedSnapshot> {
-  const { source, place: repository, kinds, clock, signal, progress } = deps;
+  const { source, repository, kinds, clock, signal, progress } = deps;
   const { store } = repository;
   const batcher = new BlobBatcher(store);
   const taken = clock.now();
@@ -144,7 +144,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
 
 /** A damaged blob was not deleted, so the new snapshot keeps the repository's copy, which may be the last good one. */
 async function findDamaged(
-  { source, place: repository }: TakeBackupDeps,
+  { source, repository }: TakeBackupDeps,
   { listed, present, reachable }: Readonly<Record<'listed' | 'present' | 'reachable', HashSet>>,
 ) {
   const wasStandalone = new HashSet();
@@ -198,11 +198,11 @@ async function* itemsOf({ store }: BackupRepository, { about, isStandalone, reac
 function cannotRead(blobs: readonly BlobHash[]): CairnError {
   return new CairnError(
     'corrupt',
-    `not backed up, because the server cannot read it: ${someOf(blobs.map(formatHash))}`,
+    `not backed up, because the server cannot read it: ${summarizeNames(blobs.map(formatHash))}`,
   );
 }
 
 function carriedOver(blobs: readonly BlobHash[]): CairnError {
   const advice = 'the backup keeps its earlier copy: run `cairn restore REPOSITORY DIGEST` to restore it';
-  return new CairnError('corrupt', `damaged on the server: ${someOf(blobs.map(formatHash))}; ${advice}`);
+  return new CairnError('corrupt', `damaged on the server: ${summarizeNames(blobs.map(formatHash))}; ${advice}`);
 }

@@ -1,7 +1,7 @@
 // Scrubs the blobs of a backup repository. A writable store quarantines those that are damaged, so that the next backup
 // copies them again.
 
-import { refuseWhenCanceled } from '../base/async/interruptible.js';
+import { throwIfCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../base/digest.js';
@@ -26,7 +26,7 @@ export async function verifyBlobs(
   const { signal, progress, reads = () => true } = deps;
   const damaged: Digest[] = [];
   for await (const blob of blobs) {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     const isRead = reads(blob.hash);
     if (!isRead && blob.size <= limits.packedBlobBytesMax) continue;
     try {
@@ -47,7 +47,7 @@ async function isWhole({ store, signal }: VerifyDeps, { hash }: Digest, isRead: 
   const hasher = createHasher();
   try {
     for await (const piece of blobPieces(handle)) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       hasher.update(piece);
     }
   } catch (error) {

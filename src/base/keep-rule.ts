@@ -68,7 +68,7 @@ export function retentionFilter(rule: KeepRule): (storedAt: number) => boolean {
  * Returns the next batch of versions to prune, among those numbered below `before`. If `next` is given, the rule also
  * counts a version about to be added with that timestamp.
  */
-export async function unkept<Version extends DatedVersion>(
+export async function versionsToPrune<Version extends DatedVersion>(
   newestFirst: AsyncIterable<Version>,
   rule: KeepRule,
   before = Number.POSITIVE_INFINITY,

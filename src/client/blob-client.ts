@@ -3,7 +3,7 @@
 // error thrown by the caller's source.
 
 import type { Transport } from '@connectrpc/connect';
-import { interruptible, refuseWhenCanceled } from '../base/async/interruptible.js';
+import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
 import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-store.js';
 import { concatBytes, slicesOf } from '../base/bytes.js';
 import { type BlobHash, type Digest, digestKey, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
@@ -187,7 +187,7 @@ export class BlobClient {
     const hasher = this.#hashEngine.createHasher();
     try {
       for await (const piece of slicesOf(file)) {
-        refuseWhenCanceled(signal);
+        throwIfCanceled(signal);
         hasher.update(piece);
       }
     } catch (error) {

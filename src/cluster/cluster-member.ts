@@ -51,7 +51,7 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   /** Undefined unless this node is the coordinator. */
-  get turn(): number | undefined {
+  get term(): number | undefined {
     return this.#election.term;
   }
 
@@ -152,7 +152,7 @@ export class ClusterMember implements CoordinatorCalls {
 
   #coordinator(): { readonly term: number; readonly calls: CoordinatorCalls } {
     const { nodes, callOf } = this.#deps;
-    if (this.turn !== undefined) return { term: this.turn, calls: this };
+    if (this.term !== undefined) return { term: this.term, calls: this };
     const { nodeId = '', term = 0 } = this.#election.coordinator ?? {};
     const node = nodeId === this.#deps.nodeId ? undefined : nodes.find(nodeId);
     if (node === undefined) throw new CairnError('unavailable', 'the cluster has no coordinator at present');
@@ -160,7 +160,7 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   #heartbeatsOf(term: number): Heartbeats {
-    if (this.turn !== term) throw new CairnError('unavailable', 'this node is no longer the coordinator');
+    if (this.term !== term) throw new CairnError('unavailable', 'this node is no longer the coordinator');
     if (this.#received?.term !== term) {
       const known = this.#hasResignedBefore(term) ? this.#received?.heartbeats : undefined;
       this.#received = { term, heartbeats: known ?? new Heartbeats(this.#deps.clock) };
@@ -221,7 +221,7 @@ export class ClusterMember implements CoordinatorCalls {
     this.#hasJoined = true;
     if (!this.#isYielding()) await this.#election.tick();
     const pause = await this.notifyCoordinator(nodeId, stats);
-    if (this.turn !== undefined) await this.#detectFailures(this.turn);
+    if (this.term !== undefined) await this.#detectFailures(this.term);
     return pause;
   }
 

@@ -32,7 +32,7 @@ export interface ClusterInfo {
 /** The health of the deployment. Each call runs the checks again, and takes a few seconds at most. */
 export interface ClusterHealthSource {
   report(): Promise<HealthReport>;
-  ownConditions(): Promise<Condition[]>;
+  localConditions(): Promise<Condition[]>;
   /** What would fail if the node were stopped now; empty if nothing would. `not_found` for an unknown node. */
   stopObstacles(nodeId: string): Promise<string[]>;
 }
@@ -87,7 +87,7 @@ export interface Cluster {
   rebalance(strategy: RebalanceStrategy, maxBytesPerSecond: number | undefined): Promise<RebalanceInfo>;
   rebalanceInfo(): RebalanceInfo;
   /** A lower bound on the number of online replicas of any blob. */
-  copyCount(): number;
+  replicasMin(): number;
   replicasOf(blob: BlobHash): readonly string[];
   close(): Promise<void>;
 }

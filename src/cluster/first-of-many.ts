@@ -7,7 +7,7 @@ import { nodesPrefix } from './node-rows.js';
 import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 
 /** Idempotent. */
-export async function becomeFirstOfMany(kv: KvStore): Promise<void> {
+export async function convertToCluster(kv: KvStore): Promise<void> {
   // The server may join under a new node id, and the cluster would then wait for the old one as for an offline node.
   // The server registers again when it starts.
   const forget = [prefixRange(textKey(nodesPrefix)), { start: textKey(coordinatorKey) }].map(

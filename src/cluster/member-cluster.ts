@@ -27,7 +27,7 @@ export interface MemberClusterDeps {
   readonly tasks: Pick<Tasks, 'find' | 'close'>;
   readonly rebalancing: Rebalancing;
   /** Undefined if blobs are not replicated. */
-  readonly keepers?: Pick<Cluster, 'copyCount' | 'replicasOf'> | undefined;
+  readonly replicaInfo?: Pick<Cluster, 'replicasMin' | 'replicasOf'> | undefined;
   readonly stats: () => Promise<NodeStats>;
   readonly refuseWrites: () => void;
   /** The number of chunks in all files, counting each occurrence. */
@@ -91,12 +91,12 @@ export class MemberCluster implements Cluster {
     return this.#deps.rebalancing.info();
   }
 
-  copyCount(): number {
-    return this.#deps.keepers?.copyCount() ?? 1;
+  replicasMin(): number {
+    return this.#deps.replicaInfo?.replicasMin() ?? 1;
   }
 
   replicasOf(blob: BlobHash): readonly string[] {
-    return this.#deps.keepers?.replicasOf(blob) ?? [this.#deps.nodeId];
+    return this.#deps.replicaInfo?.replicasOf(blob) ?? [this.#deps.nodeId];
   }
 
   async close(): Promise<void> {

@@ -2,7 +2,7 @@
 // checks every block that it reads. A cluster reads all replicas and repairs the bad ones. Tasks run one at a time,
 // highest priority first, and the most recent completed ones stay queryable.
 
-import { refuseWhenCanceled } from '../base/async/interruptible.js';
+import { throwIfCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
@@ -13,14 +13,14 @@ import { type Random, uniqueName } from '../base/random.js';
 import { type RecoveryPriority, type RecoveryTask, recoveryPriorities } from './cluster.js';
 
 export interface ChunkCondition {
-  readonly isWhole: boolean;
+  readonly isIntact: boolean;
   readonly mendedCopies: number;
 }
 
 export interface RecoveryDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
   /** Reads all replicas of a chunk, and rewrites the missing and damaged ones. Undefined without replication. */
-  readonly mend?: ((chunk: BlobHash, signal: AbortSignal) => Promise<ChunkCondition>) | undefined;
+  readonly repair?: ((chunk: BlobHash, signal: AbortSignal) => Promise<ChunkCondition>) | undefined;
   readonly clock: Clock;
   readonly random: Random;
   /** Awaited before a task is queued. */
@@ -99,10 +99,10 @@ export class Recovery {
       task.state = 'running';
       this.#deps.onProgress?.(task);
       for (const hash of task.chunks) {
-        const { isWhole, mendedCopies } = await this.#check(hash);
+        const { isIntact, mendedCopies } = await this.#check(hash);
         if (this.#closing.signal.aborted) return;
         task.mendedCopies += mendedCopies;
-        if (isWhole) task.verifiedChunks++;
+        if (isIntact) task.verifiedChunks++;
         else task.lostChunks.push(hash);
         this.#deps.onProgress?.(task);
       }
@@ -119,20 +119,20 @@ export class Recovery {
   }
 
   async #check(chunk: BlobHash): Promise<ChunkCondition> {
-    const { store, mend } = this.#deps;
+    const { store, repair } = this.#deps;
     const { signal } = this.#closing;
     try {
-      if (mend !== undefined) return await mend(chunk, signal);
-      return { isWhole: await isWholeIn(store, chunk, signal), mendedCopies: 0 };
+      if (repair !== undefined) return await repair(chunk, signal);
+      return { isIntact: await isIntactIn(store, chunk, signal), mendedCopies: 0 };
     } catch {
       // A read error counts as a loss, although it may be temporary.
-      return { isWhole: false, mendedCopies: 0 };
+      return { isIntact: false, mendedCopies: 0 };
     }
   }
 }
 
 /** Whether the store has an intact copy of the chunk. Rethrows read errors other than `corrupt`. */
-export async function isWholeIn(
+export async function isIntactIn(
   store: Pick<BlobStore, 'open'>,
   chunk: BlobHash,
   signal: AbortSignal,
@@ -140,7 +140,7 @@ export async function isWholeIn(
   const handle = await store.open(chunk);
   if (handle === undefined) return false;
   try {
-    for await (const _ of blobPieces(handle)) refuseWhenCanceled(signal);
+    for await (const _ of blobPieces(handle)) throwIfCanceled(signal);
     return true;
   } catch (error) {
     if (errorCode(error) !== 'corrupt') throw error;

@@ -32,7 +32,7 @@ export async function drainListeners(
   };
   await drainUntil(clock.monotonic() + milliseconds);
   shutdown.abort(new CairnError('unavailable', 'the server is stopping'));
-  await drainUntil(clock.monotonic() + Math.min(milliseconds, limits.lastWordsMillisecondsMax));
+  await drainUntil(clock.monotonic() + Math.min(milliseconds, limits.abortGraceMillisecondsMax));
   for (const listener of listeners) listener.destroy();
   await closed;
 }

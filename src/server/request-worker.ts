@@ -53,7 +53,7 @@ async function run(start: WorkerStart): Promise<void> {
   assert(parentPort !== null, 'a request worker runs in a worker thread');
   const channel: WorkerChannel = new Channel(parentPort);
   const mainThread = storeProxy(channel.proxy('store'));
-  const store = new SharedStore({ shared, owner: mainThread, fs: nodeFileSystem, clock, random });
+  const store = new SharedStore({ shared, mainThread, fs: nodeFileSystem, clock, random });
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);

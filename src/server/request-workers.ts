@@ -233,12 +233,12 @@ export class RequestWorkers {
 }
 
 function workerConfig(config: ServerConfig): WorkerConfig {
-  const { listen, lane, http2, transportTokens, negotiateConcurrency, recommendedConcurrency } = config;
+  const { listen, fastPath, http2, transportTokens, negotiateConcurrency, recommendedConcurrency } = config;
   const { advertise, corsOrigins, allowedHosts, gateways, tls, logLevel, nodeId, durability, cache } = config;
   const { slowCallMilliseconds, openTelemetry } = config;
   return {
     listen,
-    lane,
+    fastPath,
     http2,
     transportTokens,
     negotiateConcurrency,

@@ -13,7 +13,7 @@ import { commandName } from '../base/node/command-name.js';
 import { systemRandom } from '../base/random.js';
 import { refuseGateways } from './compose/gateways.js';
 import { type Composition, compose } from './compose/main-thread.js';
-import type { Face, ServerConfig } from './config/config.js';
+import type { Protocol, ServerConfig } from './config/config.js';
 import { createLogger, listenerLogFields } from './config/logger.js';
 import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
@@ -26,7 +26,7 @@ import { type ForwardingSockets, openForwardingSockets } from './threads/forward
 
 export interface RunningServer {
   /** The bound addresses with their actual ports, in the order of the configuration. */
-  readonly listeners: readonly { readonly face: Face; readonly url: string }[];
+  readonly listeners: readonly { readonly protocol: Protocol; readonly url: string }[];
   /**
    * Shuts down gracefully: reports not serving, stops accepting requests, waits up to the drain timeout for calls in
    * flight, aborts the rest, and closes the store. Idempotent.
@@ -63,7 +63,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
   const connections = () => (config.workers > 0 ? 0 : listeners.reduce((sum, each) => sum + each.connections(), 0));
   const workerSnapshots = async () => (await started.workers?.snapshots()) ?? [];
-  const bindings: { face: Face; url: string }[] = [];
+  const bindings: { protocol: Protocol; url: string }[] = [];
   const tracing = await openTracing({ config, logger, clock, random: systemRandom });
   const starting = new StartupListeners({ config, clock, logger });
   starting.openLater();
@@ -106,7 +106,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     await starting.close();
     for (const [index, address] of config.listen.entries()) {
       const bound = await listenOn(started.acceptors[index] ?? listeners[index]!, address);
-      bindings.push({ face: address.face, url: urlOf(config, address.host, bound) });
+      bindings.push({ protocol: address.protocol, url: urlOf(config, address.host, bound) });
     }
     const url = nodeUrl(config, bindings);
     if (isUnreachableByPeers(config, url)) {
@@ -119,7 +119,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     await stop(started, 0);
     throw error;
   }
-  logger.info({ listeners: bindings.map(({ face, url }) => listenerLogFields(face, url)) }, 'listening');
+  logger.info({ listeners: bindings.map(({ protocol, url }) => listenerLogFields(protocol, url)) }, 'listening');
 
   let closing: Promise<void> | undefined;
   return {

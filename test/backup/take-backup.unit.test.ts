@@ -11,7 +11,7 @@ import {
   contentsOf,
   type Original,
   openOriginal,
-  openPlaceIn,
+  openRepositoryIn,
   restored,
   restoreInto,
 } from '../support/backups.js';
@@ -40,7 +40,7 @@ async function fill({ files, names, pins, numbered, store, plain }: Original) {
 it('restores all blobs, names and versions', async () => {
   const original = await openOriginal();
   await fill(original);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   const { taken, losses } = await backUp(original, repository);
   expect([taken.version, taken.host, losses]).toEqual([1, 'here', []]);
   expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
@@ -50,7 +50,7 @@ it('includes data that is deleted during the backup', async () => {
   const original = await openOriginal();
   const fileId = await fill(original);
   const before = await contentsOf(original.plain, original.kv);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async *list(options) {
@@ -70,7 +70,7 @@ it('includes data that is deleted during the backup', async () => {
 it('starts over if a server restart has ended the GC hold', async () => {
   const original = await openOriginal();
   const fileId = await fill(original);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   let restarts = 0;
   let restart = () => {};
   const adapt = (source: BackupSource): BackupSource => ({
@@ -110,7 +110,7 @@ it('omits unreferenced collectable blobs that are stored during the backup', asy
   const original = await openOriginal();
   await fill(original);
   const before = await contentsOf(original.plain, original.kv);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async *list(options) {
@@ -126,7 +126,7 @@ it('restores into a store whose files were all deleted', async () => {
   const original = await openOriginal();
   const { fileId } = await original.files.upload('film', seededRandom(1).bytes(30_000));
   const before = await contentsOf(original.plain, original.kv);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   await backUp(original, repository);
   await original.files.delete(fileId);
   await original.collector.collectAll();
@@ -135,7 +135,7 @@ it('restores into a store whose files were all deleted', async () => {
 
 it('copies only new blobs, and deletes those that only pruned snapshots reference', async () => {
   const original = await openOriginal();
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   const fileId = await fill(original);
   const first = await backUp(original, repository);
   const wasThere = await contentsOf(original.plain, original.kv);
@@ -168,7 +168,7 @@ it('copies only new blobs, and deletes those that only pruned snapshots referenc
 
 it('leaves earlier snapshots intact when interrupted, and resumes', async () => {
   const original = await openOriginal();
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   await fill(original);
   await backUp(original, repository);
   const before = await contentsOf(original.plain, original.kv);
@@ -193,7 +193,7 @@ it('reports what the server has lost, and backs up everything else', async () =>
   await fill(original);
   const [missing, damaged] = ['in the tree', 'alone'].map((text) => digestBlob(Buffer.from(text)).hash);
   await original.plain.delete([missing!]);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async readSmall(digests) {
@@ -215,10 +215,10 @@ it('rejects a repository that holds other data', async () => {
   await fill(other);
   const { plain: store, kv } = other;
   const close = async () => {};
-  await expect(openPlaceIn({ store, kv, compact: close, close })).rejects.toMatchObject({
+  await expect(openRepositoryIn({ store, kv, compact: close, close })).rejects.toMatchObject({
     code: 'failed_precondition',
   });
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   await backUp(other, repository);
   await expect(backUp(original, repository)).rejects.toMatchObject({ code: 'failed_precondition' });
 });
@@ -226,7 +226,7 @@ it('rejects a repository that holds other data', async () => {
 it('keeps its copy of a blob that the server has found damaged, until the blob is deleted', async () => {
   const original = await openOriginal();
   await fill(original);
-  const repository = await openPlaceIn();
+  const repository = await openRepositoryIn();
   await backUp(original, repository);
   const before = await contentsOf(original.plain, original.kv);
   const blobs = ['alone', 'in the tree'].map((text) => digestBlob(Buffer.from(text)));

@@ -2,7 +2,13 @@
 
 import { expect, it } from 'vitest';
 import { formatTime, parseTime } from '../../src/base/clock.js';
-import { checkKeepRule, type KeepRule, nextVersionTime, retentionFilter, unkept } from '../../src/base/keep-rule.js';
+import {
+  checkKeepRule,
+  type KeepRule,
+  nextVersionTime,
+  retentionFilter,
+  versionsToPrune,
+} from '../../src/base/keep-rule.js';
 import { limits } from '../../src/base/limits.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
@@ -69,9 +75,9 @@ it('returns versions to prune in consecutive batches', async () => {
   async function* versions() {
     for (let version = count; version > 0; version--) yield { version, storedAt: version };
   }
-  const first = await unkept(versions(), { last: 3 });
+  const first = await versionsToPrune(versions(), { last: 3 });
   expect([first.length, first[0]!.version]).toEqual([limits.prunedPerTxnCountMax, count - 3]);
-  const rest = await unkept(versions(), { last: 3 }, first.at(-1)!.version);
+  const rest = await versionsToPrune(versions(), { last: 3 }, first.at(-1)!.version);
   expect(rest.map(({ version }) => version)).toEqual([7, 6, 5, 4, 3, 2, 1]);
 });
 

@@ -42,7 +42,7 @@ describe('a program', () => {
       const ended = finished(child);
       await once(child.stdout, 'data');
       await first.server.close();
-      const listen = [{ face: 'all', host: '127.0.0.1', port: Number(new URL(first.url).port) }] as const;
+      const listen = [{ protocol: 'all', host: '127.0.0.1', port: Number(new URL(first.url).port) }] as const;
       const second = await serve(undefined, { data, listen });
       try {
         await streams.publish('s', ['two ']);

@@ -25,7 +25,7 @@ async function openRemote(): Promise<OpenedStore> {
 blobStoreSuite('RemoteStore', openRemote, {
   durability: 'memory',
   localPath: false,
-  answersOvertaken: false,
+  completesOvertaken: false,
   existedInRaces: false,
   cancelIsFinal: false,
   readsAfterDelete: false,

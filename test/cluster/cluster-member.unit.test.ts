@@ -6,7 +6,7 @@ afterEach(() => cluster.close());
 
 async function threeNodes(): Promise<SimulatedNode[]> {
   cluster = await SimulatedCluster.start('a', 'b', 'c');
-  expect(cluster.stewards).toEqual(['a']);
+  expect(cluster.coordinators).toEqual(['a']);
   return cluster.started;
 }
 
@@ -45,7 +45,7 @@ describe('the nodes of a cluster', () => {
     await a!.close();
     await cluster.pass(2000);
     expect(statesSeenBy(b!)).toEqual(['a offline', 'b online', 'c online']);
-    expect(cluster.stewards).toEqual(['b']);
+    expect(cluster.coordinators).toEqual(['b']);
   });
 
   it('stop in time when the metadata does not respond', async () => {
@@ -104,18 +104,18 @@ describe('a coordinator', () => {
     const [a, b] = (await threeNodes()) as [SimulatedNode, SimulatedNode];
     a.isFrozen = true;
     await cluster.pass(6000);
-    expect(cluster.stewards).toEqual(['a']);
+    expect(cluster.coordinators).toEqual(['a']);
     await cluster.pass(6000);
     // Its clock is stopped, so the first node still believes that it is the coordinator.
-    expect(cluster.stewards).toEqual(['a', 'b']);
-    expect([a.member.turn, b.member.turn]).toEqual([1, 2]);
+    expect(cluster.coordinators).toEqual(['a', 'b']);
+    expect([a.member.term, b.member.term]).toEqual([1, 2]);
     await a.nodes.setOnline('c', false, [a.member.compare()]);
     expect(statesSeenBy(b)).toContain('c online');
     await b.nodes.setOnline('c', false, [b.member.compare()]);
     expect(statesSeenBy(b)).toContain('c offline');
     a.isFrozen = false;
     await cluster.pass(2000);
-    expect(cluster.stewards).toEqual(['b']);
+    expect(cluster.coordinators).toEqual(['b']);
     expect(() => a.member.compare()).toThrow('is not the coordinator');
   });
 
@@ -133,7 +133,7 @@ describe('a coordinator', () => {
       await cluster.pass(1000);
       expect(statesSeenBy(c)).toEqual(['a online', 'b online', 'c online']);
     }
-    expect(cluster.stewards).toEqual(['b']);
+    expect(cluster.coordinators).toEqual(['b']);
     expect(cluster.errors.at(-1)).toMatchObject({
       message: expect.stringContaining('reach this node at http://a:9000'),
     });
@@ -142,7 +142,7 @@ describe('a coordinator', () => {
       await cluster.pass(1000);
       expect(statesSeenBy(c)).toEqual(['a online', 'b offline', 'c online']);
     }
-    expect(cluster.stewards).toEqual(['c']);
+    expect(cluster.coordinators).toEqual(['c']);
   });
 
   it('that is the only survivor eventually declares its peers offline', async () => {
@@ -160,6 +160,6 @@ describe('a coordinator', () => {
     // `b` has an outdated view of the coordinator's row, and knows that it is outdated.
     await b!.rows.close();
     await cluster.pass(20_000);
-    expect(cluster.stewards).toEqual(['a']);
+    expect(cluster.coordinators).toEqual(['a']);
   });
 });

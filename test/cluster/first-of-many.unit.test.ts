@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { becomeFirstOfMany } from '../../src/cluster/first-of-many.js';
+import { convertToCluster } from '../../src/cluster/first-of-many.js';
 import { encodeSettings } from '../../src/cluster/settings.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { memoryKv } from '../support/accounts.js';
@@ -14,12 +14,12 @@ it('forgets the old node id, and enables replication unless settings exist', asy
   await put('cluster/id', textKey('cairn-1'));
   await put('cluster/nodes/node-1', textKey('here'));
   await put('cluster/steward', textKey('node-1'));
-  await becomeFirstOfMany(kv);
+  await convertToCluster(kv);
   const settings = (replicas: number) => `cluster/settings ${Buffer.from(encodeSettings({ replicas }))}`;
   expect(await all()).toEqual(['cluster/id cairn-1', settings(3)]);
   await put('cluster/nodes/node-1', textKey('here'));
   await put('cluster/settings', encodeSettings({ replicas: 2 }));
-  await becomeFirstOfMany(kv);
+  await convertToCluster(kv);
   expect(await all()).toEqual(['cluster/id cairn-1', settings(2)]);
   await kv.close();
 });

@@ -22,7 +22,7 @@ export interface StoreSupports {
   /** A blob larger than `packedBlobBytesMax` has a file of its own, which `localPath` names. */
   readonly localPath: boolean;
   /** A stalled write with an expected digest completes when another writer commits that digest. */
-  readonly answersOvertaken: boolean;
+  readonly completesOvertaken: boolean;
   /** Of concurrent writers of one digest, all but the one that committed get `existed`. */
   readonly existedInRaces: boolean;
   /** A write that failed with `canceled` never commits afterwards. Over a network it might. */

@@ -74,7 +74,7 @@ export function raceTests(subject: StoreUnderTest): void {
 
         expect((await store.write(bytes, { expect: expected })).existed).toBe(false);
         await expectBlob(store, digest, bytes);
-        const overtaken = announced && subject.answersOvertaken;
+        const overtaken = announced && subject.completesOvertaken;
         if (overtaken) expect(subject.existedInRaces ? ['existed'] : ['existed', 'new']).toContain(await write);
         controller.abort();
         if (!overtaken) expect(await write).toBe('canceled');

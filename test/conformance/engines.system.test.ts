@@ -10,7 +10,7 @@ import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
-import { foundGroup, type StartedNode } from '../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
 import { describeWith } from '../support/shared.js';
 import { liveStreamsSuite } from './live-streams.js';
 import { numberedFilesSuite } from './numbered-files.js';
@@ -45,7 +45,7 @@ describe('with a Raft group of three nodes', () => {
   let group: readonly StartedNode[];
   let asked = 0;
   beforeAll(async () => {
-    group = await foundGroup(directory, 3);
+    group = await bootstrapGroup(directory, 3);
   });
   afterAll(() => Promise.all(group.map(({ kv }) => kv.close())));
   suites('a Raft group', async () => group[asked++ % group.length]!.kv);

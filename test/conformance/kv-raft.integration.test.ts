@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../src/meta/raft/raft-node.js';
-import { foundGroup, type StartedNode } from '../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
 import { kvSuite } from './kv.js';
 
 let directory: string;
@@ -16,7 +16,7 @@ let asked = 0;
 
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-raft-'));
-  group = await foundGroup(directory, 3);
+  group = await bootstrapGroup(directory, 3);
 });
 
 afterAll(async () => {

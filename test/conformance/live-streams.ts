@@ -7,7 +7,7 @@ import { errorCode } from '../../src/base/errors.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
-import type { LiveStreams, StreamPart } from '../../src/names/stream/live-streams.js';
+import type { LiveStreams, StreamRange } from '../../src/names/stream/live-streams.js';
 import type { PlacedRecord } from '../../src/names/stream/stream-reader.js';
 import type { StreamRecord } from '../../src/names/stream/stream-record.js';
 import { streamKeys } from '../../src/names/stream/stream-rows.js';
@@ -34,13 +34,13 @@ const record = (text: string, timestamp = 0, isMetadata = false): StreamRecord =
 const shown = ({ bytes, timestamp, isMetadata, offset }: PlacedRecord) =>
   `${offset}${isMetadata ? '!' : ':'}${Buffer.from(bytes)}@${timestamp}`;
 
-async function recordsOf(streams: LiveStreams, key: string, part: StreamPart = { start: 0 }): Promise<string[]> {
+async function recordsOf(streams: LiveStreams, key: string, part: StreamRange = { start: 0 }): Promise<string[]> {
   const all: string[] = [];
   for await (const some of streams.records(await streams.find(key), part, never())) all.push(...some.map(shown));
   return all;
 }
 
-async function textOf(streams: LiveStreams, key: string, part: StreamPart = { start: 0 }): Promise<string> {
+async function textOf(streams: LiveStreams, key: string, part: StreamRange = { start: 0 }): Promise<string> {
   const pieces: Uint8Array[] = [];
   for await (const bytes of streams.bytes(await streams.find(key), part, never())) pieces.push(bytes);
   return Buffer.concat(pieces).toString();
@@ -97,7 +97,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
   it('gives the latest metadata to readers that join live', async () => {
     const { streams } = await open();
     await streams.append('a', [record('old', 1, true), record('new', 2, true), record('data', 3)]);
-    const parts = await streams.partsFromNow(await streams.find('a'));
+    const parts = await streams.rangesFromNow(await streams.find('a'));
     expect(parts).toEqual([{ start: 3, end: 6 }, { start: 10 }]);
     expect(await recordsOf(streams, 'a', parts[0])).toEqual(['3!new@2']);
     const live = recordsOf(streams, 'a', parts[1]);
@@ -105,7 +105,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     await streams.stop('a');
     expect(await live).toEqual(['10:more@4']);
     // A finished stream has no live position to join at.
-    expect(await textOf(streams, 'a', (await streams.partsFromNow(await streams.find('a'))).at(-1))).toBe('');
+    expect(await textOf(streams, 'a', (await streams.rangesFromNow(await streams.find('a'))).at(-1))).toBe('');
   });
 
   it('has one publisher: the latest, on any node', async () => {

@@ -15,7 +15,7 @@ async function openOver(kv: KvStore) {
   const textOf = async (ino: bigint, version?: number, start = 0, end?: number) => {
     const found = await files.find(ino, version);
     const texts: string[] = [];
-    for await (const { block } of files.places(found, start, end ?? found.end)) {
+    for await (const { block } of files.slots(found, start, end ?? found.end)) {
       const handle = block && (await plain.open(block.blob));
       texts.push(handle ? Buffer.from(await handle.read({ start: 0, end: block!.bytes })).toString() : '-');
     }
@@ -72,8 +72,8 @@ function tests(open: () => ReturnType<typeof openOver>, rounds: number): void {
   it('loses no concurrent write', async () => {
     const { files, textOf } = await open();
     const texts = Array.from({ length: 25 * rounds }, (_, i) => `${i}`);
-    const places = await Promise.all(texts.map((text) => files.write(1n, undefined, bytesOf(text))));
-    const byPlace = places.map((place, i) => [place, texts[i]!] as const).sort(([a], [b]) => a - b);
+    const slots = await Promise.all(texts.map((text) => files.write(1n, undefined, bytesOf(text))));
+    const byPlace = slots.map((place, i) => [place, texts[i]!] as const).sort(([a], [b]) => a - b);
     expect(byPlace.map(([place]) => place)).toEqual(texts.map((_, i) => i));
     expect(await textOf(1n)).toBe(byPlace.map(([, text]) => text).join(' '));
     expect((await files.find(1n)).version).toBe(texts.length);

@@ -36,7 +36,7 @@ export const memory: StoreRow = {
   supports: {
     durability: 'memory',
     localPath: false,
-    answersOvertaken: false,
+    completesOvertaken: false,
     existedInRaces: true,
     cancelIsFinal: true,
     readsAfterDelete: true,
@@ -92,7 +92,7 @@ function local(
         },
       };
     },
-    supports: { ...memory.supports, durability, localPath: true, answersOvertaken: true },
+    supports: { ...memory.supports, durability, localPath: true, completesOvertaken: true },
   };
 }
 
@@ -113,13 +113,13 @@ export const shared: StoreRow = {
   open: async () => {
     const inner = await disk.open();
     const { port1, port2 } = new MessageChannel();
-    const { deps, owner } = (inner.store as LocalStore).share((change) => main.notifier('worker').changed(change));
+    const { deps, mainThread } = (inner.store as LocalStore).share((change) => main.notifier('worker').changed(change));
     type Main = { store: StoreService };
     type Worker = { worker: Pick<SharedStore, 'changed'> };
     const [main, worker] = [new Channel<Main, Worker>(port1), new Channel<Worker, Main>(port2)];
-    main.expose('store', storeService(owner));
+    main.expose('store', storeService(mainThread));
     const store = new SharedStore({
-      ...{ shared: deps, owner: storeProxy(worker.proxy('store')) },
+      ...{ shared: deps, mainThread: storeProxy(worker.proxy('store')) },
       ...{ fs: nodeFileSystem, clock: systemClock, random: systemRandom },
     });
     worker.expose('worker', store);

@@ -21,6 +21,6 @@ for (const count of [1, 3]) {
         close: () => nodes.close(),
       };
     },
-    { ...memory.supports, durability: 'disk', answersOvertaken: true, usage: count === 1 },
+    { ...memory.supports, durability: 'disk', completesOvertaken: true, usage: count === 1 },
   );
 }

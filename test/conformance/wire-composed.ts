@@ -8,12 +8,12 @@ import { startServer } from '../../src/server/server.js';
 import { type WireScope, wireSuite } from './wire.js';
 
 export function composedWireSuite(
-  settings: Pick<ServerConfig, 'lane' | 'workers'> & Partial<ServerConfig>,
+  settings: Pick<ServerConfig, 'fastPath' | 'workers'> & Partial<ServerConfig>,
   scope: WireScope,
 ): void {
   const start = async () => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-wire-'));
-    const listen = [{ face: 'all' as const, host: '127.0.0.1', port: 0 }];
+    const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
     const server = await startServer(
       serverConfig({ listen, ...settings, logLevel: 'silent', drainMilliseconds: 0, data: join(directory, 'data') }),
     );

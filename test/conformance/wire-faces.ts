@@ -102,7 +102,7 @@ export const jsonProtocol: WireProtocol = overHttp1('Connect', json, createConne
 const connectProtocol = overHttp2('Connect', binary, createConnectTransport);
 const grpcWebProtocol = overHttp1('gRPC-Web', binary, createGrpcWebTransport);
 
-export const facesOfProtocols: readonly WireProtocol[] = [grpcProtocol, jsonProtocol, connectProtocol, grpcWebProtocol];
+export const mainProtocols: readonly WireProtocol[] = [grpcProtocol, jsonProtocol, connectProtocol, grpcWebProtocol];
 
 export const otherProtocols: readonly WireProtocol[] = [
   overHttp1('Connect', binary, createConnectTransport),
@@ -117,4 +117,4 @@ export const otherProtocols: readonly WireProtocol[] = [
   overHttp2('gRPC', json, createGrpcTransport),
 ];
 
-export const faces: readonly WireProtocol[] = [...facesOfProtocols, ...otherProtocols];
+export const allProtocols: readonly WireProtocol[] = [...mainProtocols, ...otherProtocols];

@@ -4,6 +4,6 @@ import { composedWireSuite } from './wire-composed.js';
 import { grpcProtocol, jsonProtocol, otherProtocols } from './wire-faces.js';
 
 composedWireSuite(
-  { lane: true, workers: 0 },
+  { fastPath: true, workers: 0 },
   { blobs: otherProtocols, limits: true, responseSizes: [grpcProtocol, jsonProtocol] },
 );

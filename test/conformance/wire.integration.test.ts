@@ -5,4 +5,4 @@ import { grpcProtocol, jsonProtocol } from './wire-faces.js';
 
 const protocols = [grpcProtocol, jsonProtocol];
 
-composedWireSuite({ lane: true, workers: 0 }, { blobs: protocols, services: protocols, grpc: true });
+composedWireSuite({ fastPath: true, workers: 0 }, { blobs: protocols, services: protocols, grpc: true });

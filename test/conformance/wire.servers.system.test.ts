@@ -1,22 +1,22 @@
 // The wire suite against servers in which other code handles a request. Each gets only the requests that reach that code.
 
 import { composedWireSuite } from './wire-composed.js';
-import { facesOfProtocols, grpcProtocol, jsonProtocol } from './wire-faces.js';
+import { grpcProtocol, jsonProtocol, mainProtocols } from './wire-faces.js';
 
 const encodings = [grpcProtocol, jsonProtocol];
 
 composedWireSuite(
-  { lane: true, workers: 2 },
-  { blobs: facesOfProtocols, services: encodings, responseSizes: encodings, grpc: true, limits: true },
+  { fastPath: true, workers: 2 },
+  { blobs: mainProtocols, services: encodings, responseSizes: encodings, grpc: true, limits: true },
 );
 
 // The fast path handles only binary messages of the blob services.
 composedWireSuite(
-  { lane: false, workers: 0 },
-  { blobs: facesOfProtocols.filter(({ isJson }) => !isJson), grpc: true, limits: true },
+  { fastPath: false, workers: 0 },
+  { blobs: mainProtocols.filter(({ isJson }) => !isJson), grpc: true, limits: true },
 );
 
 composedWireSuite(
-  { lane: true, workers: 0, http2: 'node' },
+  { fastPath: true, workers: 0, http2: 'node' },
   { blobs: [grpcProtocol], services: [grpcProtocol], grpc: true },
 );

@@ -12,11 +12,11 @@ import { describeWith } from '../support/shared.js';
 
 const account = { user: 'bob', password: 'correct horse' };
 let url = '';
-let lyingUrl = '';
+let corruptingUrl = '';
 let page: Page;
 
 beforeAll(async () => {
-  page = await servePage('./client-page.js', { '/task': () => JSON.stringify({ url, lyingUrl, ...account }) });
+  page = await servePage('./client-page.js', { '/task': () => JSON.stringify({ url, corruptingUrl, ...account }) });
 });
 
 afterAll(() => page.close());
@@ -41,7 +41,7 @@ describeWith('Chromium', 'chromium', browserProgram, (program) => {
       const synced = await runCairn(['sync', tree, '--name', 'docs', '--user', 'bob'], { server: server.url, env });
       expect(synced).toMatchObject({ code: 0 });
       url = server.url;
-      lyingUrl = proxy.url;
+      corruptingUrl = proxy.url;
       // Every piece of a blob that has a run of sevens is changed.
       proxy.alter = (bytes) => flipInSevens(0)(bytes);
       expect(JSON.parse(await whileOpen(program, page.origin, page.report))).toEqual({

@@ -3,7 +3,7 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { countUnsettled, findMissing, findWrongCopies } from '../support/cluster-copies.js';
+import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-copies.js';
 import { ClusterLoad } from '../support/cluster-load.js';
 import { clusterTroubles, type Trouble } from '../support/cluster-troubles.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
@@ -83,7 +83,7 @@ async function expectNothingLost(hosts: readonly Host[], chaos: Chaos): Promise<
       expect(ledger.troubles).toEqual([]);
       await group.stop();
       const directories = group.names.map((name) => join(directory, name));
-      expect(await findWrongCopies(directories, ledger)).toEqual([]);
+      expect(await findWrongReplicas(directories, ledger)).toEqual([]);
     } catch (error) {
       const logs = group.names.map((name) => `${name}:\n${group.log(name)}`);
       const statuses = (await group.statuses()).map((status) => JSON.stringify(status));

@@ -12,7 +12,7 @@ import type { AccountClient } from '../../src/client/services/account-client.js'
 import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
-import { countUnsettled, findMissing, findWrongCopies } from '../support/cluster-copies.js';
+import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-copies.js';
 import { ClusterLoad, type Ledger, newLedger, sha256Of } from '../support/cluster-load.js';
 import { withDirectory } from '../support/local-store.js';
 import { withPeerClient } from '../support/peer-client.js';
@@ -28,7 +28,7 @@ async function storeBlobs(url: string, { blobs }: Ledger): Promise<void> {
   for (const size of [700, 200_000, 2_000_000]) {
     const bytes = random.bytes(size);
     const { digest } = await client.put(bytes);
-    blobs.set(formatHash(digest.hash), { digest, size, sha256: sha256Of(bytes), answeredAt: 0 });
+    blobs.set(formatHash(digest.hash), { digest, size, sha256: sha256Of(bytes), acknowledgedAt: 0 });
   }
   client.close();
 }
@@ -66,7 +66,7 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
         }
         await group.stop();
         const disks = group.names.map((name) => join(directory, name));
-        for (const ledger of ledgers.values()) expect(await findWrongCopies(disks, ledger)).toEqual([]);
+        for (const ledger of ledgers.values()) expect(await findWrongReplicas(disks, ledger)).toEqual([]);
       } catch (error) {
         const logs = group.names.map((name) => `${name}:\n${group.log(name)}`);
         process.stderr.write(`${[...load.ledger.troubles, ...logs].join('\n')}\n`);

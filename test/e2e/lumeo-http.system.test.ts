@@ -10,9 +10,9 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { lumeoNames } from '../../src/api/common/error-map.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { type Answered, ask } from '../support/http-client.js';
+import { ask, type TestResponse } from '../support/http-client.js';
 import { type Block, misfits, readLumeoDocument } from '../support/lumeo-document.js';
-import { answerChecker, type OpenApi } from '../support/openapi.js';
+import { type OpenApi, responseChecker } from '../support/openapi.js';
 import { describeWith, sharedPath } from '../support/shared.js';
 
 const curl = process.env.PATH?.split(delimiter).find((folder) => existsSync(join(folder, 'curl')));
@@ -59,7 +59,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
   }
 
   /** Sends a request as it is printed: a line, headers, an empty line and a body. */
-  function send({ text }: Block): Promise<Answered> {
+  function send({ text }: Block): Promise<TestResponse> {
     const [head, ...rest] = adapted(text).split('\n\n');
     const [line, ...lines] = head!.split('\n');
     const [method, target] = line!.split(' ');
@@ -121,7 +121,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     if (printed !== undefined) expect(misfits(JSON.parse(printed.text), body)).toEqual([]);
     if (name.startsWith('DELETE /api/v1/files')) expect(body).toEqual(JSON.parse(printed!.text));
     const { body: description } = await ask('h1', `${server.url}/api/v1/openapi.json`);
-    const check = answerChecker(description.toString());
+    const check = responseChecker(description.toString());
     const [method, target] = name.split(' ');
     expect(check(method!, target!, answer.status, body)).toBe('');
   });

@@ -44,7 +44,7 @@ describeWith('somebody new', 'script of util-linux', terminalProgram, () => {
       await symlink(...packages);
     }
     [taken, free] = (await freePorts(2)) as [number, number];
-    webServer = createServer((_, answer) => answer.end('<h1>Something else</h1>')).listen(taken, '127.0.0.1');
+    webServer = createServer((_, reply) => reply.end('<h1>Something else</h1>')).listen(taken, '127.0.0.1');
     const env = { PATH: process.env.PATH, HOME: checkout, NO_UPDATE_NOTIFIER: '1' };
     server = new ShellTerminal(checkout, env);
     person = new ShellTerminal(checkout, env);
@@ -141,8 +141,8 @@ blake3:e62340e9${some}`,
 
   it('makes an account, and is let in with it alone', async () => {
     expect(await person.type('bin/cairn user add me --role admin', 'New password of me:')).toBe('New password of me:');
-    expect(await person.answer('correct horse', 'Once more:')).toBe('Once more:');
-    expect(await person.answer('correct horse')).toMatch(screenful(`me admin ${some}`));
+    expect(await person.reply('correct horse', 'Once more:')).toBe('Once more:');
+    expect(await person.reply('correct horse')).toMatch(screenful(`me admin ${some}`));
     await sees(
       'bin/cairn ls notes',
       `cairn: this server asks for credentials; log in with "bin/cairn login", or present an account with --user, or a token with --token or $CAIRN_TOKEN`,
@@ -152,8 +152,8 @@ blake3:e62340e9${some}`,
       `cairn: the token is not good; it is that of $CAIRN_TOKEN: unset it, and log in with "bin/cairn login", ${some}`,
     );
     expect(await person.type('bin/cairn login', 'Account:')).toBe('Account:');
-    expect(await person.answer('me', 'Password of me:')).toBe('Password of me:');
-    const loggedIn = await person.answer('correct horse');
+    expect(await person.reply('me', 'Password of me:')).toBe('Password of me:');
+    const loggedIn = await person.reply('correct horse');
     expect(loggedIn).toMatch(screenful(`logged in to http://127.0.0.1:${free} as me until ${some}`));
     await sees('bin/cairn ls notes@1 today', `-rw- 10 blake3:a43b1b78${some} today`);
     await sees(

@@ -110,7 +110,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
       await page.getByText('Waiting for the server').waitFor();
       const { server } = await serve(undefined, {
         data,
-        listen: [{ face: 'all', host: '127.0.0.1', port: lost.port }],
+        listen: [{ protocol: 'all', host: '127.0.0.1', port: lost.port }],
       });
       try {
         await page.getByText('1 file stored').waitFor();

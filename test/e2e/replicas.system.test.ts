@@ -52,8 +52,10 @@ async function areSettled(urls: readonly string[], blobs?: readonly Uint8Array[]
     const row = await (await client.metadata()).get(textKey(placementKey));
     if (row === undefined) return false;
     const placement = decodePlacement(row.value);
-    const groups = blobs?.map((bytes) => placement.groups[partitionOf(placement, digestBlob(bytes).hash)]!);
-    return (groups ?? placement.groups).every(({ replicas, joining }) => replicas.length === 3 && joining.length === 0);
+    const partitions = blobs?.map((bytes) => placement.partitions[partitionOf(placement, digestBlob(bytes).hash)]!);
+    return (partitions ?? placement.partitions).every(
+      ({ replicas, joining }) => replicas.length === 3 && joining.length === 0,
+    );
   };
   try {
     await expect.poll(isSettled, { interval: 250 }).toBe(true);

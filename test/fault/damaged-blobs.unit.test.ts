@@ -24,10 +24,10 @@ function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<Loc
   return openStoreIn('/data', { fs: disk.fs, index: disk.index.home(), ...options });
 }
 
-function besides(owner: LocalStore, { fs }: Disk): SharedStore {
-  const { deps, owner: asked } = owner.share((change) => shared.changed(change));
+function besides(mainThread: LocalStore, { fs }: Disk): SharedStore {
+  const { deps, mainThread: asked } = mainThread.share((change) => shared.changed(change));
   const shared: SharedStore = new SharedStore({
-    ...{ shared: deps, owner: asked, fs },
+    ...{ shared: deps, mainThread: asked, fs },
     ...{ clock: systemClock, random: systemRandom },
   });
   return shared;
@@ -104,18 +104,18 @@ describe.each([
   ])('is missing to everybody once it was read, until it is stored again: from $from', async ({ from, memory }) => {
     const disk = emptyDisk(1);
     const reports: unknown[] = [];
-    const owner = await open(disk, {
+    const mainThread = await open(disk, {
       indexMemoryBytes: memory,
       report: (_level, _message, details) => reports.push(details),
     });
-    const store = from.startsWith('another') ? besides(owner, disk) : owner;
+    const store = from.startsWith('another') ? besides(mainThread, disk) : mainThread;
     const { digest } = await store.write(bytes);
     const other = await store.write(bytes.subarray(1));
     await store.list({ limit: 1 });
     damage(disk, bytes);
     expect(await isThere(store, digest)).toBe(true);
 
-    const { deletedCount } = owner;
+    const { deletedCount } = mainThread;
     // The place is for the log alone.
     await expect(read(store, digest)).rejects.toMatchObject({
       code: 'corrupt',
@@ -124,8 +124,8 @@ describe.each([
     expect(JSON.stringify(reports, (_key, value) => (value instanceof Error ? String(value) : value))).toContain(
       '/data',
     );
-    expect(owner.deletedCount).toBe(deletedCount + 1);
-    for (const asked of [owner, store]) expect(await isThere(asked, digest)).toBe(false);
+    expect(mainThread.deletedCount).toBe(deletedCount + 1);
+    for (const asked of [mainThread, store]) expect(await isThere(asked, digest)).toBe(false);
     expect((await store.list({ limit: 10 })).map(({ hash }) => hashHex(hash))).toEqual([hashHex(other.digest.hash)]);
     if (bytes === large) expect(await read(store, digest, blockBytes)).toEqual(large.slice(0, blockBytes));
 
@@ -133,12 +133,12 @@ describe.each([
       yield bytes;
     }
     expect((await store.write(inPieces(), { expect: digest })).existed).toBe(false);
-    for (const asked of [owner, store]) expect(await isThere(asked, digest)).toBe(true);
+    for (const asked of [mainThread, store]) expect(await isThere(asked, digest)).toBe(true);
     expect(Buffer.compare(await read(store, digest), bytes)).toBe(0);
     expect((await store.write(bytes)).existed).toBe(true);
     expect(largeFiles(disk)).toHaveLength(bytes === large ? 2 : 0);
-    if (store !== owner) await store.close();
-    await owner.close();
+    if (store !== mainThread) await store.close();
+    await mainThread.close();
   });
 
   it.each([1, 2, 3, 4])('stays missing after a crash, and whole when it was stored again (%i)', async (seed) => {

@@ -20,7 +20,7 @@ import { nodeFileSystem as fs } from '../../src/lib/log/node-file-system.js';
 import { checkOutboards } from '../../src/server/offline/fsck/check-outboards.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { knownMetadataFile } from '../../src/server/open/known-metadata-file.js';
-import { readPromises, savePromises } from '../../src/server/open/leases-file.js';
+import { readLeases, saveLeases } from '../../src/server/open/leases-file.js';
 import { readReachedRevision } from '../../src/server/open/metadata-progress.js';
 import { type CheckedBlobs, checkBlobs } from '../../src/store/cas/fsck/check-blobs.js';
 import { loadTable } from '../../src/store/cas/rows/table-file.js';
@@ -82,7 +82,7 @@ beforeAll(async () => {
     await client.put(letter.subarray(1));
     client.close();
   });
-  await savePromises(data, shareLeases(60, leaseCellsCount));
+  await saveLeases(data, shareLeases(60, leaseCellsCount));
   await scrubFile(fs, data).write(emptyScrubRecord);
   await writeOutboard();
   blobs = await check(() => {});
@@ -118,7 +118,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
   { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
   { files: /^metadata-reached$/, finds: async () => readReachedRevision(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
-  { files: /^promises$/, finds: async () => (await readPromises(data, leaseCellsCount)) === undefined },
+  { files: /^promises$/, finds: async () => (await readLeases(data, leaseCellsCount)) === undefined },
   { files: /^table\.clean$/, finds: async () => (await loadTable(fs, join(data, 'table.clean'))) === undefined },
   { files: /^index\//, finds: async () => (await checkLevelFiles(join(data, 'index'), true)).length > 0 },
   { files: /^meta\//, finds: async () => (await checkLevelFiles(join(data, 'meta'), true)).length > 0 },

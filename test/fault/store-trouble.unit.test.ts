@@ -164,17 +164,17 @@ describe('a large blob that is opened in another thread', () => {
     await store.list({ limit: 1 });
     const before = disk.fs.openPaths();
     let asked = 0;
-    const { deps, owner } = store.share((change) => shared.changed(change));
+    const { deps, mainThread } = store.share((change) => shared.changed(change));
     const find = (hashes: readonly BlobHash[]) =>
       new Promise<(BlobRow | undefined)[]>((resolve, reject) => {
-        owner.find(hashes).then((rows) => {
+        mainThread.find(hashes).then((rows) => {
           resolve(rows);
           if (++asked > 1) shared.changed({ kind: 'large-blob-removed', hash: digest.hash });
         }, reject);
       });
     const shared: SharedStore = new SharedStore({
       shared: deps,
-      owner: { ...owner, find },
+      mainThread: { ...mainThread, find },
       fs: disk.fs,
       clock: systemClock,
       random: systemRandom,
@@ -204,14 +204,14 @@ describe('who waits in another thread for a blob', () => {
         stop();
       };
     };
-    const { owner } = store.share(() => {});
+    const { mainThread } = store.share(() => {});
     const bytes = seededRandom(1).bytes(100);
     const { digest } = await (await open(emptyDisk(2))).write(bytes);
-    const stored = owner.stored(digest.hash, new AbortController().signal);
+    const stored = mainThread.stored(digest.hash, new AbortController().signal);
     expect(waiting).toBe(1);
     await store.write(bytes);
     expect(await stored).toEqual(digest);
-    expect(await owner.stored(digest.hash, new AbortController().signal)).toEqual(digest);
+    expect(await mainThread.stored(digest.hash, new AbortController().signal)).toEqual(digest);
     expect(waiting).toBe(0);
     await store.close();
   });
@@ -219,14 +219,14 @@ describe('who waits in another thread for a blob', () => {
   it('leaves no file behind that another thread has spooled', async () => {
     const disk = emptyDisk(1);
     const store = await open(disk);
-    const { owner } = store.share(() => {});
+    const { mainThread } = store.share(() => {});
     const bytes = seededRandom(1).bytes(large);
     const path = '/data/temp/spooled';
     await (await disk.fs.create(path)).close();
     disk.fs.open = async () => {
       throw new CairnError('overloaded', 'too many open files');
     };
-    const committing = owner.commitLarge(digestBlob(bytes), path, new Uint8Array(8));
+    const committing = mainThread.commitLarge(digestBlob(bytes), path, new Uint8Array(8));
     await expect(committing).rejects.toMatchObject({ code: 'overloaded' });
     expect(disk.fs.paths()).not.toContain(path);
   });

@@ -75,7 +75,7 @@ describe('texts', () => {
     const text = mutateText(random, samples, '0123456789abcdef:.[]=%- grpchtal');
     const address = answerOf(() => parseListenAddress(text), 'invalid_argument');
     if (address === undefined) return;
-    expect(['all', 'grpc', 'http']).toContain(address.face);
+    expect(['all', 'grpc', 'http']).toContain(address.protocol);
     expect(Number.isInteger(address.port) && address.port >= 0 && address.port <= 65_535).toBe(true);
     expect(address.host).not.toBe('');
   });

@@ -6,12 +6,12 @@ import { frameFlags, frameTypes } from '../../src/lib/http2/protocol.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit } from '../support/random.js';
 import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/raw-http2.js';
-import { portParts } from '../support/stream-memory.js';
+import { listenerDeps } from '../support/stream-memory.js';
 import { mutateBytes } from './fuzzing.js';
 
 let port: ProtocolListener;
 let number: number;
-const memory = portParts();
+const memory = listenerDeps();
 
 beforeAll(async () => {
   port = createProtocolListener({

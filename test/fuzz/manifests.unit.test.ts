@@ -18,8 +18,8 @@ function someChunks(random: SeededRandom) {
 
 function someParts(random: SeededRandom, level: number) {
   const full = 512 ** level;
-  const parts = Array.from({ length: random.below(4) }, () => full);
-  return [...parts, random.between(1, full)].map((chunkCount) => {
+  const children = Array.from({ length: random.below(4) }, () => full);
+  return [...children, random.between(1, full)].map((chunkCount) => {
     return { node: toHash(random.bytes(32)), bytes: random.below(2 ** 31), chunkCount };
   });
 }
@@ -33,7 +33,7 @@ describe('manifests', () => {
     );
     const node = answerOf(() => decodeManifestNode(bytes), 'corrupt');
     if (node === undefined) return;
-    const again = 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.parts);
+    const again = 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);
     expect(Buffer.compare(again, bytes)).toBe(0);
   });
 

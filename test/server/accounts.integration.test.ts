@@ -6,7 +6,7 @@ import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { basic, password } from '../support/accounts.js';
-import { type Answered, type Asked, ask, type HttpVersion } from '../support/http-client.js';
+import { ask, type HttpVersion, type TestRequest, type TestResponse } from '../support/http-client.js';
 import { type Served, serve, WatchedStore } from '../support/served.js';
 
 let store: WatchedStore;
@@ -37,7 +37,7 @@ const hex = hashHex(digestBlob(blob).hash);
 const outcomes = ['anonymous', 'reader', 'writer', 'admin', 'node', 'scoped'] as const;
 
 describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
-  const as = (caller: string, path: string, asked: Asked = {}): Promise<Answered> => {
+  const as = (caller: string, path: string, asked: TestRequest = {}): Promise<TestResponse> => {
     const headers = caller === 'anonymous' ? {} : { authorization: `Bearer ${tokens[caller]}` };
     return ask(version, served.url + path, { ...asked, headers: { ...asked.headers, ...headers } });
   };

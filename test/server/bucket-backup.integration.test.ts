@@ -7,7 +7,7 @@ import { serverConfig } from '../../src/server/config/config.js';
 import { createLogger } from '../../src/server/config/logger.js';
 import { openBucketBackup } from '../../src/server/offline/backup/bucket-backup.js';
 import { rebuildBucket } from '../../src/server/offline/rebuild.js';
-import { backUp, contentsOf, openOriginal, openPlaceIn, restored } from '../support/backups.js';
+import { backUp, contentsOf, openOriginal, openRepositoryIn, restored } from '../support/backups.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
@@ -15,7 +15,7 @@ import { seededRandom } from '../support/random.js';
 const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
 
 const openIn = async (bucket: Map<string, Uint8Array>, isWritable: boolean) =>
-  openPlaceIn(await openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritable }));
+  openRepositoryIn(await openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritable }));
 
 it('opens from another machine, and prunes unreferenced data', async () => {
   const bucket = new Map<string, Uint8Array>();

@@ -181,7 +181,7 @@ it("lets fsck look up the paths of only some of a tree's missing blobs", async (
   const value = encodeVersion({ name: 'docs', version: 1, tree, storedAt: 0, host: '', itemCount: 0, fileBytes: 0 });
   await kv.txn({ success: [{ kind: 'put', key: treeNameKeys.version('docs', 1), value }] });
   const found = await findReferencedDamage({ report() {} }, kv, { store, isWhole: (hash) => hashesEqual(hash, tree) });
-  const withoutPath = [...found.values()].filter(({ neededBy }) => neededBy === 'the tree "docs@1"');
+  const withoutPath = [...found.values()].filter(({ referrer }) => referrer === 'the tree "docs@1"');
   expect([found.size, withoutPath.length]).toEqual([items.length, items.length - limits.fsckPathsCountMax]);
 });
 

@@ -13,7 +13,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { Finding } from '../../src/server/offline/fsck/finding.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
-import { savePromises } from '../../src/server/open/leases-file.js';
+import { saveLeases } from '../../src/server/open/leases-file.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { shareLeases } from '../../src/store/gc/leases.js';
@@ -134,7 +134,7 @@ it('rebuilds derived data with --repair', async () => {
 });
 
 it('detects a damaged leases file', async () => {
-  await savePromises(data, shareLeases(60));
+  await saveLeases(data, shareLeases(60));
   expect(await check()).toEqual([]);
   await flip('promises', 20);
   expect(await check(true)).toEqual([expect.objectContaining({ where: 'promises', isDerived: true })]);

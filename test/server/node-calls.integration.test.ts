@@ -60,7 +60,7 @@ describe.each([0, 2])('a node with %i workers', (workers) => {
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-nodes-'));
-    const listen = [{ face: 'all' as const, host: '127.0.0.1', port: 0 }];
+    const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
     const config = { listen, workers, logLevel: 'silent' as const, drainMilliseconds: 0 };
     const data = join(directory, 'data');
     const keys = await firstKeys(data);
@@ -68,7 +68,7 @@ describe.each([0, 2])('a node with %i workers', (workers) => {
     url = server.listeners[0]!.url;
     client = connect(url);
     const signed = new SignedTokens({ keys, clock: systemClock });
-    const token = new NodeToken({ signed, clock: systemClock, nodeId: 'tester', keyTurn: () => 0 });
+    const token = new NodeToken({ signed, clock: systemClock, nodeId: 'tester', keyGeneration: () => 0 });
     peers = peersAt(url, () => token.text());
   });
   afterAll(async () => {

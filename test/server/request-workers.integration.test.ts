@@ -12,8 +12,8 @@ import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openGate } from '../../src/api/auth/authorizer.js';
-import { everybody } from '../../src/api/auth/principal.js';
+import { openAuthorizer } from '../../src/api/auth/authorizer.js';
+import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
@@ -381,12 +381,12 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
             upload: () => Promise.reject(new Error('there are no files')),
             hold: () => () => {},
           },
-          authorizer: openGate,
-          admit: () => everybody,
+          authorizer: openAuthorizer,
+          admit: () => unrestrictedPrincipal,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
           cluster: undefined,
         },
-        tunnels: ['nowhere'],
+        forwardingSockets: ['nowhere'],
         logger: { error: () => {}, warn: () => {} },
         clock: { ...systemClock, after: (_milliseconds, callback) => systemClock.after(0, callback) },
       });
@@ -417,7 +417,10 @@ describe('a worker that fails', () => {
       });
       expect((await workers.snapshots()).flat()).toEqual([]);
       await expect.poll(() => failures.map(({ message }) => message)).toEqual(['cannot start']);
-      expect([workers.deathsCount, given.sharing.numbers.keyTurn[0]]).toEqual([1, 1 + limits.workerStartsCountMax]);
+      expect([workers.deathsCount, given.sharing.numbers.keyGeneration[0]]).toEqual([
+        1,
+        1 + limits.workerStartsCountMax,
+      ]);
     });
   });
 

@@ -27,7 +27,11 @@ afterEach(async () => {
   running = undefined;
 });
 
-const loopback = (face: ListenAddress['face'] = 'all', host = '127.0.0.1'): ListenAddress => ({ face, host, port: 0 });
+const loopback = (protocol: ListenAddress['protocol'] = 'all', host = '127.0.0.1'): ListenAddress => ({
+  protocol,
+  host,
+  port: 0,
+});
 
 async function start(listen: readonly ListenAddress[], settings = {}): Promise<string[]> {
   running = await startServer(serverConfig({ listen, store, logLevel: 'silent', drainMilliseconds: 0, ...settings }));
@@ -37,7 +41,7 @@ async function start(listen: readonly ListenAddress[], settings = {}): Promise<s
 describe('listening', () => {
   it('on several addresses, each with its protocol', async () => {
     const urls = await start([loopback(), loopback('grpc'), loopback('http'), loopback('all', '::1')]);
-    expect(running?.listeners.map(({ face }) => face)).toEqual(['all', 'grpc', 'http', 'all']);
+    expect(running?.listeners.map(({ protocol }) => protocol)).toEqual(['all', 'grpc', 'http', 'all']);
     expect(urls[3]).toMatch(/^http:\/\/\[::1\]:\d+$/);
     const call = {
       method: 'POST',
@@ -73,7 +77,7 @@ describe('listening', () => {
 
   it('on a port that is in use fails, and leaves nothing open', async () => {
     const other = await serve(new WatchedStore());
-    const listen = [loopback(), { face: 'all' as const, host: '127.0.0.1', port: other.port }];
+    const listen = [loopback(), { protocol: 'all' as const, host: '127.0.0.1', port: other.port }];
     expect(await start(listen).then(() => 'listens', errorCode)).toBe('unavailable');
     await expect(store.stat([])).rejects.toMatchObject({ code: 'unavailable' });
     await other.server.close();

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { RaftDriver } from '../../src/lib/raft/raft-driver.js';
-import { emptyLog, foundingGroup, joiningGroup, recoverRaft } from '../../src/lib/raft/recovery.js';
+import { emptyLog, initialGroup, joiningGroup, recoverRaft } from '../../src/lib/raft/recovery.js';
 import type { AppliedState } from './sim-state-machine.js';
 
 export type Driver = RaftDriver<boolean, AppliedState>;
@@ -15,11 +15,11 @@ export interface Implementation {
   readonly RaftDriver: new (...parts: ConstructorParameters<typeof RaftDriver<boolean, AppliedState>>) => Driver;
   readonly recoverRaft: typeof recoverRaft;
   readonly emptyLog: typeof emptyLog;
-  readonly foundingGroup: typeof foundingGroup;
+  readonly initialGroup: typeof initialGroup;
   readonly joiningGroup: typeof joiningGroup;
 }
 
-export const realImplementation: Implementation = { RaftDriver, recoverRaft, emptyLog, foundingGroup, joiningGroup };
+export const realImplementation: Implementation = { RaftDriver, recoverRaft, emptyLog, initialGroup, joiningGroup };
 
 /** A mutation of a compiled file: `find`, which must occur exactly once, is replaced. */
 export interface Mutation {

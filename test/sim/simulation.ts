@@ -92,7 +92,7 @@ class Simulation {
     const implementation = this.#options.implementation ?? realImplementation;
     const id = this.#nodes.size + 1;
     const ids = Array.from({ length: voters }, (_, at) => at + 1);
-    const group = voters > 0 ? implementation.foundingGroup(ids, 1) : implementation.joiningGroup;
+    const group = voters > 0 ? implementation.initialGroup(ids, 1) : implementation.joiningGroup;
     const node = new SimNode(
       id,
       group,

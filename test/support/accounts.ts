@@ -54,7 +54,7 @@ export async function testAccounts(
     clock,
     async add(name, ...roles) {
       const passwordHash = await accounts.hasher.hash(password);
-      await accounts.book.add({ name, roles, passwordHash, email: '' });
+      await accounts.accountStore.add({ name, roles, passwordHash, email: '' });
     },
   };
 }

@@ -1,6 +1,6 @@
 // Serves file API routes on their own listener, with an injectable clock.
 
-import { openGate } from '../../src/api/auth/authorizer.js';
+import { openAuthorizer } from '../../src/api/auth/authorizer.js';
 import type { Call } from '../../src/api/common/call-log.js';
 import { httpHandler } from '../../src/api/http/http-handler.js';
 import { type ApiRoute, routerRows } from '../../src/api/http/v1/api-route.js';
@@ -10,7 +10,7 @@ import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
-import { portParts, streamMemory } from './stream-memory.js';
+import { listenerDeps, streamMemory } from './stream-memory.js';
 
 export interface ServedRoutes {
   readonly url: string;
@@ -28,7 +28,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
   const http = httpHandler({
     store,
     outboards: new Outboards(store),
-    authorizer: openGate,
+    authorizer: openAuthorizer,
     ...streamMemory({ clock }),
     random: systemRandom,
     logger: { error: (fields) => faults.push(fields), warn: () => {} },
@@ -38,7 +38,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
     nextCallId: () => 'id',
     onCall: (call) => calls.push(call),
   });
-  const port = createProtocolListener({ handler: http.handler, ...portParts() });
+  const port = createProtocolListener({ handler: http.handler, ...listenerDeps() });
   const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
   return {
     url: `http://127.0.0.1:${number}`,

@@ -26,7 +26,7 @@ export async function openOriginal() {
 }
 
 /** Opens a backup repository, in memory by default. */
-export async function openPlaceIn(given?: RepositoryStore): Promise<BackupRepository> {
+export async function openRepositoryIn(given?: RepositoryStore): Promise<BackupRepository> {
   const inMemory = async () => {
     const [store, kv] = [new MemoryStore(), await openMemoryKv()];
     return { store, kv, compact: async () => {}, close: async () => {} };
@@ -46,7 +46,7 @@ export interface BackUpOptions {
 }
 
 /** Returns the backup, the number of bytes copied, and the reported losses. */
-export async function backUp(original: Original, place: BackupRepository, options: BackUpOptions = {}) {
+export async function backUp(original: Original, repository: BackupRepository, options: BackUpOptions = {}) {
   const { adapt = (source) => source, signal = new AbortController().signal } = options;
   const { plain, kv, holds } = original;
   const losses: string[] = [];
@@ -60,7 +60,7 @@ export async function backUp(original: Original, place: BackupRepository, option
       async *damaged() {},
       holdAll: async () => holds.begin(true),
     }),
-    ...{ place, kinds: dataKinds, clock: systemClock, host: 'here', signal },
+    ...{ repository, kinds: dataKinds, clock: systemClock, host: 'here', signal },
     progress: {
       expect: () => {},
       advance: (bytes) => {
@@ -83,21 +83,21 @@ async function* listed(store: MemoryStore, collectableOnly: boolean) {
 }
 
 /** Restores a backup into an empty store and returns its contents. */
-export async function restored(place: BackupRepository, at?: string): Promise<Contents> {
-  return restoreInto({ plain: new MemoryStore(), kv: await openMemoryKv() }, place, at);
+export async function restored(repository: BackupRepository, at?: string): Promise<Contents> {
+  return restoreInto({ plain: new MemoryStore(), kv: await openMemoryKv() }, repository, at);
 }
 
 /** Restores a backup into an existing store and returns its contents. */
 export async function restoreInto(
   { plain: store, kv }: Pick<Original, 'plain' | 'kv'>,
-  place: BackupRepository,
+  repository: BackupRepository,
   at?: string,
 ): Promise<Contents> {
-  const moment = await BackupSnapshot.open(place.store, await place.find(at));
+  const snapshot = await BackupSnapshot.open(repository.store, await repository.find(at));
   const progress = { expect: () => {}, advance: () => {} };
   const signal = new AbortController().signal;
   const to = { store, kv, keyRecords: { write: async () => {} }, isRunning: false };
-  await restoreAll({ moment, kinds: dataKinds, from: place.store, to, signal, progress });
+  await restoreAll({ snapshot, kinds: dataKinds, from: repository.store, to, signal, progress });
   return contentsOf(store, kv);
 }
 

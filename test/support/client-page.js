@@ -11,7 +11,7 @@ async function text(pieces) {
 }
 
 async function work() {
-  const { url, lyingUrl, ...account } = await (await fetch('/task')).json();
+  const { url, corruptingUrl, ...account } = await (await fetch('/task')).json();
   const cairn = connect(url, account);
   const files = new FileClient({ addresses: [url], ...account });
   const big = new File([new Uint8Array(3_000_000).fill(7)], 'sevens', { type: 'image/x-test' });
@@ -27,7 +27,7 @@ async function work() {
 
   const part = { start: 10, length: 2_000_000 };
   done.proven = (await text(cairn.get(stored.digest, { ...part, verify: true }))).length;
-  const corrupting = connect(lyingUrl, account);
+  const corrupting = connect(corruptingUrl, account);
   done.believed = (await text(corrupting.get(stored.digest, part))).length;
   done.refuted = await text(corrupting.get(stored.digest, { ...part, verify: true })).catch(({ code }) => code);
 

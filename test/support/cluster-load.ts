@@ -16,7 +16,7 @@ export interface Stored {
   readonly sha256: string;
   readonly size: number;
   /** Milliseconds since the load began. */
-  readonly answeredAt: number;
+  readonly acknowledgedAt: number;
 }
 
 /** Records only acknowledged operations. */
@@ -93,7 +93,7 @@ export class ClusterLoad {
   }
 
   #stored(bytes: Uint8Array): Stored {
-    return { sha256: sha256Of(bytes), size: bytes.length, answeredAt: Date.now() - this.#began };
+    return { sha256: sha256Of(bytes), size: bytes.length, acknowledgedAt: Date.now() - this.#began };
   }
 
   async #try(kind: string, what: string, call: () => Promise<void>): Promise<void> {

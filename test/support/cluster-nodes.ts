@@ -90,8 +90,8 @@ export class SimulatedCluster {
     }
   }
 
-  get stewards(): string[] {
-    return this.started.filter(({ member }) => member.turn !== undefined).map(({ nodeId }) => nodeId);
+  get coordinators(): string[] {
+    return this.started.filter(({ member }) => member.term !== undefined).map(({ nodeId }) => nodeId);
   }
 
   async close(): Promise<void> {

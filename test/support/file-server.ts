@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
-import { type Answered, type Asked, ask, type HttpVersion } from './http-client.js';
-import { answerChecker, type CheckResponse } from './openapi.js';
+import { ask, type HttpVersion, type TestRequest, type TestResponse } from './http-client.js';
+import { type CheckResponse, responseChecker } from './openapi.js';
 
 export interface JsonBody {
   readonly code: number;
@@ -21,7 +21,7 @@ export interface JsonBody {
 /** JSON whose shape the tests do not declare. */
 export type JsonObject = { readonly [name: string]: JsonObject } & { readonly [index: number]: JsonObject };
 
-export interface CallOptions extends Omit<Asked, 'method'> {
+export interface CallOptions extends Omit<TestRequest, 'method'> {
   /** Sent as JSON. */
   readonly json?: unknown;
   readonly version?: HttpVersion;
@@ -56,7 +56,7 @@ export class FileServer {
     await this.#server?.close();
     this.#server = await startServer(
       serverConfig({
-        listen: [{ face: 'all', host: '127.0.0.1', port: 0 }],
+        listen: [{ protocol: 'all', host: '127.0.0.1', port: 0 }],
         data: join(this.#directory, 'data'),
         durability: 'memory',
         logLevel: 'silent',
@@ -66,7 +66,7 @@ export class FileServer {
       }),
     );
     const { body } = await ask('h1', `${this.url}/api/v1/openapi.json`);
-    this.#check = answerChecker(body.toString());
+    this.#check = responseChecker(body.toString());
   }
 
   async close(): Promise<void> {
@@ -75,7 +75,7 @@ export class FileServer {
   }
 
   /** Sends a request and returns the raw response. */
-  ask(method: string, path: string, { json, version = 'h1', ...asked }: CallOptions = {}): Promise<Answered> {
+  ask(method: string, path: string, { json, version = 'h1', ...asked }: CallOptions = {}): Promise<TestResponse> {
     const headers = { ...(json !== undefined && { 'content-type': 'application/json' }), ...asked.headers };
     const body = json === undefined ? asked.body : Buffer.from(JSON.stringify(json));
     return ask(version, this.url + path, { method, headers, body });

@@ -9,7 +9,7 @@ import { startServer } from '../../src/server/server.js';
 import { seededRandom } from './random.js';
 import { uploadTree } from './upload-tree.js';
 
-const listen = [{ face: 'all' as const, host: '127.0.0.1', port: 0 }];
+const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
 
 export const film: Uint8Array = seededRandom(8).bytes(80_000);
 export const letter: Uint8Array = seededRandom(9).bytes(1500);

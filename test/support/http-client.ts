@@ -5,13 +5,13 @@ import { connect as http2Connect } from 'node:http2';
 
 export type HttpVersion = 'h1' | 'h2';
 
-export interface Asked {
+export interface TestRequest {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
 }
 
-export interface Answered {
+export interface TestResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
@@ -20,11 +20,11 @@ export interface Answered {
 }
 
 /** Sends the body immediately, or after `100 Continue` if there is an `expect` header. */
-export function ask(version: HttpVersion, url: string, asked: Asked = {}): Promise<Answered> {
+export function ask(version: HttpVersion, url: string, asked: TestRequest = {}): Promise<TestResponse> {
   return version === 'h1' ? askHttp1(url, asked) : askHttp2(url, asked);
 }
 
-function askHttp1(url: string, { method = 'GET', headers = {}, body }: Asked): Promise<Answered> {
+function askHttp1(url: string, { method = 'GET', headers = {}, body }: TestRequest): Promise<TestResponse> {
   return new Promise((resolve, reject) => {
     const request = http1Request(url, { method, headers, agent: false });
     let continued = false;
@@ -52,7 +52,7 @@ function askHttp1(url: string, { method = 'GET', headers = {}, body }: Asked): P
   });
 }
 
-function askHttp2(url: string, { method = 'GET', headers = {}, body }: Asked): Promise<Answered> {
+function askHttp2(url: string, { method = 'GET', headers = {}, body }: TestRequest): Promise<TestResponse> {
   const { origin, pathname, search } = new URL(url);
   return new Promise((resolve, reject) => {
     const session = http2Connect(origin);

@@ -15,7 +15,7 @@ import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { NodeStores } from '../../src/store/replicated/peers/node-stores.js';
 import type { ClusterMap } from '../../src/store/replicated/placement/cluster-map.js';
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
-import { behindPrefix, missedOfKey, StaleMarks } from '../../src/store/replicated/placement/stale-marks.js';
+import { decodeStaleMarkKey, StaleMarks, staleMarksPrefix } from '../../src/store/replicated/placement/stale-marks.js';
 import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
 import type { MoveDeps } from '../../src/store/replicated/repair/backfill.js';
 import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
@@ -31,19 +31,19 @@ export interface MemoryClusterOptions {
 
 /** Places each partition on `copies` consecutive nodes. */
 export function roundPlacement(names: readonly string[], copies: number, bits = 3): Placement {
-  const groups = Array.from({ length: 2 ** bits }, (_, at) => ({
+  const partitions = Array.from({ length: 2 ** bits }, (_, at) => ({
     replicas: Array.from({ length: copies }, (_, copy) => names[(at + copy) % names.length]!),
     joining: [],
     leaving: [],
   }));
-  return { bits, groups };
+  return { bits, partitions };
 }
 
 export class MemoryCluster {
   readonly names: readonly string[];
   readonly stores = new Map<string, BlobStore>();
   readonly kv: LevelKv;
-  readonly behind: StaleMarks;
+  readonly staleMarks: StaleMarks;
   readonly tombstones: Tombstones;
   /** False simulates a cluster that contains a 0.2.0 node. */
   recordsDeletions = true;
@@ -55,8 +55,8 @@ export class MemoryCluster {
   readonly down = new Set<string>();
   readonly inMaintenance = new Set<string>();
   readonly cutOff = new Set<string>();
-  readonly withOldBlobs = new Set<string>();
-  readonly #behind = new Set<string>();
+  readonly withPreexistingBlobs = new Set<string>();
+  readonly #staleMarks = new Set<string>();
   readonly #clock: Clock;
 
   private constructor(
@@ -66,7 +66,7 @@ export class MemoryCluster {
     this.names = names;
     this.placement = placement;
     this.kv = kv;
-    this.behind = new StaleMarks({ kv, clock, map: { placementRevision: 0, onChange: () => () => {} } });
+    this.staleMarks = new StaleMarks({ kv, clock, map: { placementRevision: 0, onChange: () => () => {} } });
     this.tombstones = new Tombstones({ kv, map: this.mapAt(''), random: seededRandom(1) });
     this.#clock = clock;
     for (const name of names) this.stores.set(name, openStore());
@@ -86,29 +86,29 @@ export class MemoryCluster {
     return new ReplicatedStore({
       map: this.mapAt(self),
       nodes: new NodeStores({ of, clock: this.#clock }),
-      behind: this.behind,
+      staleMarks: this.staleMarks,
       tombstones: this.tombstones,
       clock: this.#clock,
     });
   }
 
   /** The dependencies for backfill and hand-off on node `self`. */
-  movePartsAt(
+  moveDepsAt(
     self: string,
-    known: Partial<Pick<MoveDeps, 'isExpected' | 'hasOldBlobs' | 'writesSettled'>> = {},
+    known: Partial<Pick<MoveDeps, 'isExpected' | 'hasPreexistingBlobs' | 'writesSettled'>> = {},
   ): MoveDeps {
     const map = this.mapAt(self);
     return {
-      ...{ map, behind: this.behind, tombstones: this.tombstones, clock: this.#clock, random: seededRandom(1) },
-      own: new LocalReplica({ store: this.stores.get(self)!, map, clock: this.#clock, onDeleteLost: async () => {} }),
+      ...{ map, staleMarks: this.staleMarks, tombstones: this.tombstones, clock: this.#clock, random: seededRandom(1) },
+      local: new LocalReplica({ store: this.stores.get(self)!, map, clock: this.#clock, onDeleteLost: async () => {} }),
       nodes: new NodeStores({ of: (nodeId) => this.stores.get(nodeId)!, clock: this.#clock }),
       replicated: this.storeAt(self),
-      pace: async () => {},
-      places: new Semaphore(limits.copiesConcurrencyMax),
+      throttle: async () => {},
+      transfers: new Semaphore(limits.copiesConcurrencyMax),
       readMany: (nodeId, digests) => readEach(this.stores.get(nodeId)!, digests),
-      keyRecords: { fill: async () => {}, leave: async () => {}, hasOwn: async () => false },
+      keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       isExpected: () => true,
-      hasOldBlobs: () => false,
+      hasPreexistingBlobs: () => false,
       writesSettled: async () => {},
       ...known,
     };
@@ -125,15 +125,15 @@ export class MemoryCluster {
         return !cluster.cutOff.has(self);
       },
       isUp: (nodeId) => !this.down.has(nodeId),
-      takesWrites: (nodeId) => !this.down.has(nodeId) && !this.inMaintenance.has(nodeId),
+      acceptsWrites: (nodeId) => !this.down.has(nodeId) && !this.inMaintenance.has(nodeId),
       absenceOf: (nodeId) => {
         if (!this.names.includes(nodeId)) return 'gone';
         if (this.down.has(nodeId)) return 'offline';
         return this.inMaintenance.has(nodeId) ? 'in maintenance' : undefined;
       },
-      isBehind: (nodeId, group) => this.#behind.has(`${nodeId}/${group}`),
-      get withOldBlobs() {
-        return [...cluster.withOldBlobs];
+      isStale: (nodeId, partition) => this.#staleMarks.has(`${nodeId}/${partition}`),
+      get withPreexistingBlobs() {
+        return [...cluster.withPreexistingBlobs];
       },
       get recordsDeletions() {
         return cluster.recordsDeletions;
@@ -148,13 +148,13 @@ export class MemoryCluster {
 
   /** Loads the stale marks into every node's map, and returns them as sorted `NAME/PARTITION` strings. */
   async readBehind(): Promise<string[]> {
-    const { items } = await this.kv.range(prefixRange(textKey(behindPrefix)));
-    this.#behind.clear();
+    const { items } = await this.kv.range(prefixRange(textKey(staleMarksPrefix)));
+    this.#staleMarks.clear();
     for (const { key } of items) {
-      const missed = missedOfKey(key);
-      if (missed !== undefined) this.#behind.add(`${missed.nodeId}/${missed.group}`);
+      const missed = decodeStaleMarkKey(key);
+      if (missed !== undefined) this.#staleMarks.add(`${missed.nodeId}/${missed.partition}`);
     }
-    return [...this.#behind].sort();
+    return [...this.#staleMarks].sort();
   }
 
   async close(): Promise<void> {

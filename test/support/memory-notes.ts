@@ -8,7 +8,7 @@ import {
   writeMissing,
 } from '../../src/base/key-record-store.js';
 
-export class MemoryNotes implements LocalKeyRecordStore {
+export class MemoryKeyRecords implements LocalKeyRecordStore {
   onWritten: (keyRecord: Digest) => void = () => {};
   readonly #keyRecords = new Map<string, FoundKeyRecord>();
   #writes = 0;

@@ -1,6 +1,6 @@
 // An object store in memory.
 
-import { refuseWhenCanceled } from '../../src/base/async/interruptible.js';
+import { throwIfCanceled } from '../../src/base/async/interruptible.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import { assert, CairnError } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
@@ -75,6 +75,6 @@ export class MemoryObjectStore implements ObjectStore {
 
   #refuse(signal?: AbortSignal): void {
     if (this.#closed) throw new CairnError('unavailable', 'the object store is closed');
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
   }
 }

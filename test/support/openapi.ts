@@ -17,7 +17,7 @@ export type CheckResponse = (method: string, path: string, status: number, body:
 const checkers = new Map<string, CheckResponse>();
 
 /** Cached by document text: all servers send the same one, and compiling it takes longer than most tests. */
-export function answerChecker(document: string): CheckResponse {
+export function responseChecker(document: string): CheckResponse {
   const checker = checkers.get(document) ?? compileChecker(JSON.parse(document) as OpenApi);
   checkers.set(document, checker);
   return checker;

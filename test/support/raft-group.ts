@@ -9,7 +9,7 @@ import type { NodeId } from '../../src/lib/raft/node-id.js';
 import { RaftCore, type WriteBatch } from '../../src/lib/raft/raft-core.js';
 import { type RaftLimits, raftLimits } from '../../src/lib/raft/raft-options.js';
 import type { ReadOutcome } from '../../src/lib/raft/raft-state.js';
-import { emptyLog, foundingGroup, joiningGroup, recoverRaft, type StoredLog } from '../../src/lib/raft/recovery.js';
+import { emptyLog, initialGroup, joiningGroup, recoverRaft, type StoredLog } from '../../src/lib/raft/recovery.js';
 
 export interface GroupOptions {
   readonly voters: readonly NodeId[];
@@ -84,7 +84,7 @@ export class RaftGroup {
 
   constructor({ voters, limits = {} }: GroupOptions) {
     this.#limits = { ...raftLimits, ...limits };
-    for (const id of voters) this.#add(id, foundingGroup(voters, 0));
+    for (const id of voters) this.#add(id, initialGroup(voters, 0));
   }
 
   #add(id: NodeId, group: GroupState): void {

@@ -27,7 +27,7 @@ export async function startNode(
   logger: RaftNodeDeps['logger'] = silent,
 ): Promise<StartedNode> {
   const node = await RaftNode.open({
-    options: { founders: [], join: [], votes: true, tls: undefined, ...options },
+    options: { initialMembers: [], join: [], votes: true, tls: undefined, ...options },
     directory: join(directory, options.name),
     metadata,
     fs: nodeFileSystem,
@@ -45,16 +45,16 @@ export function restartNode(directory: string, { options }: StartedNode): Promis
 }
 
 /** Bootstraps a group of `count` nodes, named `node-1` and so on. */
-export async function foundGroup(
+export async function bootstrapGroup(
   directory: string,
   count: number,
   more: Partial<RaftNodeOptions> = {},
 ): Promise<StartedNode[]> {
   const ports = await freePorts(count);
-  const founders = ports.map((port, i) => ({ name: `node-${i + 1}`, address: `127.0.0.1:${port}` }));
+  const initialMembers = ports.map((port, i) => ({ name: `node-${i + 1}`, address: `127.0.0.1:${port}` }));
   return Promise.all(
-    founders.map(({ name }, i) =>
-      startNode(directory, { name, listen: { host: '127.0.0.1', port: ports[i]! }, founders, ...more }),
+    initialMembers.map(({ name }, i) =>
+      startNode(directory, { name, listen: { host: '127.0.0.1', port: ports[i]! }, initialMembers, ...more }),
     ),
   );
 }

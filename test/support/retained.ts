@@ -49,11 +49,11 @@ export interface RetainedDeps<Plain extends BlobStore>
   readonly rows?: RowDb | undefined;
   /** Metadata of another engine, instead of `rows`. */
   readonly kv?: KvStore | undefined;
-  readonly place?: KnownMetadataStorage | undefined;
+  readonly storage?: KnownMetadataStorage | undefined;
   /** A kind of GC root to omit. */
   readonly forgets?: 'trees' | undefined;
   /** Wraps the reachability check. */
-  readonly adaptNeeded?: ((needed: Reachability) => RetainingStoreDeps['needed']) | undefined;
+  readonly adaptReachability?: ((reachability: Reachability) => RetainingStoreDeps['reachability']) | undefined;
 }
 
 export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
@@ -61,7 +61,7 @@ export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
 }
 
 /** An in-memory `KnownMetadataStorage`. */
-export function memoryPlace(): KnownMetadataStorage {
+export function memoryStorage(): KnownMetadataStorage {
   let known: KnownMetadata | undefined;
   return {
     read: async () => known,
@@ -83,25 +83,25 @@ export async function openRetainedOver<Plain extends BlobStore>({
   adapt = (store, holds) => new LeasingStore({ store, leases: undefined, holds }),
   rows = new MemoryRowDb(),
   kv: given,
-  place = memoryPlace(),
+  storage = memoryStorage(),
   forgets,
-  adaptNeeded = (needed) => needed,
+  adaptReachability = (reachability) => reachability,
   ...callbacks
 }: RetainedDeps<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
   const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
-  const needed = new Reachability({ kv, clock, kinds });
+  const reachability = new Reachability({ kv, clock, kinds });
   const shared = shareHolds(64);
   const holds = new Holds(shared, (need) => collector.release(need));
   const store = new RetainingStore({
-    ...{ store: adapt(plain, shared), needed: adaptNeeded(needed), holds, clock, kv },
+    ...{ store: adapt(plain, shared), reachability: adaptReachability(reachability), holds, clock, kv },
     onReleased: (need) => collector.release(need),
   });
-  const witness = new MetadataRollbackGuard({ kv, id: 'test', place });
+  const rollbackGuard = new MetadataRollbackGuard({ kv, id: 'test', storage });
   const collector: Collector = new Collector({
-    ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), witness },
+    ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), rollbackGuard },
     scansAll: () => true,
-    isSuspended: () => witness.refusal !== undefined,
+    isSuspended: () => rollbackGuard.refusal !== undefined,
     onCollected: () => {},
     onFailed: () => {},
     ...callbacks,
@@ -109,7 +109,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const budget = new ByteBudget(64 << 20);
   const deps = { store, retention: store, kv, clock, random, chunking, budget };
   return {
-    ...{ plain, kv, store, collector, holds, place },
+    ...{ plain, kv, store, collector, holds, storage },
     usage: new UsageMeter({ kv, store: plain, kinds }),
     files: new FileService(deps),
     uploads: new UploadSessions({ ...deps, staging: new MemoryStaging(), isShared: () => false, report: () => {} }),

@@ -11,7 +11,7 @@ export interface SeenRequest {
   readonly body: Buffer;
 }
 
-export interface ScriptedAnswer {
+export interface ScriptedResponse {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
@@ -20,7 +20,7 @@ export interface ScriptedAnswer {
 }
 
 /** `cut` closes the connection without a response; `silence` never responds. */
-export type Script = (request: SeenRequest, index: number) => ScriptedAnswer | 'cut' | 'silence';
+export type Script = (request: SeenRequest, index: number) => ScriptedResponse | 'cut' | 'silence';
 
 export interface ScriptedServer {
   readonly url: string;

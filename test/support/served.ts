@@ -54,7 +54,7 @@ export interface Served {
 
 /** Starts a silent server over the store, or over its data directory, on a free port of 127.0.0.1. */
 export async function serve(store: BlobStore | undefined, settings: Partial<ServerConfig> = {}): Promise<Served> {
-  const listen = [{ face: 'all' as const, host: '127.0.0.1', port: 0 }];
+  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
   const server = await startServer(
     serverConfig({ listen, logLevel: 'silent', drainMilliseconds: 0, store, ...settings }),
   );

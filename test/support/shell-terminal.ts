@@ -34,11 +34,11 @@ export class ShellTerminal {
   /** Waits for the prompt and types a line. Returns the output below it once a new prompt or `ends` appears. */
   async type(line: string, ends?: string): Promise<string> {
     await this.#until(() => this.#asks());
-    return this.answer(line, ends);
+    return this.reply(line, ends);
   }
 
   /** Like `type`, but does not wait for the shell's prompt: for replying to a program's own prompt. */
-  async answer(line: string, ends?: string): Promise<string> {
+  async reply(line: string, ends?: string): Promise<string> {
     const { baseY, cursorX, cursorY } = this.#screen.buffer.active;
     const next = baseY + cursorY + Math.floor((cursorX + line.length) / columns) + 1;
     this.press(`${line}\r`);

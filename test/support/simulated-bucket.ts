@@ -15,10 +15,10 @@ import { Pins } from '../../src/names/pin/pins.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import {
   beatPrefix,
-  consentKey,
+  commitLogPrefix,
   encodeNumber,
   headKey,
-  orderPrefix,
+  voteKey,
 } from '../../src/store/bucket/format/commit-log-rows.js';
 import { encodeLogObject } from '../../src/store/bucket/format/log-object.js';
 import { openBucketStore } from '../../src/store/bucket/open-bucket-store.js';
@@ -42,11 +42,11 @@ import { TurnClock } from './turn-clock.js';
  * an object that was just deleted, which few runs produce. `own-changes.unit.test.ts` covers them.
  */
 export type PlantedBug =
-  | 'nobody looks at the end of the order'
-  | 'a node takes itself for alive for ever'
+  | 'the head of the commit log is never read'
+  | 'a node never sees its session expire'
   | 'changes are made twice'
-  | 'deletions wait for nobody'
-  | 'objects are deleted at once'
+  | 'deletes do not wait for votes'
+  | 'objects are deleted immediately'
   | 'all deletions are forgotten'
   | 'clients of other nodes hold nothing'
   | 'roots are stored in any epoch';
@@ -187,7 +187,7 @@ export class SimulatedBucket {
     const holds = new Holds(shared, () => {});
     retaining = new RetainingStore({
       store: new LeasingStore({ store, leases: undefined, holds: shared }),
-      needed: new Reachability({ kv, clock, kinds: [pinRoots(store)] }),
+      reachability: new Reachability({ kv, clock, kinds: [pinRoots(store)] }),
       ...{ clock, holds, kv, shared: () => store },
     });
     const killed = new Promise<void>((resolve) => {
@@ -198,7 +198,7 @@ export class SimulatedBucket {
   }
 
   #clockOf(): Clock {
-    if (this.#bug !== 'a node takes itself for alive for ever') return this.clock;
+    if (this.#bug !== 'a node never sees its session expire') return this.clock;
     // Metadata leases are measured only by the monotonic clock.
     return {
       now: this.clock.now,
@@ -252,13 +252,13 @@ export class SimulatedBucket {
       get: (key, options) =>
         read(async () => {
           const isHead = keyName(key) === keyName(headKey);
-          if (isHead && this.#bug === 'nobody looks at the end of the order') return undefined;
+          if (isHead && this.#bug === 'the head of the commit log is never read') return undefined;
           return kv.get(key, options);
         }),
       range: (range, options) =>
         read(async () => {
           const page = await kv.range(range, options);
-          if (this.#bug !== 'objects are deleted at once' || keyName(range.start) !== beatPrefix) return page;
+          if (this.#bug !== 'objects are deleted immediately' || keyName(range.start) !== beatPrefix) return page;
           return { ...page, items: page.items.map((item) => ({ ...item, value: encodeNumber(2 ** 40) })) };
         }),
       count: (range, options) => read(() => kv.count(range, options)),
@@ -297,13 +297,11 @@ export class SimulatedBucket {
       return { ...txn, compares: txn.compares?.filter(({ key }) => keyName(key) !== 'retain/epoch') };
     }
     const removal = txn.success.find((change) => change.kind === 'put' && keyName(change.key).includes('order/leave/'));
-    if (this.#bug !== 'deletions wait for nobody' || removal?.kind !== 'put') return txn;
-    const id = keyName(removal.key).slice(`${orderPrefix}leave/`.length);
-    const { items } = await this.#kv.range(prefixRange(textKey(`${orderPrefix}session/`)));
-    const sessions = items.map(({ key }) => keyName(key).slice(`${orderPrefix}session/`.length));
-    const consents = sessions.map(
-      (session) => ({ kind: 'put', key: consentKey(id, session), value: noBytes }) as const,
-    );
+    if (this.#bug !== 'deletes do not wait for votes' || removal?.kind !== 'put') return txn;
+    const id = keyName(removal.key).slice(`${commitLogPrefix}leave/`.length);
+    const { items } = await this.#kv.range(prefixRange(textKey(`${commitLogPrefix}session/`)));
+    const sessions = items.map(({ key }) => keyName(key).slice(`${commitLogPrefix}session/`.length));
+    const consents = sessions.map((session) => ({ kind: 'put', key: voteKey(id, session), value: noBytes }) as const);
     return { ...txn, success: [...txn.success, ...consents] };
   }
 

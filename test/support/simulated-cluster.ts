@@ -28,7 +28,7 @@ import { loseStore, recordStoreId } from '../../src/store/replicated/placement/l
 import { partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
 import { PlacementController } from '../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../src/store/replicated/placement/placement-target.js';
-import { behindPrefix, StaleMarks } from '../../src/store/replicated/placement/stale-marks.js';
+import { StaleMarks, staleMarksPrefix } from '../../src/store/replicated/placement/stale-marks.js';
 import { type GenerationRecord, StoreGeneration } from '../../src/store/replicated/placement/store-generation.js';
 import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
 import { Rebalancer } from '../../src/store/replicated/repair/rebalancer.js';
@@ -39,7 +39,7 @@ import { readEach } from './memory-cluster.js';
 import { randomSplit, type SeededRandom } from './random.js';
 import { TurnClock } from './turn-clock.js';
 
-const copies = 3;
+const replicationFactor = 3;
 
 /** Error codes that clients may get when nodes fail. */
 export const lossCodes: readonly string[] = [
@@ -81,7 +81,7 @@ export interface SimulatedNode {
   readonly retaining: RetainingStore;
   readonly holds: Holds;
   readonly pins: Pins;
-  readonly own: LocalReplica;
+  readonly local: LocalReplica;
   readonly map: FollowedMap;
   readonly mover: Rebalancer;
   close(): Promise<void>;
@@ -196,17 +196,17 @@ export class SimulatedCluster {
         },
       },
     });
-    const own = new LocalReplica({
+    const local = new LocalReplica({
       ...{ store: machine.store, map, clock },
-      onDeleteLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+      onDeleteLost: (blobs) => staleMarks.mark(() => holdersOf(map.placement, blobs)),
     });
     const of = (nodeId: string): BlobStore => {
-      if (nodeId === self) return own;
+      if (nodeId === self) return local;
       const other = this.machines.get(nodeId);
-      return through(other?.node?.own, (work) => this.#call(machine, other, work));
+      return through(other?.node?.local, (work) => this.#call(machine, other, work));
     };
     const nodes = new NodeStores({ of, clock });
-    const behind = new StaleMarks({
+    const staleMarks = new StaleMarks({
       ...{ map, clock },
       kv: through(kv, async (work) => {
         // Simulate a leaderless metadata store that outlasts the caller's timeout.
@@ -216,16 +216,16 @@ export class SimulatedCluster {
       }),
     });
     const tombstones = new Tombstones({ kv, map, random: this.#random });
-    const replicated = new ReplicatedStore({ map, nodes, behind, tombstones, clock });
+    const replicated = new ReplicatedStore({ map, nodes, staleMarks, tombstones, clock });
     const mover = new Rebalancer({
-      ...{ map, nodes, own, behind, tombstones, clock, kv, replicated, onFailed },
+      ...{ map, nodes, local, staleMarks, tombstones, clock, kv, replicated, onFailed },
       needsComparison: generation.needsComparison,
       random: this.#random,
-      pace: async () => {},
-      places: new Semaphore(limits.copiesConcurrencyMax),
-      readMany: (nodeId, digests) => nodes.ask(nodeId, (store) => readEach(store, digests)),
-      keyRecords: { fill: async () => {}, leave: async () => {}, hasOwn: async () => false },
-      hasOldBlobs: () => false,
+      throttle: async () => {},
+      transfers: new Semaphore(limits.copiesConcurrencyMax),
+      readMany: (nodeId, digests) => nodes.call(nodeId, (store) => readEach(store, digests)),
+      keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
+      hasPreexistingBlobs: () => false,
       onInPlace: async () => {},
       isExpected: (nodeId) => ![undefined, 'lost'].includes(this.machines.get(nodeId)?.use),
       writesSettled: async (blobs) => {
@@ -244,19 +244,19 @@ export class SimulatedCluster {
         // Usually one node acts as coordinator, and sometimes two.
         const isTurn = [...this.machines.values()].find((each) => each.node !== undefined)?.name === self;
         if (!isTurn && !this.#random.chance(0.05)) return undefined;
-        const aims = {
+        const target = {
           nodes: [...this.machines.values()].map(({ name, use }) => ({ nodeId: name, zone: '', weight: 1, use })),
-          copies,
+          replicationFactor,
           bits: 3,
-          isBehind: (nodeId: string, group: number) => map.isBehind(nodeId, group),
-          fillsPerNodeMax: 4,
+          isStale: (nodeId: string, partition: number) => map.isStale(nodeId, partition),
+          backfillsPerNodeMax: 4,
         };
-        return { row: rows.get(placementKey), placement: map.placement, reports: map.reports, aims, holders: [] };
+        return { row: rows.get(placementKey), placement: map.placement, reports: map.reports, target, holders: [] };
       },
     });
     const random = this.#random;
     const sweeps = new TwoPhaseDeletes({
-      ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
+      ...{ map, staleMarks, tombstones, clock, random, changes: replicated.changes },
       clientNodes: async () =>
         [...this.machines.values()]
           .filter(({ isOnline }) => isOnline && this.#bug !== 'holds are not asked for')
@@ -272,14 +272,14 @@ export class SimulatedCluster {
     const holds = new Holds(sharedHolds, () => {});
     const retaining = new RetainingStore({
       store: new LeasingStore({ store: replicated, leases: undefined, holds: sharedHolds }),
-      needed: new Reachability({ kv, clock, kinds: [pinRoots(replicated)] }),
+      reachability: new Reachability({ kv, clock, kinds: [pinRoots(replicated)] }),
       ...{ clock, holds, shared: () => sweeps },
       kv: this.#bug === 'roots are stored in any epoch' ? withoutCompares(kv) : kv,
     });
     machine.node = {
       ...{ replicated, retaining, holds },
       pins: new Pins({ store: replicated, retention: retaining, kv, clock }),
-      own,
+      local,
       map,
       mover,
       async close() {
@@ -293,8 +293,8 @@ export class SimulatedCluster {
       },
     };
     mover.start();
-    generation.start({ changesCount: () => own.changesCount, isReplica: () => true });
-    controller.look();
+    generation.start({ changesCount: () => local.changesCount, isReplica: () => true });
+    controller.reconcile();
   }
 
   /** Fails if either node is unreachable, even after the call has taken effect. */
@@ -531,7 +531,7 @@ export class SimulatedCluster {
 
   /** Counts the stale marks in the metadata. */
   async countStale(): Promise<number> {
-    return (await this.#kv.range(prefixRange(textKey(behindPrefix)))).items.length;
+    return (await this.#kv.range(prefixRange(textKey(staleMarksPrefix)))).items.length;
   }
 
   /** Lets time pass without faults. */
@@ -546,12 +546,12 @@ export class SimulatedCluster {
       const nodes = [...this.machines.values()].filter(({ use }) => use === 'open').map(({ name }) => name);
       if ([...this.machines.values()].some(({ node }) => node?.mover.isCompared === false)) return false;
       if (map.reports.length > 0) return false;
-      return map.placement.groups.every(
-        ({ replicas, joining, leaving }, group) =>
-          replicas.length === copies &&
+      return map.placement.partitions.every(
+        ({ replicas, joining, leaving }, partition) =>
+          replicas.length === replicationFactor &&
           joining.length === 0 &&
           leaving.every((name) => !nodes.includes(name)) &&
-          replicas.every((name) => nodes.includes(name) && !map.isBehind(name, group)),
+          replicas.every((name) => nodes.includes(name) && !map.isStale(name, partition)),
       );
     });
   }
@@ -569,7 +569,7 @@ export class SimulatedCluster {
     const { map } = this.anyNode();
     for (const blob of this.#blobs) {
       const { digest, state } = blob;
-      const { replicas } = map.placement.groups[partitionOf(map.placement, digest.hash)]!;
+      const { replicas } = map.placement.partitions[partitionOf(map.placement, digest.hash)]!;
       const holders: string[] = [];
       for (const { name, store, use } of this.machines.values()) {
         if (use === 'open' && (await store.stat([digest.hash]))[0] !== undefined) holders.push(name);
@@ -608,8 +608,8 @@ function through<T extends object>(target: T | undefined, call: (work: () => Pro
 function deleteParticipant(node: SimulatedNode | undefined): DeleteParticipant | undefined {
   return (
     node && {
-      condemn: (...sweep) => node.own.condemn(...sweep),
-      endSweep: (...sweep) => node.own.endSweep(...sweep),
+      prepare: (...sweep) => node.local.prepare(...sweep),
+      commit: (...sweep) => node.local.commit(...sweep),
       findHeld: (parts) => node.retaining.findHeld(parts),
     }
   );

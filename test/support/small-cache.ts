@@ -49,7 +49,7 @@ async function openCache(directory: string, bytesMax: number, needed: ReadonlySe
   };
   const store = new RetainingStore({
     store: new LeasingStore({ store: local, leases: new Leases(shared), holds: shareHolds() }),
-    needed: roots,
+    reachability: roots,
     clock: new ManualClock(),
     kv: await openMemoryKv(),
   });

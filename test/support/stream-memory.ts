@@ -30,6 +30,6 @@ export function rethrow(error: unknown): void {
   });
 }
 
-export function portParts(): StreamMemory & { readonly logger: Logger } {
+export function listenerDeps(): StreamMemory & { readonly logger: Logger } {
   return { ...streamMemory(), logger: { error: (fields) => rethrow((fields as { err: unknown }).err), warn() {} } };
 }

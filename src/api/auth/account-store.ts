@@ -33,7 +33,7 @@ export interface Account extends Omit<AccountRecord, 'version'> {
   readonly item: KeyValue;
 }
 
-export interface LastingToken extends Omit<TokenRecord, 'version'> {
+export interface LongLivedToken extends Omit<TokenRecord, 'version'> {
   readonly id: string;
 }
 
@@ -187,7 +187,7 @@ export class AccountStore {
    * Also deletes expired tokens. Throws `not_found` for an unknown account, `no_space` above
    * `tokensPerAccountCountMax`, and `conflict` if the parent was revoked.
    */
-  async createToken(name: string, { label, operations, expiresAt, ...origin }: NewToken): Promise<LastingToken> {
+  async createToken(name: string, { label, operations, expiresAt, ...origin }: NewToken): Promise<LongLivedToken> {
     if (label.length > limits.tokenLabelCharactersMax)
       throw new CairnError('invalid_argument', 'the label is too long');
     const { item } = await this.#required(name);
@@ -214,13 +214,13 @@ export class AccountStore {
     return { ...whole, id };
   }
 
-  async token(name: string, id: string): Promise<LastingToken | undefined> {
+  async token(name: string, id: string): Promise<LongLivedToken | undefined> {
     const item = await this.#deps.kv.get(tokenKey(name, id));
     return item && { ...decodeRecord(tokenRecord, item.value), id };
   }
 
   /** Includes expired tokens. */
-  async tokens(name: string): Promise<LastingToken[]> {
+  async tokens(name: string): Promise<LongLivedToken[]> {
     const prefix = tokenKey(name);
     const { items } = await this.#deps.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
@@ -270,7 +270,7 @@ function toAccount(item: KeyValue): Account {
 }
 
 /** Deletes a token's record, and the link from its parent. */
-function deletionOf(name: string, { id, parent }: LastingToken): KvOperation[] {
+function deletionOf(name: string, { id, parent }: LongLivedToken): KvOperation[] {
   const keys = [tokenKey(name, id), ...(parent ? [childKey(parent, name, id)] : [])];
   return keys.map((start) => ({ kind: 'delete', range: { start } }));
 }

@@ -36,7 +36,7 @@ export interface AccountsDeps {
 
 export interface Accounts {
   readonly authorizer: Authorizer;
-  readonly book: AccountStore;
+  readonly accountStore: AccountStore;
   readonly logins: LoginStore;
   readonly hasher: PasswordHasher;
   readonly failures: FailedLogins;
@@ -63,7 +63,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     exist ||= found;
   };
   const onChange = (name: string) => authenticator.forget(name);
-  const book = new AccountStore({
+  const accountStore = new AccountStore({
     kv,
     clock,
     random,
@@ -76,9 +76,9 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
   const logins = new LoginStore({ kv, clock, random, onChange });
   const hasher = new PasswordHasher({ random, cost: passwordCost });
   const failures = new FailedLogins(clock);
-  const checkPassword = passwordCheck({ book, hasher, failures });
+  const checkPassword = passwordCheck({ accountStore, hasher, failures });
   const authenticator: Authenticator = new Authenticator({
-    book,
+    accountStore,
     logins,
     signed,
     checkPassword,
@@ -86,7 +86,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     random,
     onInvalidate,
   });
-  observeAccounts(!(await book.isEmpty()));
+  observeAccounts(!(await accountStore.isEmpty()));
 
   let isFollowing = false;
   const rereadKeys = async () => {
@@ -125,7 +125,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
   });
   return {
     authorizer: createAuthorizer({ authenticator, clock, isClosed: () => exist }),
-    book,
+    accountStore,
     logins,
     hasher,
     failures,

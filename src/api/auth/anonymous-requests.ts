@@ -14,7 +14,7 @@ export const anonymousHeader = 'cairn-anonymous';
 
 /** Call before the response headers are sent. */
 export function markAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
-  if ('isTunnel' in socket && !response.headersSent) response.setHeader(anonymousHeader, '1');
+  if ('isForwarded' in socket && !response.headersSent) response.setHeader(anonymousHeader, '1');
 }
 
 interface Entry {

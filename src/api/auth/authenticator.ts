@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import type { Account, AccountStore, LastingToken } from './account-store.js';
+import type { Account, AccountStore, LongLivedToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
 import type { LoginStore } from './login-store.js';
 import type { CheckPassword } from './password-check.js';
@@ -15,7 +15,7 @@ import { operationsOf, type Principal, type Session } from './principal.js';
 import type { SignedTokens } from './signed-tokens.js';
 
 export interface AuthenticatorDeps {
-  readonly book: AccountStore;
+  readonly accountStore: AccountStore;
   readonly logins: LoginStore;
   readonly signed: SignedTokens;
   readonly checkPassword: CheckPassword;
@@ -95,7 +95,7 @@ export class Authenticator {
 
   #remember(key: string, known: CacheEntry): void {
     this.#known.delete(key);
-    if (this.#known.size >= limits.credentialsRememberedCountMax) {
+    if (this.#known.size >= limits.credentialCacheCountMax) {
       const [oldest] = this.#known.keys();
       this.#known.delete(oldest!);
     }
@@ -103,9 +103,9 @@ export class Authenticator {
   }
 
   async #lookUp({ authorization, address, certificateName }: Caller): Promise<CacheEntry> {
-    const soon = this.#deps.clock.now() + limits.credentialsRememberedMilliseconds;
+    const soon = this.#deps.clock.now() + limits.credentialCacheMilliseconds;
     if (authorization === undefined) {
-      const account = await this.#deps.book.get(certificateName ?? '');
+      const account = await this.#deps.accountStore.get(certificateName ?? '');
       if (account === undefined) {
         throw new CairnError('unauthenticated', 'the client certificate does not name an account of this server');
       }
@@ -126,11 +126,11 @@ export class Authenticator {
   }
 
   async #lookUpSession(name: string, session: Session): Promise<CacheEntry> {
-    const { book, logins, clock } = this.#deps;
+    const { accountStore, logins, clock } = this.#deps;
     const [account, login, token] = await Promise.all([
-      book.get(name),
+      accountStore.get(name),
       session.kind === 'login' ? logins.get(name, session.id) : undefined,
-      session.kind === 'token' ? book.token(name, session.id) : undefined,
+      session.kind === 'token' ? accountStore.token(name, session.id) : undefined,
     ]);
     const record = login ?? token;
     const until = record?.expiresAt ?? Number.POSITIVE_INFINITY;
@@ -144,7 +144,7 @@ export class Authenticator {
    */
   async reauthenticate({ name, session, accountStamp }: Principal): Promise<Principal> {
     if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
-    const account = await this.#deps.book.get(name);
+    const account = await this.#deps.accountStore.get(name);
     const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
     if (account !== undefined && stamps.some((stamp) => stamp === accountStamp)) return principalOf(account, undefined);
     throw new CairnError('unauthenticated', 'the account was removed or its password was changed');
@@ -169,7 +169,7 @@ function presentedBy({ authorization, certificateName }: Caller): string | undef
   return certificateName === undefined ? undefined : `c${certificateName}`;
 }
 
-function principalOf(account: Account, session: Session | undefined, token?: LastingToken): Principal {
+function principalOf(account: Account, session: Session | undefined, token?: LongLivedToken): Principal {
   const { name, roles } = account;
   const all = operationsOf(roles);
   const granted = all.filter((operation) => token === undefined || token.operations.includes(operation));

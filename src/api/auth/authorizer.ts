@@ -4,7 +4,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Authenticator } from './authenticator.js';
 import type { Caller } from './credentials.js';
-import { authorize, everybody, nobody, type Permission, type Principal } from './principal.js';
+import { anonymousPrincipal, authorize, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
 import { type Readmit, RevocationWatch } from './revocation-watch.js';
 
 export interface Authorizer {
@@ -21,9 +21,9 @@ export interface Authorizer {
 }
 
 /** Allows everything. For servers that store no accounts. */
-export const openGate: Authorizer = {
+export const openAuthorizer: Authorizer = {
   isOpen: () => true,
-  admit: () => everybody,
+  admit: () => unrestrictedPrincipal,
   readmit: async () => {},
   watch: () => () => {},
 };
@@ -45,8 +45,8 @@ export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerD
     watch: (principal, permission, end) => revocations.watch(principal, permission, end),
     isOpen: () => !isClosed(),
     admit(caller, permission) {
-      if (!isClosed()) return everybody;
-      if (permission === 'public') return nobody;
+      if (!isClosed()) return unrestrictedPrincipal;
+      if (permission === 'public') return anonymousPrincipal;
       const principal = authenticator.authenticate(caller);
       if (!(principal instanceof Promise)) return admitted(principal, permission);
       return principal.then((found) => admitted(found, permission));

@@ -8,7 +8,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type Credential, isSavedLogin } from './account-records.js';
-import type { LastingToken } from './account-store.js';
+import type { LongLivedToken } from './account-store.js';
 import type { Accounts } from './accounts.js';
 import { type Operation, operationsOf, type Principal } from './principal.js';
 
@@ -27,15 +27,15 @@ export interface TokenRequest {
  * lifetime, and the errors of `AccountStore.createToken`.
  */
 export async function mintToken(
-  { book, logins, signed }: Pick<Accounts, 'book' | 'logins' | 'signed'>,
+  { accountStore, logins, signed }: Pick<Accounts, 'accountStore' | 'logins' | 'signed'>,
   clock: Pick<Clock, 'now'>,
   creator: Principal,
   { name, label, operations: requested, seconds }: TokenRequest,
-): Promise<{ readonly text: string; readonly token: LastingToken }> {
+): Promise<{ readonly text: string; readonly token: LongLivedToken }> {
   if (seconds < 0 || seconds > limits.lastingTokenSecondsMax) {
     throw new CairnError('invalid_argument', `invalid token lifetime: ${seconds} seconds`);
   }
-  const account = await book.get(name);
+  const account = await accountStore.get(name);
   if (account === undefined) throw new CairnError('not_found', `account ${JSON.stringify(name)} not found`);
   const grantable = operationsOf(account.roles).filter((operation) => creator.operations.has(operation));
   const operations = requested.length === 0 ? grantable : requested;
@@ -47,10 +47,10 @@ export async function mintToken(
     );
   }
   const wanted = seconds === 0 ? Number.POSITIVE_INFINITY : Math.floor(clock.now() / 1000) + seconds;
-  const origin = await originOf({ book, logins }, clock.now(), creator);
+  const origin = await originOf({ accountStore, logins }, clock.now(), creator);
   const last = 'parent' in origin ? Math.min(wanted, Math.floor(origin.expiresAt / 1000)) : wanted;
   const expiresAt = last === Number.POSITIVE_INFINITY ? undefined : last;
-  const token = await book.createToken(name, {
+  const token = await accountStore.createToken(name, {
     ...{ label, operations, expiresAt: expiresAt && expiresAt * 1000 },
     ...((requested.length > 0 || creator.isLimited) && { isLimited: true }),
     ...('parent' in origin ? { parent: origin.parent } : isSavedLogin({ label }) && origin),
@@ -62,13 +62,13 @@ export async function mintToken(
 type Origin = { readonly passwordAt: number } | { readonly parent: Credential; readonly expiresAt: number };
 
 async function originOf(
-  { book, logins }: Pick<Accounts, 'book' | 'logins'>,
+  { accountStore, logins }: Pick<Accounts, 'accountStore' | 'logins'>,
   now: number,
   { name, session, isLimited }: Principal,
 ): Promise<Origin> {
   if (session === undefined) return { passwordAt: now };
   const login = session.kind === 'login' ? await logins.get(name, session.id) : undefined;
-  const token = session.kind === 'token' ? await book.token(name, session.id) : undefined;
+  const token = session.kind === 'token' ? await accountStore.token(name, session.id) : undefined;
   const record = login ?? token;
   if (record === undefined) throw new CairnError('unauthenticated', 'the token was revoked or has expired');
   const passwordAt = isLimited ? undefined : (login?.createdAt ?? token?.passwordAt);

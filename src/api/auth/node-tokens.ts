@@ -11,7 +11,7 @@ export const nodeTokenHeader = 'x-cairn-node';
 
 interface KeyGeneration {
   /** Changes whenever the signing key may have changed. */
-  keyTurn(): number;
+  keyGeneration(): number;
 }
 
 export interface NodeTokenDeps extends KeyGeneration {
@@ -23,7 +23,7 @@ export interface NodeTokenDeps extends KeyGeneration {
 /** The token that this node presents to others. */
 export class NodeToken {
   readonly #deps: NodeTokenDeps;
-  #signed: { readonly text: Promise<string>; readonly keyTurn: number; readonly renewAt: number } | undefined;
+  #signed: { readonly text: Promise<string>; readonly keyGeneration: number; readonly renewAt: number } | undefined;
 
   constructor(deps: NodeTokenDeps) {
     this.#deps = deps;
@@ -32,14 +32,14 @@ export class NodeToken {
   /** Returns the cached token, or signs a new one, which may need a metadata read. */
   async text(): Promise<string> {
     const { signed, clock, nodeId } = this.#deps;
-    const keyTurn = this.#deps.keyTurn();
+    const keyGeneration = this.#deps.keyGeneration();
     const now = clock.now();
     const known = this.#signed;
-    if (known !== undefined && known.keyTurn === keyTurn && now < known.renewAt) return known.text;
+    if (known !== undefined && known.keyGeneration === keyGeneration && now < known.renewAt) return known.text;
     const milliseconds = limits.nodeTokenSeconds * 1000;
     const expiresAt = Math.floor((now + milliseconds) / 1000);
     const text = signed.sign({ kind: 'node', name: nodeId, id: '', turn: 0, expiresAt });
-    const made = { text, keyTurn, renewAt: now + milliseconds / 2 };
+    const made = { text, keyGeneration, renewAt: now + milliseconds / 2 };
     this.#signed = made;
     try {
       return await text;
@@ -58,7 +58,7 @@ export interface NodeAuthorizerDeps extends KeyGeneration {
 
 interface KnownNode {
   readonly principal: Principal;
-  readonly keyTurn: number;
+  readonly keyGeneration: number;
   /** Milliseconds since the Unix epoch. */
   readonly until: number;
 }
@@ -77,12 +77,12 @@ export class NodeAuthorizer {
   admit(token: string | null): Principal | Promise<Principal> {
     if (token === null) throw new CairnError('unauthenticated', 'only nodes of this cluster may call this method');
     const known = this.#known.get(token);
-    const isValid = known?.keyTurn === this.#deps.keyTurn() && this.#deps.clock.now() < known.until;
+    const isValid = known?.keyGeneration === this.#deps.keyGeneration() && this.#deps.clock.now() < known.until;
     return isValid ? known.principal : this.#verify(token);
   }
 
   async #verify(token: string): Promise<Principal> {
-    const keyTurn = this.#deps.keyTurn();
+    const keyGeneration = this.#deps.keyGeneration();
     const { name, expiresAt = 0 } = await this.#deps.verify(token);
     const principal: Principal = {
       name,
@@ -95,7 +95,7 @@ export class NodeAuthorizer {
       const [oldest] = this.#known.keys();
       this.#known.delete(oldest!);
     }
-    this.#known.set(token, { principal, keyTurn, until: expiresAt * 1000 });
+    this.#known.set(token, { principal, keyGeneration, until: expiresAt * 1000 });
     return principal;
   }
 }

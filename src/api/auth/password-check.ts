@@ -8,7 +8,7 @@ import type { FailedLogins } from './failed-logins.js';
 import type { PasswordHasher } from './password-hasher.js';
 
 export interface PasswordCheckDeps {
-  readonly book: Pick<AccountStore, 'get'>;
+  readonly accountStore: Pick<AccountStore, 'get'>;
   readonly hasher: PasswordHasher;
   readonly failures: FailedLogins;
 }
@@ -16,14 +16,14 @@ export interface PasswordCheckDeps {
 export type CheckPassword = (name: string, password: string, address: string) => Promise<Account>;
 
 /** The check throws `unauthenticated` for a wrong password, and `overloaded` after too many failures. */
-export function passwordCheck({ book, hasher, failures }: PasswordCheckDeps): CheckPassword {
+export function passwordCheck({ accountStore, hasher, failures }: PasswordCheckDeps): CheckPassword {
   return async (name, password, address) => {
     const report = await failures.attempt(name, address);
     const sane = password.length <= limits.passwordCharactersMax;
     let account: Account | undefined;
     let good: boolean;
     try {
-      account = await book.get(name);
+      account = await accountStore.get(name);
       good = await hasher.verify(sane ? password : '', account?.passwordHash);
     } catch (error) {
       report('undecided');

@@ -45,7 +45,7 @@ export interface Principal {
 }
 
 /** The principal of every caller on a server without accounts. */
-export const everybody: Principal = {
+export const unrestrictedPrincipal: Principal = {
   name: '',
   roles: [],
   operations: new Set(operations),
@@ -53,7 +53,7 @@ export const everybody: Principal = {
 };
 
 /** The principal of a request for something public, whose credentials are not checked. */
-export const nobody: Principal = { name: '', roles: [], operations: new Set(), session: undefined };
+export const anonymousPrincipal: Principal = { name: '', roles: [], operations: new Set(), session: undefined };
 
 /** All operations of the roles, in the order of `operations`. */
 export function operationsOf(held: readonly Role[]): Operation[] {

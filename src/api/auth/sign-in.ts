@@ -53,7 +53,7 @@ export class SignIn {
     const report = await accounts.failures.attempt(name, address);
     report('failed');
     const passwordHash = await accounts.hasher.hash(password);
-    const account = await accounts.book.add({ name, roles: [registrationRole], passwordHash, email });
+    const account = await accounts.accountStore.add({ name, roles: [registrationRole], passwordHash, email });
     return { account, ...(await this.#begin(account)) };
   }
 

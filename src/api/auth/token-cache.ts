@@ -51,7 +51,7 @@ export class TokenCache {
   }
 
   #add(authorization: string, entry: Entry): void {
-    if (this.#entries.size >= limits.credentialsRememberedCountMax) {
+    if (this.#entries.size >= limits.credentialCacheCountMax) {
       const [oldest] = this.#entries.keys();
       this.#entries.delete(oldest!);
     }

@@ -8,14 +8,14 @@ import type { NodeRequest } from './request-listener.js';
 const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
 
 /** The default Host for HTTP/1.0, which load balancers use and browsers do not. It passes the host check. */
-export const hostOfOldRequests = 'localhost';
+export const http10DefaultHost = 'localhost';
 
 /** Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. */
 export function normalizeAuthority({
   headers,
   httpVersion,
 }: Pick<NodeRequest, 'headers'> & { httpVersion?: string }): void {
-  if (httpVersion === '1.0') headers.host ??= hostOfOldRequests;
+  if (httpVersion === '1.0') headers.host ??= http10DefaultHost;
   for (const name of [':authority', 'host']) {
     const value = headers[name];
     if (typeof value === 'string' && bareIpv6.test(value)) headers[name] = value.replace(bareIpv6, '[$1]:$2');

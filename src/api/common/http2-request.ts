@@ -23,7 +23,7 @@ export function requestOf(stream: ServerStream): { request: Http2Request; respon
     end: () => request.receiveEnd(),
     closed() {
       if (!request.complete) request.destroy(requestInterrupted());
-      if (!stream.isAnswered) response.destroy();
+      if (!stream.isResponseSent) response.destroy();
     },
   });
   return { request, response };
@@ -190,7 +190,7 @@ export class Http2Response extends Writable {
   }
 
   override _destroy(error: Error | null, callback: Callback): void {
-    if (!this.http2.isAnswered) this.http2.reset(errorCodes.internalError);
+    if (!this.http2.isResponseSent) this.http2.reset(errorCodes.internalError);
     callback(error);
   }
 }

@@ -74,7 +74,7 @@ export class BatchBuffers {
   #nextLength(wasFull: boolean): number {
     const left = this.#size - this.totalBytes;
     const others = grown - (this.#grantedBytes > 0 ? 1 : 0);
-    const most = others > 0 ? limits.uploadBatchBytesBesideMax : limits.uploadBatchBytesMax;
+    const most = others > 0 ? limits.uploadBatchBytesContendedMax : limits.uploadBatchBytesMax;
     const wanted = Math.min(2 * this.#length, most);
     const more = 2 * (wanted - this.#length);
     const mayGrow = wasFull && left > wanted && more > 0;

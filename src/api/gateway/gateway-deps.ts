@@ -9,7 +9,7 @@ import type { References } from '../../names/reference/references.js';
 import type { Route } from '../http/router.js';
 import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
-import type { LaneMethod } from '../rpc/fast-path/method.js';
+import type { FastPathMethod } from '../rpc/fast-path/method.js';
 
 /** The dependencies that are also available in workers. */
 export interface GatewayReading {
@@ -39,7 +39,7 @@ export interface Gateway {
   routes?(deps: GatewayDeps): Route[];
   services?(deps: GatewayDeps, rpc: GatewayRpcDeps): RpcService[];
   /** Faster implementations of some methods of `services`. They also run in workers. */
-  fastPathMethods?(deps: GatewayReading, rpc: GatewayRpcDeps): LaneMethod[];
+  fastPathMethods?(deps: GatewayReading, rpc: GatewayRpcDeps): FastPathMethod[];
 }
 
 /** The values of `--gateway`. */

@@ -121,7 +121,7 @@ export class Exchange {
   }
 
   /** Whether the client supports chunked responses. HTTP/1.0 does not, even if only the hop to a proxy uses it. */
-  get knowsChunks(): boolean {
+  get supportsChunked(): boolean {
     return this.request.httpVersion !== '1.0' && !/(^|,)\s*1\.0\s/.test(this.header('via') ?? '');
   }
 

@@ -8,7 +8,7 @@ import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-request
 import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
 import { connectionOf } from '../auth/connection.js';
-import { nobody } from '../auth/principal.js';
+import { anonymousPrincipal } from '../auth/principal.js';
 import type { CallObserver } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { GetListener } from '../common/plain-gets.js';
@@ -95,7 +95,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
           const admitted = deps.authorizer.admit({ authorization, address, certificateName }, need);
           const principal = admitted instanceof Promise ? await admitted : admitted;
           exchange.admitted(deps.authorizer, principal, need);
-          if (principal !== nobody) return handle(exchange);
+          if (principal !== anonymousPrincipal) return handle(exchange);
           // A public route may find credentials in the body. If it does not, `ended` counts the request again.
           exchange.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
           const leave = deps.anonymous.enterUntilClosed(address, response);

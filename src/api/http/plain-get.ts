@@ -11,7 +11,7 @@ import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { connectionOf } from '../auth/connection.js';
-import { everybody, type Principal } from '../auth/principal.js';
+import { type Principal, unrestrictedPrincipal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
 import { contentRange } from './byte-ranges.js';
@@ -62,7 +62,7 @@ export function servePlainGet(deps: PlainGetDeps, get: PlainGet, socket: Socket)
  * are tried: the general handler checks a declined request again, so a wrong password would count as two failed logins.
  */
 function admit({ authorizer }: PlainGetDeps, { authorization }: PlainGet, socket: Socket) {
-  if (authorizer.isOpen()) return everybody;
+  if (authorizer.isOpen()) return unrestrictedPrincipal;
   if (authorization === undefined || !bearer.test(authorization)) return undefined;
   const { address, certificateName } = connectionOf(socket);
   try {

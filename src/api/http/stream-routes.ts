@@ -6,7 +6,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import type { LiveStreams, StreamPart } from '../../names/stream/live-streams.js';
+import type { LiveStreams, StreamRange } from '../../names/stream/live-streams.js';
 import type { StreamRow } from '../../names/stream/stream-rows.js';
 import type { StreamWriter } from '../../names/stream/stream-writer.js';
 import { unsatisfiedRange } from './byte-ranges.js';
@@ -61,7 +61,7 @@ async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: strin
   const { status, headers, ...range } = isFromNow
     ? fromNow
     : resolveStreamRange(exchange, (await streams.status(stream)).size);
-  const body = piecesOf(bytesOf(deps, exchange, stream, isFromNow ? await streams.partsFromNow(stream) : [range]));
+  const body = piecesOf(bytesOf(deps, exchange, stream, isFromNow ? await streams.rangesFromNow(stream) : [range]));
   const common = { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
   return { status, headers: { ...common, 'accept-ranges': 'bytes', ...passivePage, ...headers }, body };
 }
@@ -73,7 +73,7 @@ async function* bytesOf(
   { streams }: StreamRoutesDeps,
   { signal }: Exchange,
   stream: StreamRow,
-  wanted: readonly StreamPart[],
+  wanted: readonly StreamRange[],
 ): AsyncGenerator<Uint8Array> {
   // Flushes the headers, even if the first byte has not been published yet.
   yield new Uint8Array(0);
@@ -84,13 +84,13 @@ async function* bytesOf(
 function resolveStreamRange(
   exchange: Exchange,
   size: number,
-): StreamPart & { readonly status: number; readonly headers: ResponseHeaders } {
+): StreamRange & { readonly status: number; readonly headers: ResponseHeaders } {
   const header = exchange.header('if-range') === undefined ? exchange.header('range') : undefined;
   const [, first, last] = /^bytes=(\d{0,15})-(\d{0,19})$/i.exec(header ?? '') ?? ['', '0', ''];
   const isWhole = last === '' && (first === '0' || first === '');
   if (isWhole || exchange.method === 'HEAD') {
     // Without chunked encoding a client cannot detect truncation, so it gets only the existing bytes, with a length.
-    return exchange.knowsChunks
+    return exchange.supportsChunked
       ? { start: 0, status: 200, headers: {} }
       : { start: 0, end: size, status: 200, headers: { 'content-length': size } };
   }

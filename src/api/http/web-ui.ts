@@ -32,7 +32,7 @@ const policy = [
 // With `no-referrer` the UI's forms would send a null Origin, which the origin check refuses.
 const always = { 'x-content-type-options': 'nosniff', 'referrer-policy': 'same-origin' };
 
-export function browserPageRoutes({ document, readFile }: WebUiDeps): Route[] {
+export function webUiRoutes({ document, readFile }: WebUiDeps): Route[] {
   return [
     {
       path: '/',

@@ -48,7 +48,7 @@ export function isForNodes(headers: IncomingHttpHeaders, path: string | undefine
 /** The checks that precede routing. Returns false if it has responded, with a refusal or to a preflight. */
 export type Precheck = (...[request, response]: Parameters<RequestListener>) => boolean;
 
-export function createEntrance({
+export function createPrecheck({
   originCheck,
   cors,
   http,
@@ -111,7 +111,7 @@ export function createDispatcher(deps: DispatcherDeps): RequestListeners {
     ? http.handler
     : (request, response) => http.refuse(request, response, new CairnError('not_found', 'this port serves only RPC'));
   const handler = rpc?.(fallback) ?? fallback;
-  const passesPrecheck = createEntrance(deps);
+  const passesPrecheck = createPrecheck(deps);
   return {
     handler(request, response) {
       if (!passesPrecheck(request, response)) return;

@@ -13,8 +13,8 @@ import type { Http2Server, Http2ServerDeps } from './http2-server.js';
 
 /** Ignored by Node 20. The values are high, because Node also counts resets that arrive too late to emit an event. */
 const resetsAllowed = {
-  streamResetBurst: limits.streamResetsUntoldCountMax,
-  streamResetRate: limits.streamResetsUntoldCountMax,
+  streamResetBurst: limits.nodeStreamResetsCountMax,
+  streamResetRate: limits.nodeStreamResetsCountMax,
 };
 
 export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
@@ -85,7 +85,7 @@ function wasCutOff({ rstCode, aborted }: ServerHttp2Stream): boolean {
 }
 
 class NodeStream implements ServerStream {
-  isAnswered = false;
+  isResponseSent = false;
   readonly #stream: ServerHttp2Stream;
   readonly #onException: (error: unknown) => void;
   /** Bytes delivered but not yet consumed. */
@@ -143,7 +143,7 @@ class NodeStream implements ServerStream {
       this.#stream.additionalHeaders({ ':status': 100 });
       return;
     }
-    this.isAnswered = isEnd;
+    this.isResponseSent = isEnd;
     this.#stream.respond(mutable(fields), { endStream: isEnd, waitForTrailers: !isEnd });
   }
 
@@ -158,7 +158,7 @@ class NodeStream implements ServerStream {
       if (--left === 0) sent?.();
     };
     this.#stream.once('wantTrailers', () => {
-      this.isAnswered = true;
+      this.isResponseSent = true;
       this.#contained(() => this.#stream.sendTrailers(mutable(trailers?.fields ?? {})));
       step();
     });

@@ -21,7 +21,7 @@ import { lmofMagic } from '../lmof/header.js';
 import { createListener, type Listener } from './acceptor.js';
 import { ownHttp2 } from './http2-server.js';
 import { nodeHttp2 } from './node-http2.js';
-import type { TlsEnd } from './tls-server.js';
+import type { TlsServer } from './tls-server.js';
 
 /** A connection that is not HTTP. */
 interface OtherConnection {
@@ -40,7 +40,7 @@ export interface ProtocolListenerDeps {
   readonly gets?: RequestListeners['gets'];
   /** Takes LMOF connections, if LMOF is enabled. */
   readonly lmof?: ((socket: Socket) => OtherConnection) | undefined;
-  readonly tls?: TlsEnd | undefined;
+  readonly tls?: TlsServer | undefined;
   readonly clock: Clock;
   /** Logs exceptions that escape the handlers. */
   readonly logger: Logger;

@@ -13,13 +13,13 @@ export interface Certificates {
   readonly clientCa: Buffer | undefined;
 }
 
-export interface TlsEnd {
+export interface TlsServer {
   /** Takes ownership of a socket, and calls `done` after the handshake. A failed handshake closes the socket. */
   decrypt(socket: Socket, done: (decrypted: TLSSocket) => void): void;
   setCertificates(certificates: Certificates): void;
 }
 
-export function createTlsEnd(certificates: Certificates): TlsEnd {
+export function createTlsServer(certificates: Certificates): TlsServer {
   /** Keyed by both endpoints, because Node does not expose the raw socket of a TLS socket. */
   const waiting = new Map<string, (decrypted: TLSSocket) => void>();
   const asksForCertificates = certificates.clientCa !== undefined;

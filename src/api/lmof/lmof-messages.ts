@@ -89,4 +89,4 @@ export interface Responses {
 }
 
 export type AnyRequest = { [A in Action]: { readonly action: A; readonly request: Requests[A] } }[Action];
-export type AnyResponse = { [A in Action]: { readonly action: A; readonly answer: Responses[A] } }[Action];
+export type AnyResponse = { [A in Action]: { readonly action: A; readonly response: Responses[A] } }[Action];

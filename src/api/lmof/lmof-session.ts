@@ -108,7 +108,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
     },
     async perform({ action, request }: AnyRequest, signal) {
       const perform = actions[action] as (request: unknown, signal: AbortSignal) => Promise<unknown>;
-      return { action, answer: await perform(request, signal) } as AnyResponse;
+      return { action, response: await perform(request, signal) } as AnyResponse;
     },
   };
 }

@@ -53,7 +53,7 @@ export const version1: Codec = {
     const bytes = await body.read(body.remaining, held);
     return { action, request: requestOf(action, dataOf(action, requestId, bytes)) } as AnyRequest;
   },
-  async *respond(requestId, { action, answer: response }, held) {
+  async *respond(requestId, { action, response }, held) {
     const data = action === 'DOWNLOAD' ? await withContent(response, held) : response;
     yield message(messageTypes[responseName(action)], requestId, `"data":${JSON.stringify(data)}`);
   },

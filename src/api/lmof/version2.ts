@@ -46,7 +46,7 @@ export const version2: Codec = {
     return readers[action](message, body);
   },
   async *respond(requestId, response) {
-    if (response.action === 'DOWNLOAD') yield* parts(requestId, response.answer);
+    if (response.action === 'DOWNLOAD') yield* parts(requestId, response.response);
     else yield respond(requestId, response.action, outcomeOf(response));
   },
   fail(requestId, { type, action }, failure) {
@@ -117,7 +117,7 @@ function safeNumber(value: bigint): number {
 }
 
 /** The responses have the same fields as the protobuf messages, so they can be parsed as protobuf JSON. */
-function outcomeOf({ action, answer: response }: Exclude<AnyResponse, { action: 'DOWNLOAD' }>): Outcome {
+function outcomeOf({ action, response }: Exclude<AnyResponse, { action: 'DOWNLOAD' }>): Outcome {
   return fromJson(ResponseSchema, { [action.toLowerCase()]: response } as unknown as JsonObject).outcome as Outcome;
 }
 

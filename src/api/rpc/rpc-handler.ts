@@ -16,7 +16,7 @@ import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { connectionOf } from '../auth/connection.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
-import { nobody, type Principal } from '../auth/principal.js';
+import { anonymousPrincipal, type Principal } from '../auth/principal.js';
 import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
@@ -126,7 +126,7 @@ async function serve(
     const principal = admitted instanceof Promise ? await admitted : admitted;
     call.account = principal.name;
     values.set(principalKey, principal);
-    if (principal === nobody) countAnonymous();
+    if (principal === anonymousPrincipal) countAnonymous();
     if (handler.method.methodKind !== 'unary' && !received.signal.aborted)
       endWhenRevoked(deps, call, principal, response);
     if (request.headers.expect !== undefined) response.writeContinue();

@@ -6,7 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
-import { everybody } from '../auth/principal.js';
+import { unrestrictedPrincipal } from '../auth/principal.js';
 import type { Admission } from './call/rpc-deps.js';
 import type { TokenHolders } from './call/token-holders.js';
 import { looksLikeToken, type TransportTokens } from './call/transport-tokens.js';
@@ -28,7 +28,7 @@ export function admission(deps: AdmissionDeps): Admission {
   const { authorizer, transportTokens } = deps;
   return (method, header, caller, session) => {
     const presentsNothing = caller.authorization === undefined && header.get(tokenHeader) === null;
-    if (presentsNothing && transportTokens === 'optional' && authorizer.isOpen()) return everybody;
+    if (presentsNothing && transportTokens === 'optional' && authorizer.isOpen()) return unrestrictedPrincipal;
     return admit(deps, method, header, caller, session);
   };
 }

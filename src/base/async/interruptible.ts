@@ -39,14 +39,14 @@ export class Interruptible {
   }
 }
 
-export function refuseWhenCanceled(signal: AbortSignal | undefined): void {
+export function throwIfCanceled(signal: AbortSignal | undefined): void {
   if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: signal.reason });
 }
 
 /** Lets the event loop run other work, then throws `canceled` if the signal has aborted. Long walks await it between steps. */
 export async function yieldTurn(signal?: AbortSignal): Promise<void> {
   await new Promise<void>((resolve) => nextTurn(resolve));
-  refuseWhenCanceled(signal);
+  throwIfCanceled(signal);
 }
 
 /** Waits for work that other callers may share. Throws `canceled` when the signal aborts; the work continues. */

@@ -11,7 +11,7 @@ export const accountsLimits = {
   tokensPerSessionCountMax: 64,
   /** How often certificate files are checked for changes, and how long before expiry a warning is raised. */
   certificatesPollMilliseconds: 10_000,
-  certificateEndMilliseconds: 14 * 24 * 3600 * 1000,
+  certificateExpiryWarningMilliseconds: 14 * 24 * 3600 * 1000,
   /** Concurrent password hashes (32 MiB each), and queued ones. Further logins are refused. */
   passwordHashesConcurrencyMax: 2,
   passwordHashesWaitingCountMax: 64,
@@ -21,8 +21,8 @@ export const accountsLimits = {
   /** Longest accepted `Authorization` header. Cairn's own tokens have about 250 characters. */
   credentialCharactersMax: 4096,
   /** Size and TTL of the cache of verified credentials. */
-  credentialsRememberedCountMax: 4096,
-  credentialsRememberedMilliseconds: 300_000,
+  credentialCacheCountMax: 4096,
+  credentialCacheMilliseconds: 300_000,
   /** Consecutive failed logins that lock an account name, and the time until one more attempt is allowed. */
   failedLoginsByNameCountMax: 20,
   failedLoginByNameMilliseconds: 30_000,

@@ -21,7 +21,7 @@ export const bucketLimits = {
   /** Objects whose tables of contents are prefetched while a node replays or follows the commit log. */
   bucketContentsAheadCountMax: 32,
   /** A node's heartbeat interval, and how long its session lease stays valid after a heartbeat. */
-  bucketBeatMilliseconds: 2000,
+  bucketHeartbeatMilliseconds: 2000,
   bucketLeaseMilliseconds: 10_000,
   /** Other nodes declare a node dead after this long without a heartbeat, measured on their own clocks. */
   bucketSilenceMilliseconds: 25_000,
@@ -64,11 +64,11 @@ export const bucketLimits = {
   bucketFirstOrphanScanMilliseconds: 30_000,
   bucketOrphanScanMilliseconds: 24 * 3_600_000,
   /** Maintenance interval of a read-only user of a bucket: effectively never. */
-  bucketReaderUpkeepMilliseconds: 2 ** 31 - 1,
+  bucketReaderMaintenanceMilliseconds: 2 ** 31 - 1,
   /** The free space reported for a bucket, whose real capacity is unknown. */
   bucketCapacityBytes: 2 ** 50,
   /** How often the metadata's current revision is recorded in the bucket. */
-  bucketKnownMilliseconds: 3_600_000,
+  bucketRevisionMarkerMilliseconds: 3_600_000,
   /** Size of one read when a large blob is scrubbed. */
   bucketScrubReadBytes: 8 * mib,
   /** Concurrent key record reads per call. Each may fetch a MiB. */
@@ -78,7 +78,7 @@ export const bucketLimits = {
   /** Page size of the object cache on the local disk. */
   cachePageBytes: 64 * kib,
   /** Read-around: a small blob is fetched with this much of its object, since its neighbors are often read next. */
-  cacheAroundBytes: mib,
+  cacheReadAroundBytes: mib,
   /** Bytes queued for writing to the cache. Beyond this, data is not cached. */
   cacheWritesBytesMax: 64 * mib,
 } as const;

@@ -9,7 +9,7 @@ export const clientLimits = {
   clientSessionWindowBytes: 32 * mib,
   /** Initial window of a stream that carries blobs, and the number of 16 KiB reads after which it grows. */
   clientFirstStreamWindowBytes: 128 * kib,
-  clientEarnedReadsCountMin: 32,
+  clientWindowGrowthReadsCount: 32,
   /** Largest HTTP/2 frame a client accepts. */
   clientFrameBytesMax: mib,
   /** Idle time after which the client pings the server, and the ping timeout. */
@@ -24,11 +24,11 @@ export const clientLimits = {
   clientRetryMilliseconds: 100,
   clientRetryMillisecondsMax: 10_000,
   /** Streams canceled on one session before the client opens another. Servers close it after 1,000 in a row. */
-  clientGivenUpStreamsCountMax: 500,
+  clientCanceledStreamsCountMax: 500,
   /** Consecutive retries of a call that the server refused without processing it. */
   clientRefusalsCountMax: 16,
   /** Bytes of a streamed request buffered for retrying a refused call: more than a server accepts before processing. */
-  clientKeptEnvelopesBytesMax: 2 * mib,
+  clientReplayBufferBytesMax: 2 * mib,
   /** The client discards an unused transport token at this age, because the server will soon expire it. */
   clientTokenMillisecondsMax: 30_000,
   /** Concurrent transfers per client, whatever the server recommends. */
@@ -40,10 +40,10 @@ export const clientLimits = {
   /** Digests per negotiation request. */
   negotiateCountMax: 8192,
   /** Blobs and bytes per batch that `putMany` takes from its source. A batch is full when it reaches either. */
-  putGroupCountMax: 4096,
-  putGroupBytesMax: 16 * mib,
+  putBatchCountMax: 4096,
+  putBatchBytesMax: 16 * mib,
   /** Batches that `putMany` has read from its source but not yet fully started to upload. */
-  putGroupsInFlightCountMax: 2,
+  putBatchesInFlightCountMax: 2,
   /** Blobs up to this size are sent with BatchWrite, at most `batchWriteBytesMax` per request. */
   batchedBlobBytesMax: 64 * kib,
   batchWriteBytesMax: 4 * mib,
@@ -62,10 +62,10 @@ export const clientLimits = {
   fileConnectionsCount: 16,
   fileCacheCountDefault: 1000,
   /** Consecutive attempts without progress at an upload part or a download; attempts at a whole upload. */
-  fileStandstillsCountMax: 5,
+  fileStalledAttemptsCountMax: 5,
   fileUploadsCountMax: 3,
   /** Downloaded bytes withheld from the caller until their chunk is verified. Default chunks are at most 2 MiB. */
-  heldBackBytesMax: 4 * mib,
+  unverifiedChunkBytesMax: 4 * mib,
   /** Chunks of a manifest inlined in a download's header: 800 characters, where proxies allow 4 KiB for all headers. */
   inlineManifestChunksCountMax: 8,
   /** Initial size of an upload part. */

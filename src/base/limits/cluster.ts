@@ -8,7 +8,7 @@ export const clusterLimits = {
   peerConnectMilliseconds: 3000,
   peerSilenceMilliseconds: 10_000,
   /** After a node has been down this long, its replicas are rebuilt on other nodes. */
-  nodeAwayMillisecondsMax: 15 * 60_000,
+  nodeDownMillisecondsMax: 15 * 60_000,
   /** Partitions queued for backfill on one node, so that it never idles waiting for a placement update. */
   backfillsAssignedCountMax: 24,
   /** How long a new cluster's first placement waits for all initial members, and a starting node waits for it. */

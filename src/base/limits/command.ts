@@ -12,10 +12,10 @@ export const commandLimits = {
   hashTaskFilesCountMax: 256,
   hashTaskBytesMax: 8 * mib,
   /** Work within these limits is hashed on the main thread, unless hashing threads are already running. */
-  hashHereFilesCountMax: 16,
-  hashHereBytesMax: mib,
+  mainThreadHashFilesCountMax: 16,
+  mainThreadHashBytesMax: mib,
   /** Small directory entries that a command handles on the main thread before it starts worker threads. */
-  entriesHereCountMax: 64,
+  mainThreadEntriesCountMax: 64,
   /** Files per `sync` task. A task's small files fill at most one BatchWrite. */
   syncTaskFilesCountMax: 1024,
   /** Tasks queued for each hashing thread. */
@@ -30,9 +30,9 @@ export const commandLimits = {
   /** With more files or bytes whose timestamps may hide a change, `sync` has the OS flush, with this timeout. */
   doubtfulFilesCountMax: 1000,
   doubtfulFilesBytesMax: 64 * mib,
-  writeOutMillisecondsMax: 2000,
+  flushMillisecondsMax: 2000,
   /** Largest file in which `sync` caches the state of unchanged files: about five million entries. */
-  memoryFileBytesMax: gib,
+  syncCacheFileBytesMax: gib,
   /** Longer paths are reported, since macOS rejects them. */
   portablePathBytesMax: 1024,
   /** Debouncing of a watched directory: the quiet time that ends a burst of changes, and the longest scan delay. */
@@ -44,10 +44,10 @@ export const commandLimits = {
   watchPollMilliseconds: 5000,
   watchRescanMilliseconds: 60_000,
   /** The pause between periodic scans is at least this multiple of a scan's duration. */
-  watchRescanRestFactor: 100,
+  watchRescanPauseFactor: 100,
   /** How often a watch stores a file that keeps changing, and how long a file must be stable to be stored sooner. */
-  restlessFileMilliseconds: 60_000,
-  fileRestMilliseconds: 2000,
+  changingFileMilliseconds: 60_000,
+  fileStableMilliseconds: 2000,
   /** Output buffered for ordering or for a slow reader before the command blocks. */
   outputBytesMax: 64 * kib,
   /** How often a pipe is polled for a reader. */
@@ -57,7 +57,7 @@ export const commandLimits = {
   /** Ranges of one download fetched concurrently. */
   downloadJobsCountMax: 32,
   /** Patterns listed in the warning that they match nothing. */
-  idlePatternsShownCountMax: 10,
+  unmatchedPatternsShownCountMax: 10,
   /** Longest input line. The longest lines are those of a metadata export. */
   textLineBytesMax: 4 * mib,
   /** Shortest hex prefix accepted as an abbreviated digest, if it is unique. */

@@ -20,7 +20,7 @@ export const connectionsLimits = {
   workerStartsCountMax: 5,
   workerStartPauseMilliseconds: { first: 100, most: 30_000 },
   /** Longest preamble that passes the peer address of a forwarded connection to the main thread. */
-  tunnelLineBytesMax: 4096,
+  forwardingPreambleBytesMax: 4096,
   /** Cached host names that have passed the host check. */
   hostsRememberedCountMax: 64,
   streamsPerSessionCountMax: 256,
@@ -37,7 +37,7 @@ export const connectionsLimits = {
    * also counts late resets that raise no event.
    */
   streamResetsCountMax: 500,
-  streamResetsUntoldCountMax: 100_000,
+  nodeStreamResetsCountMax: 100_000,
   /** HTTP/2 receive windows: per stream and per session. */
   streamWindowBytes: 64 * kib,
   sessionWindowBytes: 16 * mib,
@@ -58,5 +58,5 @@ export const connectionsLimits = {
   /** Longest configurable time for in-flight calls to finish at shutdown: a day. */
   drainSecondsMax: 24 * 3600,
   /** Grace period in which calls aborted at the end of a drain can still send their errors. */
-  lastWordsMillisecondsMax: 500,
+  abortGraceMillisecondsMax: 500,
 } as const;

@@ -44,9 +44,9 @@ export const filesLimits = {
   /** After a request to an upload session has stalled this long, another request may take over the session. */
   uploadStalledMilliseconds: 5000,
   /** Lifetime of an idle upload session, and of the record of a completed one. */
-  uploadLifeMilliseconds: 24 * 3600 * 1000,
+  uploadLifetimeMilliseconds: 24 * 3600 * 1000,
   /** No upload session expires this soon after startup, so that clients can resume after any length of downtime. */
-  uploadReturnMilliseconds: 3600 * 1000,
+  uploadStartupGraceMilliseconds: 3600 * 1000,
   /** Interval of the scan for expired upload sessions. */
   uploadSweepMilliseconds: 600_000,
   /** Longest name by which a client identifies itself to an upload session. */

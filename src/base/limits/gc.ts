@@ -6,22 +6,22 @@ const hour = 60 * minute;
 
 export const gcLimits = {
   /** Delay from releasing a GC root to collecting its blobs, so that roots released close together share one run. */
-  collectionDelayMilliseconds: 2 * second,
+  gcDelayMilliseconds: 2 * second,
   /** Delay after a failed GC run. */
-  collectionRetryMilliseconds: 15 * second,
+  gcRetryMilliseconds: 15 * second,
   /** GC that keeps failing this long is reported, even if the error is usually transient. */
-  collectionOutageMilliseconds: 10 * minute,
+  gcOutageMilliseconds: 10 * minute,
   /** Delay from startup to the first full GC, which avoids the startup load, and the interval after that. */
-  firstCollectionMilliseconds: minute,
-  collectionMilliseconds: 24 * hour,
+  firstFullGcMilliseconds: minute,
+  fullGcMilliseconds: 24 * hour,
   /** Blobs that GC checks and deletes per batch. An upload of one of them waits for the whole batch. */
   gcBatchCountMax: 1000,
   /** Length of one slice of background work. All such work gets wall time divided by `backgroundTimeDivisor`. */
-  backgroundStretchMilliseconds: 4,
+  backgroundSliceMilliseconds: 4,
   backgroundTimeDivisor: 16,
-  backgroundRestMillisecondsMax: 200,
+  backgroundPauseMillisecondsMax: 200,
   /** Longest GC pause between slices after a delete, when the space is wanted soon. */
-  collectionRestMillisecondsMax: 20,
+  gcPauseMillisecondsMax: 20,
   /** Released roots, and candidate blobs of one root, tracked for incremental GC. Beyond either, a full GC runs. */
   releasedRootsCountMax: 100_000,
   gcCandidatesCountMax: 250_000,
@@ -46,5 +46,5 @@ export const gcLimits = {
   /** How often the metadata's LevelDB tables are reread to detect corruption on disk. */
   tableCheckMilliseconds: 24 * hour,
   /** Delay before rereading a LevelDB table that looks damaged, since it may still be being written. */
-  tableAgainMilliseconds: second,
+  tableRecheckMilliseconds: second,
 } as const;

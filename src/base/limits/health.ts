@@ -17,7 +17,7 @@ export const healthLimits = {
   bucketProbeMilliseconds: 10_000,
   bucketProbeBytesMax: mib,
   /** A node reports it when its heartbeats have failed for this long. A coordinator failover takes less. */
-  heartbeatTroubleMilliseconds: 30_000,
+  heartbeatFailureMilliseconds: 30_000,
   /** Larger clock skew between nodes is reported. At half the node token lifetime, nodes start to reject each other. */
   clockSkewMillisecondsMax: minute,
   /** How long a worker thread's crash stays in the health report. */

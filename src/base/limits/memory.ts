@@ -23,7 +23,7 @@ export const memoryLimits = {
    */
   uploadBatchBytesMin: 64 * kib,
   uploadBatchBytesMax: mib,
-  uploadBatchBytesBesideMax: 256 * kib,
+  uploadBatchBytesContendedMax: 256 * kib,
   /** Idle body buffers pooled per thread. */
   bufferPoolBytesMax: 4 * mib,
   /** A transfer is stalled if one piece is not consumed or sent for this long. Its buffers are then freed. */

@@ -2,24 +2,24 @@
 
 export const replicationLimits = {
   /** Backoff before an unresponsive node is tried again. It must later backfill the writes that it missed. */
-  nodeRestMilliseconds: { first: 250, most: 2000 },
+  nodeBackoffMilliseconds: { first: 250, most: 2000 },
   /** How long a streamed write waits for one stalled replica before the others continue without it. */
-  copyStallMillisecondsMax: 3000,
+  replicaStallMillisecondsMax: 3000,
   /** Once a quorum is durable, a write waits as long again for the remaining replicas, within these bounds. */
   replicaTimeoutMilliseconds: { least: 200, most: 5000 },
   /** How long a node waits to receive a placement that other nodes already have. */
   placementLagMilliseconds: 1000,
   /**
    * Blobs of a partition compared per step, and concurrent copies per node across all partitions. Small blobs are
-   * batched into one copy of up to `copiedTogetherBytesMax`.
+   * batched into one copy of up to `copyBatchBytesMax`.
    */
   comparisonWindowCountMax: 1000,
   copiesConcurrencyMax: 8,
-  copiedTogetherBytesMax: 1024 * 1024,
+  copyBatchBytesMax: 1024 * 1024,
   /** A node forwards an upload without a digest to another node if storing it would leave less free space than this. */
-  takeInFreeBytesMin: 64 * 1024 * 1024,
+  spoolFreeBytesMin: 64 * 1024 * 1024,
   /** Payload per message when a full node forwards a blob: half of what every RPC accepts. */
-  takenBlobPieceBytesMax: 128 * 1024,
+  forwardedBlobPieceBytesMax: 128 * 1024,
   /** Key records per message between nodes. They fit even at their maximum length. */
   keyRecordsMoveBatchCountMax: 128,
   /** Concurrent backfills and hand-offs per node; backoff after one fails; backoff of all while the disk is full. */

@@ -41,7 +41,7 @@ export const storeLimits = {
   /** Bytes queued for group commit. Further appends wait (backpressure). */
   appendQueueBytesMax: 64 * mib,
   /** Blocked appends that are woken per event loop turn. */
-  appendersLetInCountMax: 64,
+  appendersWokenCountMax: 64,
   /** Small blobs, and bytes, that all `writeMany` calls together hash and queue per event loop turn. */
   writeSliceCountMax: 256,
   writeSliceBytesMax: mib,
@@ -64,7 +64,7 @@ export const storeLimits = {
   pooledRecordBytes: 17 * kib,
   pooledRecordsCountMax: 64,
   /** Least credit that a synchronous read earns: the cost of a thread pool hand-off. See `lib/log/prompt-reads.ts`. */
-  promptReadWorthMicroseconds: 20,
+  promptReadCreditMicrosecondsMin: 20,
   /** Window of the moving average of the measured hand-off cost, in reads. */
   promptReadHandOversCount: 16,
   /** Assumed copy speed. A synchronous read is credited its copy time, which the pool would spend too. */

@@ -39,5 +39,5 @@ export const streamsLimits = {
   /** Interval of the scan for ended streams that have no blob yet, and for deleted streams that still have pieces. */
   streamSweepMilliseconds: 30_000,
   /** Delay before retrying to store an ended stream as a blob after running out of space. */
-  streamBackpressureMilliseconds: 600_000,
+  streamNoSpaceRetryMilliseconds: 600_000,
 } as const;

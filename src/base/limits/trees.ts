@@ -15,7 +15,7 @@ export const treesLimits = {
   /** Nodes that a tree reader prefetches. */
   treeNodesAheadCountMax: 32,
   /** Nodes whose position in the tree a client caches, and prefetched nodes that it keeps until they are requested. */
-  treePlacesKeptCountMax: 16_384,
+  treePositionsCachedCountMax: 16_384,
   treeNodesFetchedCountMax: 128,
   /** Digests per batch that `treeBlobs` yields. */
   treeBlobsBatchCountMax: 4096,

@@ -2,7 +2,7 @@
 
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
-import { someOf } from '../../backup/left-out.js';
+import { summarizeNames } from '../../backup/left-out.js';
 import type { BackupRepository } from '../../backup/repository.js';
 import { formatTime } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
@@ -47,7 +47,7 @@ export function addBackupCommand(program: Command): void {
     .option('--at <backup>', `with --contents: ${atHelp}`)
     .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
     .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups');
-  addKeepRule(backup, 'backup').action((place: string, flags: BackupFlags, command: Command) =>
+  addKeepRule(backup, 'backup').action((repository: string, flags: BackupFlags, command: Command) =>
     runCommand(command, async (context) => {
       const { list, contents, check, at, keepLast, keepDaily, keepWeekly, keepMonthly } = flags;
       if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
@@ -58,16 +58,16 @@ export function addBackupCommand(program: Command): void {
       }
       const keepsAll = [keepLast, keepDaily, keepWeekly, keepMonthly].every((kept) => kept === undefined);
       const rule = keepsAll ? undefined : keepRuleOf(flags);
-      if (check) await checkRepository(context, place);
-      else if (contents) await withRepository(place, false, (opened) => showContents(context, opened, at));
+      if (check) await checkRepository(context, repository);
+      else if (contents) await withRepository(repository, false, (opened) => showContents(context, opened, at));
       else if (list) {
-        await withRepository(place, false, async (opened) => {
+        await withRepository(repository, false, async (opened) => {
           for await (const each of opened.list()) show(context, each);
         });
       } else {
         const isTrusted = rule === undefined || (await mayPrune(context));
-        const isCurrent = isTrusted && (await isServerCurrent(context, place, flags.acceptRollback === true));
-        await backUpMakingSpace(context, place, isCurrent ? rule : undefined);
+        const isCurrent = isTrusted && (await isServerCurrent(context, repository, flags.acceptRollback === true));
+        await backUpMakingSpace(context, repository, isCurrent ? rule : undefined);
       }
     }),
   );
@@ -95,10 +95,14 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
  * False if the server's whole data directory was rolled back. The repository records that until the operator accepts
  * it.
  */
-async function isServerCurrent({ client, fail }: CommandContext, place: string, isAccepted: boolean): Promise<boolean> {
+async function isServerCurrent(
+  { client, fail }: CommandContext,
+  repository: string,
+  isAccepted: boolean,
+): Promise<boolean> {
   const { countBackup } = await import('../../backup/backup-count.js');
   const server = await client.metadata();
-  const newer = await withRepository(place, true, async (opened) => {
+  const newer = await withRepository(repository, true, async (opened) => {
     const [found, marked] = [await countBackup(server, opened), await opened.newerBackup()];
     const version = isAccepted ? undefined : (marked ?? found);
     if (version !== marked) await opened.markNewer(version);
@@ -113,7 +117,11 @@ async function isServerCurrent({ client, fail }: CommandContext, place: string, 
 }
 
 /** If the repository is full, deletes orphans of failed runs and retries, then prunes ahead of time and retries. */
-async function backUpMakingSpace(context: CommandContext, place: string, rule: KeepRule | undefined): Promise<void> {
+async function backUpMakingSpace(
+  context: CommandContext,
+  repository: string,
+  rule: KeepRule | undefined,
+): Promise<void> {
   const remedies = [
     {
       message: 'deleted the orphaned data of failed backups',
@@ -127,7 +135,7 @@ async function backUpMakingSpace(context: CommandContext, place: string, rule: K
   let applied: string | undefined;
   for (;;) {
     try {
-      await withRepository(place, true, async (opened) => {
+      await withRepository(repository, true, async (opened) => {
         show(context, await backUp(context, opened));
         if (rule !== undefined) await opened.prune(rule);
         await opened.finish();
@@ -136,7 +144,7 @@ async function backUpMakingSpace(context: CommandContext, place: string, rule: K
       return;
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
-      const hasSpace = await withRepository(place, true, async (opened) => {
+      const hasSpace = await withRepository(repository, true, async (opened) => {
         for (let remedy = remedies.shift(); remedy !== undefined; remedy = remedies.shift()) {
           if ((await remedy.apply(opened)) === 0) continue;
           applied = remedy.message;
@@ -154,10 +162,10 @@ async function backUpMakingSpace(context: CommandContext, place: string, rule: K
 
 async function checkRepository(
   { signal, startProgress, fail, output, json }: CommandContext,
-  place: string,
+  repository: string,
 ): Promise<void> {
   const progress = startProgress('checking');
-  const { damaged, errors, usage } = await withRepository(place, false, async (opened) => {
+  const { damaged, errors, usage } = await withRepository(repository, false, async (opened) => {
     await opened.find();
     return { usage: await opened.store.usage(), ...(await opened.check(signal, progress)) };
   }).finally(() => progress.stop());
@@ -165,20 +173,20 @@ async function checkRepository(
   const result = errors.length === 0 ? 'all backups are intact' : 'some backups are damaged';
   if (json) output.line(JSON.stringify({ ...usage, damaged: damaged.length, whole: errors.length === 0 }));
   else output.line(`${count(usage.blobs, 'blob', 'blobs')}, ${formatBytes(usage.bytes)}: ${result}`);
-  if (damaged.length === 0 || !place.startsWith('s3://')) return;
+  if (damaged.length === 0 || !repository.startsWith('s3://')) return;
   // A bucket opened read-only cannot record damage, so reopen it for writing: the next backup repairs what is recorded.
   const { verifyBlobs } = await import('../../backup/verify-blobs.js');
-  await withRepository(place, true, ({ store }) => verifyBlobs({ store, signal }, damaged));
+  await withRepository(repository, true, ({ store }) => verifyBlobs({ store, signal }, damaged));
 }
 
 async function showContents(
   { output, json }: CommandContext,
-  place: BackupRepository,
+  repository: BackupRepository,
   at: string | undefined,
 ): Promise<void> {
   const { BackupSnapshot } = await import('../../backup/snapshot.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
-  const { view } = await BackupSnapshot.open(place.store, await place.find(at));
+  const { view } = await BackupSnapshot.open(repository.store, await repository.find(at));
   for (const kind of dataKinds.all) {
     for await (const name of kind.list(view)) {
       output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
@@ -189,12 +197,12 @@ async function showContents(
 
 /** `isWritten`: see `openRepository`. */
 export async function withRepository<T>(
-  place: string,
+  repository: string,
   isWritten: boolean,
   work: (opened: BackupRepository) => Promise<T>,
 ): Promise<T> {
   const { openRepository } = await loadServer(() => import('../../server/offline/backup/open-repository.js'));
-  const opened = await openRepository(place, isWritten);
+  const opened = await openRepository(repository, isWritten);
   try {
     return await work(opened);
   } finally {
@@ -202,26 +210,29 @@ export async function withRepository<T>(
   }
 }
 
-async function backUp({ client, clock, signal, startProgress, fail, log }: CommandContext, place: BackupRepository) {
+async function backUp(
+  { client, clock, signal, startProgress, fail, log }: CommandContext,
+  repository: BackupRepository,
+) {
   const { takeBackup } = await import('../../backup/take-backup.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
   const { verifyBlobs } = await import('../../backup/verify-blobs.js');
   const progress = startProgress('copying');
   try {
     const source = await sourceOf(client, signal);
-    const damaged = await place.verifySome(signal);
+    const damaged = await repository.verifySome(signal);
     const taken = await takeBackup({
-      ...{ source, place, kinds: dataKinds, clock, host: hostname(), signal, progress },
+      ...{ source, repository, kinds: dataKinds, clock, host: hostname(), signal, progress },
       onLoss: fail,
     });
-    const left = await verifyBlobs({ store: place.store, signal }, damaged);
+    const left = await verifyBlobs({ store: repository.store, signal }, damaged);
     const repaired = damaged.length - left.length;
     if (repaired > 0) log(`${count(repaired, 'blob was', 'blobs were')} damaged in the repository, and copied again`);
     // Blobs missing from the new backup were already reported as losses. These exist but are unreadable.
-    const stats = await place.store.stat(left.map(({ hash }) => hash));
+    const stats = await repository.store.stat(left.map(({ hash }) => hash));
     const unreadable = left.filter((_, index) => stats[index] !== undefined).map(({ hash }) => formatHash(hash));
     if (unreadable.length > 0)
-      fail(new CairnError('corrupt', `cannot read from the repository: ${someOf(unreadable)}`));
+      fail(new CairnError('corrupt', `cannot read from the repository: ${summarizeNames(unreadable)}`));
     else if (left.length > 0)
       log(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
     return taken;

@@ -1,7 +1,7 @@
 // cairn cluster drain, forget, replace, repair and accept-loss. These commands read and write the placement metadata
 // directly, so they work through any server that can reach the metadata.
 
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { sleep } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -17,7 +17,11 @@ import type { KvStore } from '../../meta/kv.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
-import { acceptLoss, type LostPartitionsDeps, lostGroups } from '../../store/replicated/placement/lost-partitions.js';
+import {
+  acceptLoss,
+  type LostPartitionsDeps,
+  lostPartitions,
+} from '../../store/replicated/placement/lost-partitions.js';
 import { loseStore } from '../../store/replicated/placement/lost-store.js';
 import { possibleReplicas } from '../../store/replicated/placement/placement-target.js';
 import type { CommandContext } from '../command/command-context.js';
@@ -53,7 +57,7 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
   const { clock, signal, log } = context;
   await withPlacement(context, async ({ deps: { map }, nodes, rows }) => {
     for (let reported: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       const node = nodes.find(nodeId);
       if (node === undefined) throw noNode(nodeId);
       if (!rows.isCurrent) throw new CairnError('unavailable', 'the metadata cannot be reached: the drain continues');
@@ -84,8 +88,8 @@ export async function forgetNode(context: CommandContext, nodeId: string): Promi
     const { deps, nodes } = view;
     refuseOnline(nodes, nodeId);
     const isKnown = (name: string) => nodes.find(name) !== undefined;
-    const lostWithout = lostGroups(deps, (name) => name !== nodeId && isKnown(name));
-    if (deps.map.placementRevision > 0 && lostWithout.length > lostGroups(deps, isKnown).length) {
+    const lostWithout = lostPartitions(deps, (name) => name !== nodeId && isKnown(name));
+    if (deps.map.placementRevision > 0 && lostWithout.length > lostPartitions(deps, isKnown).length) {
       throw new CairnError(
         'failed_precondition',
         `${nodeId} may have the last replicas of some blobs: start it and drain it, or run \`cairn cluster replace ${nodeId}\` if it is lost`,
@@ -112,7 +116,7 @@ function warnOfFewerReplicas(
   const wanted = settingsIn(rows)?.replicas;
   if (wanted === undefined || deps.map.placementRevision === 0) return;
   const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
-  const replicas = possibleReplicas({ nodes: others, copies: wanted });
+  const replicas = possibleReplicas({ nodes: others, replicationFactor: wanted });
   if (replicas >= wanted) return;
   log(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
 }
@@ -170,17 +174,17 @@ export async function acceptLosses(context: CommandContext, yes: boolean): Promi
   const { output, json, clock } = context;
   await withPlacement(context, async ({ deps, nodes }) => {
     const isKnown = (nodeId: string) => nodes.find(nodeId) !== undefined;
-    const lost = lostGroups(deps, isKnown).length;
-    const { groups } = deps.map.placement;
+    const lost = lostPartitions(deps, isKnown).length;
+    const { partitions } = deps.map.placement;
     const each = await meanPartition(context, deps);
     const [blobs, bytes] = [Math.round(lost * each.blobs), Math.round(lost * each.bytes)];
-    const loss = `${lost} of ${groups.length} partitions, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
+    const loss = `${lost} of ${partitions.length} partitions, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
     if (lost > 0 && !yes) {
       const message = `too many replicas are permanently lost for ${loss}; --yes continues with what the remaining nodes hold`;
       throw new CairnError('failed_precondition', message);
     }
     await acceptLoss(deps, isKnown, dataNodes(nodes.list(), clock.now()));
-    if (json) output.line(JSON.stringify({ groups: groups.length, lostGroups: lost, blobs, bytes }));
+    if (json) output.line(JSON.stringify({ groups: partitions.length, lostGroups: lost, blobs, bytes }));
     else
       output.line(
         lost === 0 ? 'no data is permanently lost' : `accepted the loss of blobs without a replica in ${loss}`,
@@ -192,7 +196,9 @@ export async function acceptLosses(context: CommandContext, yes: boolean): Promi
 async function meanPartition({ client, signal }: CommandContext, { map }: Pick<LostPartitionsDeps, 'map'>) {
   const nodes = (await (await client.cluster()).nodes({}, signal)).filter(({ isOnline }) => isOnline);
   const names = new Set(nodes.map(({ nodeId }) => nodeId));
-  const kept = map.placement.groups.flatMap(({ replicas }) => replicas).filter((nodeId) => names.has(nodeId)).length;
+  const kept = map.placement.partitions
+    .flatMap(({ replicas }) => replicas)
+    .filter((nodeId) => names.has(nodeId)).length;
   const sum = (of: 'blobCount' | 'usedBytes') =>
     nodes.reduce((total, { heartbeat }) => total + (heartbeat?.stats[of] ?? 0), 0);
   return { blobs: sum('blobCount') / Math.max(1, kept), bytes: sum('usedBytes') / Math.max(1, kept) };

@@ -1,7 +1,7 @@
 // cairn gc: runs a garbage collection now instead of waiting for the background collector.
 
 import type { Command } from 'commander';
-import type { CollectedDeps } from '../../client/services/retention-client.js';
+import type { CollectedBlobs } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { formatBytes } from '../terminal/format.js';
 
@@ -33,7 +33,7 @@ async function gc(
   { client, signal, json, output }: CommandContext,
   { trustMetadata, evictUnclassified }: GcFlags,
 ): Promise<void> {
-  let collected: CollectedDeps = { blobs: 0, bytes: 0 };
+  let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect({ trustMetadata, evictUnclassified, signal }))
     collected = step;
   const { blobs, bytes } = collected;

@@ -4,7 +4,7 @@
 
 import type { Command } from 'commander';
 import type { Copied } from '../../backup/copy-blobs.js';
-import { findLeftOut, someOf } from '../../backup/left-out.js';
+import { findLeftOut, summarizeNames } from '../../backup/left-out.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
@@ -93,7 +93,7 @@ async function findMissing({ client, signal }: CommandContext, to: CairnClient, 
     : await findLeftOut(dataKinds, await viewOf(client, signal), await viewOf(to, signal));
   const damaged = (await findUnmoved(client, to, signal)).map(({ hash }) => formatHash(hash));
   if (damaged.length > 0)
-    errors.push(new CairnError('corrupt', `not moved, because damaged on the source: ${someOf(damaged)}`));
+    errors.push(new CairnError('corrupt', `not moved, because damaged on the source: ${summarizeNames(damaged)}`));
   return errors;
 }
 

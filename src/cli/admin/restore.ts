@@ -44,13 +44,13 @@ export function addRestoreCommand(program: Command): void {
         }
         const { BackupSnapshot } = await import('../../backup/snapshot.js');
         await withRepository(place, false, async (opened) => {
-          const moment = await BackupSnapshot.open(opened.store, await opened.find(at));
-          if (names.length > 0) await restoreNames(context, opened, moment, names);
+          const snapshot = await BackupSnapshot.open(opened.store, await opened.find(at));
+          if (names.length > 0) await restoreNames(context, opened, snapshot, names);
           else if (data !== undefined)
-            await intoDirectory(data, (to) => restoreEverything(context, opened, moment, to));
+            await intoDirectory(data, (to) => restoreEverything(context, opened, snapshot, to));
           else {
-            await intoServer(context, (to) => restoreEverything(context, opened, moment, to));
-            if (!withoutAccounts) await reportLeftOut(context, moment);
+            await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to));
+            if (!withoutAccounts) await reportLeftOut(context, snapshot);
           }
         });
       }),
@@ -60,20 +60,22 @@ export function addRestoreCommand(program: Command): void {
 async function restoreEverything(
   { signal, startProgress, fail }: CommandContext,
   { store }: BackupRepository,
-  moment: BackupSnapshot,
+  snapshot: BackupSnapshot,
   to: RestoreTarget,
 ): Promise<void> {
   const { restoreAll } = await import('../../backup/restore-all.js');
   const { dataKinds: kinds } = await import('../../server/data-kinds.js');
   const progress = startProgress('restoring');
-  const losses = await restoreAll({ moment, kinds, from: store, to, signal, progress }).finally(() => progress.stop());
+  const losses = await restoreAll({ snapshot, kinds, from: store, to, signal, progress }).finally(() =>
+    progress.stop(),
+  );
   for (const loss of losses) fail(loss);
 }
 
-async function reportLeftOut({ client, signal, fail }: CommandContext, moment: BackupSnapshot): Promise<void> {
+async function reportLeftOut({ client, signal, fail }: CommandContext, snapshot: BackupSnapshot): Promise<void> {
   const { findLeftOut } = await import('../../backup/left-out.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
-  for (const error of await findLeftOut(dataKinds, moment.view, await viewOf(client, signal))) fail(error);
+  for (const error of await findLeftOut(dataKinds, snapshot.view, await viewOf(client, signal))) fail(error);
 }
 
 async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<void>): Promise<void> {
@@ -122,7 +124,7 @@ async function intoServer<T>(
 async function restoreNames(
   context: CommandContext,
   { store }: BackupRepository,
-  moment: BackupSnapshot,
+  snapshot: BackupSnapshot,
   names: readonly string[],
 ): Promise<void> {
   const { clock, signal, output, json, fail, startProgress } = context;
@@ -131,15 +133,15 @@ async function restoreNames(
   const show = (kind: 'tree' | 'file', name: string, version: number) =>
     output.line(json ? JSON.stringify({ kind, name, version }) : [kind, formatPath(name), version].join('\t'));
   const find = async (text: string, only?: string) => ({
-    tree: only === 'file' ? undefined : await findTree(store, moment, text),
-    file: only === 'tree' ? undefined : await findFile(store, moment, text, clock),
+    tree: only === 'file' ? undefined : await findTree(store, snapshot, text),
+    file: only === 'tree' ? undefined : await findFile(store, snapshot, text, clock),
   });
   for (const text of names) {
     const plain = await find(text);
     const [, kind, name] = /^(file|tree):(.+)$/s.exec(text) ?? [];
     const { tree, file } = name === undefined || plain.tree || plain.file ? plain : await find(name, kind);
     if (tree === undefined && file === undefined) {
-      await restoreOther(context, store, moment, text).catch((error: unknown) => {
+      await restoreOther(context, store, snapshot, text).catch((error: unknown) => {
         if (!(error instanceof CairnError) || signal.aborted) throw error;
         fail(new CairnError(error.code, `${JSON.stringify(text)}: ${error.message}`, { cause: error }), { name: text });
       });
@@ -175,7 +177,7 @@ async function restoreNames(
 async function restoreOther(
   context: CommandContext,
   from: BackupRepository['store'],
-  moment: BackupSnapshot,
+  snapshot: BackupSnapshot,
   text: string,
 ): Promise<void> {
   const { client, signal, output, json, startProgress } = context;
@@ -187,13 +189,13 @@ async function restoreOther(
   if (kind.select === undefined && kind.name !== 'file' && kind.name !== 'tree') {
     throw new CairnError('invalid_argument', `a single ${kind.name} cannot be restored: restore everything`);
   }
-  const selection = await kind.select?.(moment.view, name);
-  const isNeeded = async (blob: BlobHash) =>
+  const selection = await kind.select?.(snapshot.view, name);
+  const isReachable = async (blob: BlobHash) =>
     (await (await client.retention()).explain(blob, { signal })).neededBy !== '';
   const progress = startProgress(formatPath(name));
   const restore = async () =>
     selection !== undefined &&
-    intoServer(context, (to) => restoreItem({ moment, kinds, from, to, signal, progress, isNeeded }, selection));
+    intoServer(context, (to) => restoreItem({ snapshot, kinds, from, to, signal, progress, isReachable }, selection));
   if (!(await restore().finally(() => progress.stop()))) {
     throw new CairnError('not_found', 'not found in the backup: `cairn backup REPOSITORY --contents` lists its items');
   }

@@ -88,7 +88,7 @@ function say(line: string): void {
 async function demo(): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-demo-'));
   try {
-    const listen = [{ face: 'all', host: '127.0.0.1', port: 0 }] as const;
+    const listen = [{ protocol: 'all', host: '127.0.0.1', port: 0 }] as const;
     const server = await startServer(serverConfig({ listen, data: join(directory, 'data'), logLevel: 'silent' }));
     try {
       const url = server.listeners[0]!.url;

@@ -84,7 +84,11 @@ export class FileHasher {
 
   /** Hashes a few small files inline, which is faster than starting a thread. */
   async #hashPaths(paths: string[], bytes: number, signal: AbortSignal | undefined): Promise<HashOutcome[]> {
-    if (this.#pool === undefined && paths.length <= limits.hashHereFilesCountMax && bytes <= limits.hashHereBytesMax) {
+    if (
+      this.#pool === undefined &&
+      paths.length <= limits.mainThreadHashFilesCountMax &&
+      bytes <= limits.mainThreadHashBytesMax
+    ) {
       return hashPaths(paths);
     }
     this.#pool ??= this.#startPool();

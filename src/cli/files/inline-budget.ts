@@ -5,7 +5,7 @@ import { lstatSync } from 'node:fs';
 import { limits } from '../../base/limits.js';
 
 export class InlineBudget {
-  #left: number = limits.entriesHereCountMax;
+  #left: number = limits.mainThreadEntriesCountMax;
 
   /** Whether these files fit the budget. After the first false, it always returns false. */
   takes<File>(files: readonly File[], bytesOf: (file: File) => number): boolean {
@@ -13,7 +13,7 @@ export class InlineBudget {
     // Check the count first, to avoid a stat call for each file of a large directory.
     if (this.#left < 0) return false;
     const bytes = files.reduce((sum, file) => sum + bytesOf(file), 0);
-    if (bytes > limits.hashHereBytesMax) this.#left = -1;
+    if (bytes > limits.mainThreadHashBytesMax) this.#left = -1;
     return this.#left >= 0;
   }
 }

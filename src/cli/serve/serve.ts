@@ -86,8 +86,8 @@ function stopSignal(): Promise<void> {
 }
 
 function hint({ listeners }: RunningServer, { ui }: Pick<ServerConfig, 'ui'>): string {
-  const http = listeners.find(({ face }) => face !== 'grpc')?.url;
-  const grpc = listeners.find(({ face }) => face !== 'http')?.url;
+  const http = listeners.find(({ protocol }) => protocol !== 'grpc')?.url;
+  const grpc = listeners.find(({ protocol }) => protocol !== 'http')?.url;
   const server = grpc === undefined || grpc === 'http://127.0.0.1:9000' ? '' : ` --server ${grpc}`;
   const command = commandName();
   const lines = [

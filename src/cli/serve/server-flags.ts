@@ -62,7 +62,7 @@ interface ServeFlags
 interface RaftFlags {
   peerListen?: RaftConfig['listen'];
   peerAdvertise?: string;
-  peers?: RaftConfig['founders'];
+  peers?: RaftConfig['initialMembers'];
   join?: readonly string[];
   joinSecretFile?: string;
   peerTlsCert?: string;
@@ -315,7 +315,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),
     ...settings,
-    lane: fastPath,
+    fastPath,
     raft,
     ...(allowRegistration && { registrationRole: allowRegistration }),
     ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa } }),
@@ -344,7 +344,7 @@ function raftConfig(flags: { readonly [Name in keyof RaftFlags]: RaftFlags[Name]
   }
   return {
     listen: flags.peerListen ?? raft.listen,
-    founders: flags.peers ?? raft.founders,
+    initialMembers: flags.peers ?? raft.initialMembers,
     join: flags.join ?? raft.join,
     ...(flags.joinSecretFile !== undefined && { joinSecretFile: flags.joinSecretFile }),
     advertise: flags.peerAdvertise,

@@ -82,7 +82,7 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
     const { size } = before;
     if (size > smallBytesMax) return 'large';
     const isPacked = size <= limits.batchedBlobBytesMax;
-    const target = isPacked ? packer.room(size) : shared;
+    const target = isPacked ? packer.reserve(size) : shared;
     if (target === undefined) return 'full';
     // Request one extra byte, to detect that the file has grown.
     let filled = readSync(fd, target, 0, size + 1, null);
@@ -93,7 +93,7 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
     const hasChanged = filled !== size || !sameStats(before, stats);
     const bytes = target.subarray(0, Math.min(filled, size));
     // A shorter blob may start at an earlier offset in the pack.
-    if (isPacked && filled < size) packer.room(filled)!.set(bytes);
+    if (isPacked && filled < size) packer.reserve(filled)!.set(bytes);
     return { digest: digestBlob(bytes), stats, isPacked, hasChanged };
   } finally {
     closeSync(fd);

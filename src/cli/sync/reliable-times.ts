@@ -56,7 +56,7 @@ export class ReliableTimes {
     if (process.platform !== 'linux' || this.delayOf(directory) === Number.POSITIVE_INFINITY) return;
     const startedAt = this.clock.now();
     try {
-      await promisify(execFile)('sync', ['-f', directory], { timeout: limits.writeOutMillisecondsMax });
+      await promisify(execFile)('sync', ['-f', directory], { timeout: limits.flushMillisecondsMax });
       this.#since.set(statSync(directory).dev, startedAt);
     } catch {
       // Harmless: the timestamps become reliable later.

@@ -28,7 +28,7 @@ export class RestlessFiles {
     const storedAt = this.#storedAt.get(path);
     if (storedAt === undefined) return false;
     const now = this.clock.now();
-    if (now - storedAt < limits.restlessFileMilliseconds && now - changedAt(absolute) < limits.fileRestMilliseconds) {
+    if (now - storedAt < limits.changingFileMilliseconds && now - changedAt(absolute) < limits.fileStableMilliseconds) {
       this.#areResting = true;
       return true;
     }

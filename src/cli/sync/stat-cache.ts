@@ -110,7 +110,7 @@ export class StatCache {
   static read(file: string, directory: string): StatCache | undefined {
     let bytes: Uint8Array;
     try {
-      if (statSync(file).size > limits.memoryFileBytesMax) return undefined;
+      if (statSync(file).size > limits.syncCacheFileBytesMax) return undefined;
       const read = readFileSync(file);
       // The columns need an aligned start. A buffer that is not pooled has one already, and need not be copied.
       bytes = read.byteOffset === 0 ? new Uint8Array(read.buffer, 0, read.length) : new Uint8Array(read);

@@ -144,7 +144,7 @@ class WatchedDirectories {
     const { clock, signal } = this.deps;
     const between = this.#mustPoll || isSoon ? limits.watchPollMilliseconds : limits.watchRescanMilliseconds;
     const hasChanged = await this.#changeWithin(
-      isSoon ? between : Math.max(between, limits.watchRescanRestFactor * scanMilliseconds),
+      isSoon ? between : Math.max(between, limits.watchRescanPauseFactor * scanMilliseconds),
     );
     if (!hasChanged) return;
     const burstEnds = clock.monotonic() + limits.watchBurstMillisecondsMax;

@@ -180,7 +180,7 @@ function rememberExcludes({ log }: CommandContext, path: string, excludes: Exclu
 function warnOfUnmatched({ log }: CommandContext, excludes: Excludes | undefined): void {
   const unmatched = excludes?.unmatched ?? [];
   if (unmatched.length === 0) return;
-  const shown = unmatched.slice(0, limits.idlePatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
+  const shown = unmatched.slice(0, limits.unmatchedPatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
   const more = unmatched.length > shown.length ? ` and ${unmatched.length - shown.length} more` : '';
   const what = `${shown.join(', ')}${more}`;
   log(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, {

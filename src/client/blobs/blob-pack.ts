@@ -32,7 +32,7 @@ export class BlobPacker {
   }
 
   /** Returns space for a blob plus one byte, to detect overlong content. Undefined if the envelope is full. */
-  room(size: number): Uint8Array | undefined {
+  reserve(size: number): Uint8Array | undefined {
     const { envelope, at } = this.#writer;
     const start = at + itemBytes(size) - size;
     return start + size + flag2.length <= envelope.length ? envelope.subarray(start, start + size + 1) : undefined;

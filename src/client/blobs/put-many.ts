@@ -90,7 +90,7 @@ const uploaded: PutOutcome = { status: 'uploaded' };
 type Duplicates<Item> = readonly Item[];
 
 class Put<Item extends PutItem, Pack extends PutPack> {
-  readonly #groups = new TaskGroup(limits.putGroupsInFlightCountMax);
+  readonly #groups = new TaskGroup(limits.putBatchesInFlightCountMax);
   /** Created on the first upload, because it costs an RPC and most syncs upload nothing. */
   #transfers: Promise<TaskGroup> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
@@ -277,7 +277,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   }
 }
 
-/** Groups items until `putGroupCountMax` or `putGroupBytesMax` is reached. Packs pass through unchanged. */
+/** Groups items until `putBatchCountMax` or `putBatchBytesMax` is reached. Packs pass through unchanged. */
 async function* inGroups<Item extends PutItem, Pack extends PutPack>(
   items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
 ): AsyncGenerator<readonly Item[] | Pack> {
@@ -294,7 +294,7 @@ async function* inGroups<Item extends PutItem, Pack extends PutPack>(
     const item = checkedItem(given, index);
     group.push(item);
     bytes += item.digest.size;
-    if (group.length < limits.putGroupCountMax && bytes < limits.putGroupBytesMax) continue;
+    if (group.length < limits.putBatchCountMax && bytes < limits.putBatchBytesMax) continue;
     yield group;
     group = [];
     bytes = 0;

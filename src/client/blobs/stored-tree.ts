@@ -3,7 +3,7 @@
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { diffTrees, type TreeChange } from '../../format/tree/diff-trees.js';
-import { findPlace, type TreePlace } from '../../format/tree/find-place.js';
+import { type ResolvedPath, resolvePath } from '../../format/tree/find-place.js';
 import { listDirectoryItems } from '../../format/tree/list-directory.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { type ItemsOptions, TreeReader } from '../../format/tree/tree-reader.js';
@@ -52,8 +52,8 @@ export class StoredTree {
   }
 
   /** Resolves a path to a file or directory, following symlinks. Returns undefined if it does not exist. */
-  find(path: string): Promise<TreePlace | undefined> {
-    return findPlace(this.#reader, path.split('/'));
+  find(path: string): Promise<ResolvedPath | undefined> {
+    return resolvePath(this.#reader, path.split('/'));
   }
 
   /** Lists the differences from an earlier tree in path order. Shared subtrees are not read. */

@@ -151,7 +151,7 @@ class RemoteNodes {
       throw error;
     }
     if (node.kind === 'leaf') return;
-    if (this.#positions.size > limits.treePlacesKeptCountMax) this.#positions.clear();
+    if (this.#positions.size > limits.treePositionsCachedCountMax) this.#positions.clear();
     for (const [index, { node: child }] of node.parts.entries()) {
       this.#positions.set(hashHex(child.hash), { siblings: node.parts, index, depth });
     }

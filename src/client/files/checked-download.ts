@@ -51,7 +51,7 @@ export function foreignContent(contentType: string): CairnError {
 
 /**
  * Reads the manifest root and returns a transform that yields only verified bytes, and throws `corrupt` at the first
- * mismatching chunk. For a chunk above `heldBackBytesMax`, only the tail is withheld until the check.
+ * mismatching chunk. For a chunk above `unverifiedChunkBytesMax`, only the tail is withheld until the check.
  */
 export async function openFileCheck(
   manifest: NamedManifest | undefined,
@@ -109,7 +109,7 @@ async function* checked(
             );
           }
           chunk = (await chunks.next()).value;
-        } else if (at - releasedEnd <= limits.heldBackBytesMax) continue;
+        } else if (at - releasedEnd <= limits.unverifiedChunkBytesMax) continue;
         releasedEnd = at;
         yield* held.splice(0);
       }
@@ -145,7 +145,7 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
       }
       return concatBytes(pieces);
     } catch (error) {
-      if (errorCode(error) !== 'unavailable' || attempt === limits.fileStandstillsCountMax) throw error;
+      if (errorCode(error) !== 'unavailable' || attempt === limits.fileStalledAttemptsCountMax) throw error;
     }
   }
 }

@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -176,7 +176,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     let task = await this.#caller.data<RecoveredChunks & { readonly task_id: string; readonly status: string }>(start);
     while (task.status !== 'completed') {
       await this.#caller.pending.run(signal, (linked) => sleep(this.#clock, limits.recoveryPollMilliseconds, linked));
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       task = await this.#caller.data(json(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
     }
     return task;
@@ -315,7 +315,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /** Downloads one item of a batch with separate requests. */
   async *#downloadAlone(fileId: string, signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     const info = await this.info(fileId).catch((error: unknown) => {
       if (error instanceof CairnError && ['not_found', 'invalid_argument'].includes(error.code)) return error;
       throw error;

@@ -35,7 +35,7 @@ export async function* resumedDownload({ size, signal, open }: ResumedDownload):
     } catch (cause) {
       const error = bodyFailure(cause, signal);
       stalls = at === begun ? stalls + 1 : 0;
-      if (error.code !== 'unavailable' || stalls >= limits.fileStandstillsCountMax) throw error;
+      if (error.code !== 'unavailable' || stalls >= limits.fileStalledAttemptsCountMax) throw error;
     } finally {
       opened.body.destroy();
     }

@@ -106,7 +106,7 @@ export class UploadSession {
           throw new CairnError('conflict', 'another sender has changed the upload', { cause: error });
         }
         stalls = this.uploadedSize > at ? 0 : stalls + 1;
-        if (stalls > limits.fileStandstillsCountMax) throw error;
+        if (stalls > limits.fileStalledAttemptsCountMax) throw error;
         if (stalls > 0) await this.#deps.calls.pause(stalls - 1, signal);
       }
     }

@@ -98,7 +98,7 @@ export class Http2Session implements Session {
   giveUp(stream: CallStream): void {
     if (stream.closed || stream.destroyed) return;
     stream.close(constants.NGHTTP2_CANCEL);
-    if (++this.#canceledCount < limits.clientGivenUpStreamsCountMax || !this.takesStreams) return;
+    if (++this.#canceledCount < limits.clientCanceledStreamsCountMax || !this.takesStreams) return;
     this.#takesStreams = false;
     this.#session.close();
   }

@@ -31,7 +31,7 @@ export class ReceiveWindows {
   /** Records one read of at most 16 KiB, the size that Node delivers. */
   read(): void {
     this.#readCount++;
-    const isEarned = this.#readCount >= limits.clientEarnedReadsCountMin;
+    const isEarned = this.#readCount >= limits.clientWindowGrowthReadsCount;
     if (isEarned && !this.#isWide && this.#openCount <= wideStreamsMax) this.#set(true);
   }
 

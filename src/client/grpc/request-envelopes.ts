@@ -55,7 +55,7 @@ export class RequestEnvelopes {
     });
     if (done || source !== this.#source) return undefined;
     this.#bufferedBytes += value.length;
-    if (this.#bufferedBytes > limits.clientKeptEnvelopesBytesMax) {
+    if (this.#bufferedBytes > limits.clientReplayBufferBytesMax) {
       this.#droppedCount += this.#buffered.length - 1;
       this.#buffered = this.#buffered.slice(-1);
     }

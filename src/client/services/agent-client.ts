@@ -42,8 +42,8 @@ export class AgentClient {
       yield { asPart: collectable === true, ...(expect && { expectedHash: expect.hash }) };
       try {
         for await (const piece of source) {
-          for (let at = 0; at < piece.length; at += limits.takenBlobPieceBytesMax) {
-            yield { data: piece.subarray(at, at + limits.takenBlobPieceBytesMax) };
+          for (let at = 0; at < piece.length; at += limits.forwardedBlobPieceBytesMax) {
+            yield { data: piece.subarray(at, at + limits.forwardedBlobPieceBytesMax) };
           }
         }
         yield { last: true };
@@ -64,7 +64,7 @@ export class AgentClient {
     throw new CairnError('unavailable', 'a node did not confirm that it stored a blob');
   }
 
-  async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
+  async prepare(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
     const { staying } = await this.#service.condemnParts({
       ...{ sweep, hashes: [...blobs], ordered: cause === 'ordered' },
       ...(typeof cause === 'object' && cause),
@@ -77,9 +77,9 @@ export class AgentClient {
     return held.map(toHash);
   }
 
-  async endSweep(sweep: string, unneeded: readonly BlobHash[]) {
+  async commit(sweep: string, unneeded: readonly BlobHash[]) {
     const { deleted, spared } = await this.#service.endSweep({ sweep, unneeded: [...unneeded] });
-    return { deleted: deleted.map(toHash), spared: spared.map(toHash) };
+    return { deleted: deleted.map(toHash), aborted: spared.map(toHash) };
   }
 
   async readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {

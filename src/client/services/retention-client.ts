@@ -22,7 +22,7 @@ import { called, streamed } from '../transport/called.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
 import { type HoldDeps, holdUntil } from './hold-until.js';
 
-export interface CollectedDeps {
+export interface CollectedBlobs {
   readonly blobs: number;
   readonly bytes: number;
 }
@@ -118,7 +118,7 @@ export class RetentionClient {
     trustMetadata = false,
     evictUnclassified = false,
     signal,
-  }: CollectPartsOptions = {}): AsyncGenerator<CollectedDeps> {
+  }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
     const collecting = streamed(
       (options) => this.#service.collectParts({ trustMetadata, evictUnclassified }, options),
       signal,

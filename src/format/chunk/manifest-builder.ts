@@ -84,9 +84,9 @@ export class ManifestBuilder {
     readonly open: readonly Chunk[];
     readonly nodes: readonly BlobHash[];
   } {
-    const parts = [...this.#branches].reverse().flat();
+    const children = [...this.#branches].reverse().flat();
     return {
-      stored: parts.map(({ node, bytes, chunkCount }) => ({ root: node, bytes, chunkCount })),
+      stored: children.map(({ node, bytes, chunkCount }) => ({ root: node, bytes, chunkCount })),
       open: this.#chunks,
       nodes: this.#nodes,
     };
@@ -95,7 +95,7 @@ export class ManifestBuilder {
   /** Encodes the open node of each level, each with a length prefix. */
   save(): Uint8Array {
     const nodes = [encodeLeaf(this.#chunks)];
-    for (const [i, parts] of this.#branches.entries()) nodes.push(encodeBranch(i + 1, parts));
+    for (const [i, children] of this.#branches.entries()) nodes.push(encodeBranch(i + 1, children));
     const saved = new Uint8Array(sumOf(nodes, (node) => 4 + node.length));
     const view = new DataView(saved.buffer);
     let at = 0;
@@ -112,7 +112,7 @@ export class ManifestBuilder {
     const builder = new ManifestBuilder(store);
     for (const node of savedNodes(saved)) {
       if ('chunks' in node) builder.#chunks = [...node.chunks];
-      else builder.#branches.push([...node.parts]);
+      else builder.#branches.push([...node.children]);
     }
     return builder;
   }
@@ -125,12 +125,12 @@ export class ManifestBuilder {
     );
   }
 
-  async #storeBranch(level: number, parts: readonly ManifestChild[]): Promise<ManifestChild> {
-    const bytes = sumOf(parts, (child) => child.bytes);
+  async #storeBranch(level: number, children: readonly ManifestChild[]): Promise<ManifestChild> {
+    const bytes = sumOf(children, (child) => child.bytes);
     return this.#storeNode(
-      encodeBranch(level, parts),
+      encodeBranch(level, children),
       bytes,
-      sumOf(parts, (child) => child.chunkCount),
+      sumOf(children, (child) => child.chunkCount),
     );
   }
 

@@ -19,7 +19,7 @@ export interface ManifestChild {
 
 export type ManifestNode = { readonly bytes: number; readonly chunkCount: number } & (
   | { readonly level: 0; readonly chunks: readonly Chunk[] }
-  | { readonly level: number; readonly parts: readonly ManifestChild[] }
+  | { readonly level: number; readonly children: readonly ManifestChild[] }
 );
 
 /** `CMAN` in ASCII. */
@@ -43,16 +43,16 @@ export function encodeLeaf(chunks: readonly Chunk[]): Uint8Array {
 }
 
 /** `level` is 1 or more. */
-export function encodeBranch(level: number, parts: readonly ManifestChild[]): Uint8Array {
-  const writer = new NodeWriter(level, parts.length, childRowBytes);
-  for (const { node, bytes, chunkCount } of parts) {
+export function encodeBranch(level: number, children: readonly ManifestChild[]): Uint8Array {
+  const writer = new NodeWriter(level, children.length, childRowBytes);
+  for (const { node, bytes, chunkCount } of children) {
     writer.bytes(node);
     writer.number(bytes);
     writer.number(chunkCount);
   }
   return writer.finish(
-    sumOf(parts, (child) => child.bytes),
-    sumOf(parts, (child) => child.chunkCount),
+    sumOf(children, (child) => child.bytes),
+    sumOf(children, (child) => child.chunkCount),
   );
 }
 
@@ -69,7 +69,7 @@ export function decodeManifestNode(source: Uint8Array): ManifestNode {
   const node: ManifestNode =
     level === 0
       ? { level: 0, bytes, chunkCount, chunks: Array.from({ length: rows }, (_, row) => reader.chunk(row)) }
-      : { level, bytes, chunkCount, parts: Array.from({ length: rows }, (_, row) => reader.child(row)) };
+      : { level, bytes, chunkCount, children: Array.from({ length: rows }, (_, row) => reader.child(row)) };
   if (bytes !== bytesOf(node) || chunkCount !== countOf(node)) throw reader.failure('its totals do not match its rows');
   if (!isFilled(node)) throw reader.failure('a child has the wrong number of chunks');
   return node;
@@ -79,16 +79,18 @@ export function decodeManifestNode(source: Uint8Array): ManifestNode {
 function isFilled(node: ManifestNode): boolean {
   if ('chunks' in node) return true;
   const full = limits.manifestRowsCountMax ** node.level;
-  const last = node.parts.at(-1)!.chunkCount;
-  return node.parts.slice(0, -1).every((child) => child.chunkCount === full) && last >= 1 && last <= full;
+  const last = node.children.at(-1)!.chunkCount;
+  return node.children.slice(0, -1).every((child) => child.chunkCount === full) && last >= 1 && last <= full;
 }
 
 function bytesOf(node: ManifestNode): number {
-  return 'chunks' in node ? sumOf(node.chunks, ({ digest }) => digest.size) : sumOf(node.parts, (child) => child.bytes);
+  return 'chunks' in node
+    ? sumOf(node.chunks, ({ digest }) => digest.size)
+    : sumOf(node.children, (child) => child.bytes);
 }
 
 function countOf(node: ManifestNode): number {
-  return 'chunks' in node ? node.chunks.length : sumOf(node.parts, (child) => child.chunkCount);
+  return 'chunks' in node ? node.chunks.length : sumOf(node.children, (child) => child.chunkCount);
 }
 
 class NodeWriter {

@@ -36,7 +36,7 @@ export async function* manifestNodes(
       throw error;
     });
     yield { hash, node };
-    if (node !== undefined && 'parts' in node) ahead.push(...node.parts.map((child) => child.node));
+    if (node !== undefined && 'children' in node) ahead.push(...node.children.map((child) => child.node));
   }
 }
 

@@ -14,13 +14,13 @@ export function manifestOf(chunks: readonly Chunk[], digestOf: (bytes: Uint8Arra
     nodes.push({ digest, bytes });
     return digest.hash;
   };
-  let parts: ManifestChild[] = runsOf(chunks).map((run) => ({
+  let children: ManifestChild[] = runsOf(chunks).map((run) => ({
     node: add(encodeLeaf(run)),
     bytes: sumOf(run, ({ digest }) => digest.size),
     chunkCount: run.length,
   }));
-  for (let level = 1; parts.length > 1; level++) {
-    parts = runsOf(parts).map((run) => ({
+  for (let level = 1; children.length > 1; level++) {
+    children = runsOf(children).map((run) => ({
       node: add(encodeBranch(level, run)),
       bytes: sumOf(run, (child) => child.bytes),
       chunkCount: sumOf(run, (child) => child.chunkCount),

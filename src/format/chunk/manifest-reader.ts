@@ -62,7 +62,7 @@ export class ManifestReader {
     if (node.bytes !== bytes || node.chunkCount !== chunkCount || (level ?? node.level) !== node.level) {
       throw new CairnError('corrupt', `manifest node ${formatHash(root)} does not match its parent`);
     }
-    if (level === undefined && 'parts' in node && node.parts.length < 2) {
+    if (level === undefined && 'children' in node && node.children.length < 2) {
       throw new CairnError('corrupt', `manifest root ${formatHash(root)} has only one child`);
     }
     let { index, offset } = position;
@@ -75,7 +75,7 @@ export class ManifestReader {
       return;
     }
     let isFirst = true;
-    for (const part of node.parts) {
+    for (const part of node.children) {
       if (wants({ index, offset }, part.bytes, part.chunkCount)) {
         // If the store serves nodes and small chunks from memory, a long read would otherwise never yield.
         if (!isFirst) await yieldTurn();

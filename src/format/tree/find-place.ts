@@ -7,10 +7,10 @@ import type { FileItem, TreeItem } from './tree-item.js';
 import type { TreeReader } from './tree-reader.js';
 
 /** A file, or a directory given by its path components, none of which is a link. */
-export type TreePlace = FileItem | { readonly kind: 'directory'; readonly names: readonly string[] };
+export type ResolvedPath = FileItem | { readonly kind: 'directory'; readonly names: readonly string[] };
 
 /** Resolves path components from the root; undefined if nothing is there. Throws `not_found` after too many links. */
-export async function findPlace(reader: TreeReader, names: readonly string[]): Promise<TreePlace | undefined> {
+export async function resolvePath(reader: TreeReader, names: readonly string[]): Promise<ResolvedPath | undefined> {
   // Fast path: most paths contain no link.
   const direct = names.length > 0 ? await reader.find(names.join('/')) : undefined;
   if (direct?.kind === 'file') return direct;

@@ -21,7 +21,7 @@ export interface ServerStream {
   readonly socket: Socket;
   readonly isClosed: boolean;
   /** The whole response has been handed to the connection. */
-  readonly isAnswered: boolean;
+  readonly isResponseSent: boolean;
   /** Must be called in the event loop turn in which the stream arrives. */
   listen(listener: StreamListener): void;
   /** Reports consumed bytes of the request body, which reopens the flow-control window. */

@@ -148,7 +148,7 @@ export class Session {
    * Flushes and half-closes the connection. A full close while the peer is still sending could discard data in flight
    * to it, so the peer is left to close, unless it is silent for `silentMilliseconds`.
    */
-  #end(silentMilliseconds: number = limits.lastWordsMillisecondsMax): void {
+  #end(silentMilliseconds: number = limits.abortGraceMillisecondsMax): void {
     this.#isOver = true;
     this.#sender.flush();
     this.#writer.send();
@@ -337,8 +337,8 @@ export class Session {
    * Defends against rapid reset: a reset stream no longer counts as open, but its handler may still be working. After
    * many resets the connection is drained, which harms no other stream. Streams with a complete response do not count.
    */
-  #countReset({ isAnswered }: Stream): void {
-    if (!isAnswered && ++this.#resetCount === limits.streamResetsCountMax) this.drain();
+  #countReset({ isResponseSent }: Stream): void {
+    if (!isResponseSent && ++this.#resetCount === limits.streamResetsCountMax) this.drain();
   }
 
   /** Idempotent. */

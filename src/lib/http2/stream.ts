@@ -32,7 +32,7 @@ const noListener: StreamListener = { data: () => {}, end: () => {}, closed: () =
 
 export class Stream implements ServerStream {
   isClosed = false;
-  isAnswered = false;
+  isResponseSent = false;
   /** The whole request has been received. */
   hasEnded = false;
   readonly #owner: StreamOwner;
@@ -54,7 +54,7 @@ export class Stream implements ServerStream {
   ) {
     this.#owner = owner;
     this.#body = new OutgoingBody(id, owner.sender.initialWindow, () => {
-      this.isAnswered = true;
+      this.isResponseSent = true;
       if (this.hasEnded) owner.forget(this);
     });
     const length = headers['content-length'];
@@ -141,7 +141,7 @@ export class Stream implements ServerStream {
     }
     this.hasEnded = true;
     this.#notify('end');
-    if (this.isAnswered) this.#owner.forget(this);
+    if (this.isResponseSent) this.#owner.forget(this);
   }
 
   /**
@@ -150,9 +150,9 @@ export class Stream implements ServerStream {
    */
   resetIfStalled(): void {
     const movedBytes = this.#receivedBytes + this.#body.sentBytes;
-    const isWaiting = this.isAnswered || this.#body.pieces.length > 0;
+    const isWaiting = this.isResponseSent || this.#body.pieces.length > 0;
     if (isWaiting && movedBytes === this.#waitingAtBytes)
-      this.reset(this.isAnswered ? errorCodes.noError : errorCodes.cancel);
+      this.reset(this.isResponseSent ? errorCodes.noError : errorCodes.cancel);
     this.#waitingAtBytes = isWaiting ? movedBytes : undefined;
   }
 

@@ -91,7 +91,7 @@ export class Appender {
     this.#start();
   }
 
-  waitForRoom(): Promise<void> {
+  waitForSpace(): Promise<void> {
     if (this.#hasSpace() && this.#waiting.length === 0) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
@@ -191,7 +191,7 @@ export class Appender {
   /** Admits a few waiters per turn of the event loop, so that their records count before more are admitted. */
   #admit(): void {
     if (this.#isAdmitting || !this.#hasSpace()) return;
-    for (const resolve of this.#waiting.splice(0, limits.appendersLetInCountMax)) resolve();
+    for (const resolve of this.#waiting.splice(0, limits.appendersWokenCountMax)) resolve();
     if (this.#waiting.length === 0) return;
     this.#isAdmitting = true;
     setImmediate(() => {

@@ -88,8 +88,8 @@ export class Log {
   }
 
   /** Backpressure: await this before `append` or `enqueue`. */
-  waitForRoom(): Promise<void> {
-    return this.#appender.waitForRoom();
+  waitForSpace(): Promise<void> {
+    return this.#appender.waitForSpace();
   }
 
   /** All records before it are written, and their `onDurable` was called. Byte 0 of segment 0 as long as there is no segment. */

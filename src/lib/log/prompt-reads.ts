@@ -53,7 +53,7 @@ export class PromptReads {
   /** What the read would cost on a thread: the hand-over there and back, and the copying. */
   #worthMilliseconds(bytes: number): number {
     const copying = bytes / limits.promptReadCopiedBytesPerMicrosecond / 1000;
-    return Math.max(limits.promptReadWorthMicroseconds / 1000, this.#handOverMilliseconds) + copying;
+    return Math.max(limits.promptReadCreditMicrosecondsMin / 1000, this.#handOverMilliseconds) + copying;
   }
 
   /**

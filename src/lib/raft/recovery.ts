@@ -28,7 +28,7 @@ export interface RecoveredRaft {
 export const joiningGroup: GroupState = { index: 0, term: 0, configuration: emptyConfiguration, clusterVersion: 0 };
 
 /** The initial state of a new group, on which all initial members must agree. It counts as the first entry. */
-export function foundingGroup(voters: readonly NodeId[], clusterVersion: number): GroupState {
+export function initialGroup(voters: readonly NodeId[], clusterVersion: number): GroupState {
   return { index: 1, term: 1, configuration: votersOnly(voters), clusterVersion };
 }
 

@@ -100,7 +100,7 @@ export class CallTracer implements Tracer {
   }
 
   /** Must be called once for each call that has an id. */
-  readonly answered = ({ id, method, code, protocol, peer, account, bytesIn, bytesOut }: FinishedCall): void => {
+  readonly callFinished = ({ id, method, code, protocol, peer, account, bytesIn, bytesOut }: FinishedCall): void => {
     const call = this.#calls.get(id);
     if (call === undefined) return;
     this.#calls.delete(id);

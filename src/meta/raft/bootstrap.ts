@@ -8,7 +8,7 @@
 import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
-import { foundingGroup } from '../../lib/raft/recovery.js';
+import { initialGroup } from '../../lib/raft/recovery.js';
 import { firstVersion, type Group, type Member } from './group.js';
 
 /** A node's handshake: its identity and what it knows about the group. */
@@ -116,7 +116,7 @@ export class Bootstrap {
     if (!others.every((name) => this.#agreed.has(name))) return undefined;
     const members = this.hasMetadata ? [this.#self] : this.members;
     return {
-      ...foundingGroup(
+      ...initialGroup(
         members.map(({ id }) => id),
         firstVersion,
       ),

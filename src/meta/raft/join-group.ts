@@ -14,7 +14,7 @@ export interface JoinOptions {
   /** The node's name, chosen by the operator. It cannot change later. */
   readonly name: string;
   /** The initial members of a new group, including this node. */
-  readonly founders: readonly { readonly name: string; readonly address: string }[];
+  readonly initialMembers: readonly { readonly name: string; readonly address: string }[];
   /** Addresses of members of an existing group to join instead. */
   readonly join: readonly string[];
   /** False for a node that stays a learner. */
@@ -39,14 +39,14 @@ export async function resolveGroup({
   bootstrap,
   versionMax,
 }: JoinContext): Promise<InitialState> {
-  if (!options.votes && options.join.length === 0 && options.founders.length < 2) {
+  if (!options.votes && options.join.length === 0 && options.initialMembers.length < 2) {
     throw new CairnError(
       'failed_precondition',
       `${options.name} is not a master, so it cannot start a group alone: name a master with --join`,
     );
   }
   if (options.join.length === 0) {
-    const group = await bootstrapGroup(context, bootstrap, options.founders);
+    const group = await bootstrapGroup(context, bootstrap, options.initialMembers);
     if (group !== undefined) return { group, metadata };
   } else if (metadata !== undefined) {
     throw new CairnError(
@@ -67,8 +67,8 @@ export async function resolveGroup({
 }
 
 /** The addresses through which this node may join. */
-function joinAddressesOf({ join, founders, name }: JoinOptions): readonly string[] {
-  return join.length > 0 ? join : founders.filter((peer) => peer.name !== name).map(({ address }) => address);
+function joinAddressesOf({ join, initialMembers, name }: JoinOptions): readonly string[] {
+  return join.length > 0 ? join : initialMembers.filter((peer) => peer.name !== name).map(({ address }) => address);
 }
 
 export interface RequestJoinDeps {

@@ -158,10 +158,10 @@ export class RaftNode implements PeerHost {
       name: options.name,
       address: options.advertise ?? `${options.listen.host}:${this.#listener.port}`,
     };
-    const founders = options.join.length > 0 ? [] : options.founders;
+    const initialMembers = options.join.length > 0 ? [] : options.initialMembers;
     this.bootstrap = new Bootstrap(
       this.self,
-      founders.map(({ name }) => name),
+      initialMembers.map(({ name }) => name),
       this.#deps.metadata !== undefined,
     );
     this.#listener.serve();
@@ -185,7 +185,7 @@ export class RaftNode implements PeerHost {
       },
     );
     const { group } = this.#machine;
-    const hints = [...options.founders.map(({ address }) => address), ...options.join];
+    const hints = [...options.initialMembers.map(({ address }) => address), ...options.join];
     const located = { group: () => this.group!, hints, logger };
     if (identity.hasBegun) {
       const start = { incarnation: this.incarnation, isAdvertised: options.advertise !== undefined };

@@ -4,7 +4,7 @@
 import { type BlobHash, hashLength, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 
-export interface BlockPart {
+export interface BlockRef {
   readonly blob: BlobHash;
   /** The number and total size of the blocks in this subtree. */
   readonly blockCount: number;
@@ -15,7 +15,7 @@ export interface BlockNode {
   /** 0 if the children are blocks. */
   readonly level: number;
   /** Keyed by slot. A decoded node iterates in slot order. */
-  readonly children: ReadonlyMap<number, BlockPart>;
+  readonly children: ReadonlyMap<number, BlockRef>;
 }
 
 export const slotsCount = 64;
@@ -56,7 +56,7 @@ export function decodeBlockNode(bytes: Uint8Array): BlockNode {
   if (!isNode || view.getUint8(5) > blockLevelMax || bytes.length !== headBytes + count * rowBytes) {
     throw new CairnError('corrupt', 'invalid node in a numbered file');
   }
-  const children = new Map<number, BlockPart>();
+  const children = new Map<number, BlockRef>();
   let latest = -1;
   for (let at = headBytes; at < bytes.length; at += rowBytes) {
     const slot = view.getUint8(at);

@@ -3,16 +3,16 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { type BlockNode, type BlockPart, blockLevelMax, slotsCount } from './block-node.js';
+import { type BlockNode, type BlockRef, blockLevelMax, slotsCount } from './block-node.js';
 
-export interface BlockTree extends BlockPart {
+export interface BlockTree extends BlockRef {
   /** The level of the root node. */
   readonly level: number;
 }
 
 export interface PlacedBlock {
   readonly index: number;
-  readonly block: BlockPart;
+  readonly block: BlockRef;
 }
 
 export interface BlockNodes {
@@ -98,7 +98,7 @@ async function changed(nodes: BlockNodes, { level, children }: BlockNode, added:
 
 async function cut(nodes: BlockNodes, { level, children }: BlockNode, end: number): Promise<BlockNode> {
   const width = slotsCount ** level;
-  const left = new Map<number, BlockPart>();
+  const left = new Map<number, BlockRef>();
   for (const [slot, child] of children) {
     const isWhole = (slot + 1) * width <= end;
     if (isWhole) left.set(slot, child);

@@ -3,7 +3,7 @@
 import type { BlobHash } from '../../base/digest.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { NewBlobs, type NewBlobsDeps } from '../../store/gc/new-blobs.js';
-import { type BlockNode, type BlockPart, encodeBlockNode } from './block-node.js';
+import { type BlockNode, type BlockRef, encodeBlockNode } from './block-node.js';
 import type { BlockNodes } from './block-tree.js';
 import { readBlockNode } from './read-node.js';
 
@@ -19,7 +19,7 @@ export class NewBlocks implements BlockNodes {
     this.release = this.#stored.release;
   }
 
-  async add(bytes: Uint8Array): Promise<BlockPart> {
+  async add(bytes: Uint8Array): Promise<BlockRef> {
     return { blob: await this.#write(bytes), blockCount: 1, bytes: bytes.length };
   }
 

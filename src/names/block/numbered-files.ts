@@ -5,13 +5,13 @@ import { NameLocks } from '../../base/async/name-locks.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, nextVersionTime, unkept } from '../../base/keep-rule.js';
+import { checkKeepRule, type KeepRule, nextVersionTime, versionsToPrune } from '../../base/keep-rule.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
-import type { BlockPart } from './block-node.js';
+import type { BlockRef } from './block-node.js';
 import { blocksReferrer } from './block-roots.js';
 import { type BlockVersion, blockKeys, decodeBlockVersion, encodeBlockVersion } from './block-rows.js';
 import { blockIndexEnd, blocksIn, type PlacedBlock, withBlocks, withoutEnd } from './block-tree.js';
@@ -27,9 +27,9 @@ export interface NumberedFilesDeps {
 }
 
 /** `block` is undefined for a hole. */
-export interface BlockPlace {
+export interface BlockSlot {
   readonly index: number;
-  readonly block: BlockPart | undefined;
+  readonly block: BlockRef | undefined;
 }
 
 export interface ListBlockVersionsOptions {
@@ -41,7 +41,7 @@ export interface ListBlockVersionsOptions {
 export interface PruneBlocksOptions {
   /** Only versions older than this one. */
   readonly before?: number | undefined;
-  readonly isQuestion?: boolean | undefined;
+  readonly isDryRun?: boolean | undefined;
 }
 
 /** Computes a file's next version. `before` is undefined for a new file. */
@@ -66,7 +66,7 @@ export class NumberedFiles {
   }
 
   /** Yields every index in [`start`, `end`) in order, including holes. */
-  async *places({ tree }: BlockVersion, start: number, end: number): AsyncGenerator<BlockPlace> {
+  async *slots({ tree }: BlockVersion, start: number, end: number): AsyncGenerator<BlockSlot> {
     const { store } = this.#deps;
     let next = start;
     for await (const placed of blocksIn({ read: (hash) => readBlockNode(store, hash) }, tree, start, end)) {
@@ -101,7 +101,7 @@ export class NumberedFiles {
   }
 
   /** Appends the blocks as one version, and returns the index of the first. */
-  async append(ino: bigint, blocks: readonly BlockPart[], added: NewBlocks): Promise<number> {
+  async append(ino: bigint, blocks: readonly BlockRef[], added: NewBlocks): Promise<number> {
     const { end } = await this.#change(ino, added, async (before) => {
       const start = before?.end ?? 0;
       if (start + blocks.length > blockIndexEnd) throw beyondEnd();
@@ -141,12 +141,12 @@ export class NumberedFiles {
    * Removes and returns the versions that the rule does not keep, newest first. Always keeps the newest version. If the
    * result has `prunedPerTxnCountMax` items, call again for more.
    */
-  async prune(ino: bigint, rule: KeepRule, { before, isQuestion }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
+  async prune(ino: bigint, rule: KeepRule, { before, isDryRun }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
     const { kv, store, retention } = this.#deps;
     const { item } = await this.#read(ino);
-    const pruned = await unkept(this.#allVersions(ino), rule, before);
-    if (isQuestion || pruned.length === 0) return pruned;
+    const pruned = await versionsToPrune(this.#allVersions(ino), rule, before);
+    if (isDryRun || pruned.length === 0) return pruned;
     // Writers only add newer versions, but the file may have been deleted and recreated with the same version numbers.
     const { succeeded } = await kv.txn({
       compares: [{ key: item.key, target: 'createRevision', is: '=', value: item.createRevision }],

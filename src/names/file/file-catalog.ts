@@ -4,7 +4,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, unkept } from '../../base/keep-rule.js';
+import { checkKeepRule, type KeepRule, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
@@ -32,7 +32,7 @@ import { type Condition, type NewVersion, nextVersion, VersionAdder, type Versio
 export interface PruneOptions {
   /** Only versions older than this one. */
   readonly before?: number | undefined;
-  readonly isQuestion?: boolean | undefined;
+  readonly isDryRun?: boolean | undefined;
 }
 
 export class FileCatalog {
@@ -130,15 +130,15 @@ export class FileCatalog {
   }
 
   /** See `FileService.prune`. */
-  async prune(fileId: string, rule: KeepRule, { before, isQuestion = false }: PruneOptions = {}): Promise<FileInfo[]> {
+  async prune(fileId: string, rule: KeepRule, { before, isDryRun = false }: PruneOptions = {}): Promise<FileInfo[]> {
     checkKeepRule(rule);
     const pruned = await this.#adder.change(async () => {
       const found = await this.#readById(fileId);
-      const versions = await unkept(this.#newestFirst(fileId, found.row.latest.version), rule, before);
-      const isDone = isQuestion || versions.length === 0 || (await this.#remove(found, versions));
+      const versions = await versionsToPrune(this.#newestFirst(fileId, found.row.latest.version), rule, before);
+      const isDone = isDryRun || versions.length === 0 || (await this.#remove(found, versions));
       return isDone ? versions.map((version) => fileInfo(found.row, version)) : undefined;
     });
-    if (!isQuestion) this.#release(pruned.map(({ manifest }) => manifest));
+    if (!isDryRun) this.#release(pruned.map(({ manifest }) => manifest));
     return pruned;
   }
 

@@ -119,6 +119,6 @@ async function markManifest(store: Pick<BlobStore, 'open'>, root: BlobHash, mark
 async function markBelow(store: Pick<BlobStore, 'open'>, node: ManifestNode, marks: Marks): Promise<boolean> {
   let isWhole = true;
   if ('chunks' in node) for (const { digest } of node.chunks) marks.add(digest.hash, digest.size);
-  else for (const part of node.parts) isWhole = (await markManifest(store, part.node, marks)) && isWhole;
+  else for (const part of node.children) isWhole = (await markManifest(store, part.node, marks)) && isWhole;
   return isWhole;
 }

@@ -4,7 +4,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { interruptible, refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -99,7 +99,7 @@ export class FileService {
       const manifest = await this.#store(store, builder, source, { expectedSize, signal });
       // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
       const chunks = await firstChunksOfNew(store, manifest, builder);
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount });
       return { chunks, ...info };
     } catch (error) {

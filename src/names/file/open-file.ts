@@ -39,7 +39,7 @@ export function openFile({ info, manifest }: FoundVersion, { store, budget, cloc
     info,
     async manifestRoot() {
       const node = await loadManifestNode(store, manifest.root);
-      return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.parts);
+      return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);
     },
     bytes(range = { start: 0, end: info.size }, { signal, recycles } = {}) {
       resolveRange(info.size, range.start, range.end - range.start);

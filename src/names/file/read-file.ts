@@ -2,7 +2,7 @@
 // missing or does not match the manifest fails the read with `corrupt`, and never yields wrong bytes.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -61,7 +61,7 @@ async function* cutPieces(
   for await (const { chunk, handle } of openChunks(store, new ManifestReader(store, manifest).chunksIn(range))) {
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       // Align pieces to the blob's blocks, so that no block is read twice.
       const aligned = start + size.bytes - ((start + size.bytes) % limits.blockBytes);
       const piece = { start, end: Math.min(aligned, end) };

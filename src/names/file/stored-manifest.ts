@@ -38,8 +38,8 @@ export async function storedManifest(store: Store, root: BlobHash, signal?: Abor
       throw new CairnError('failed_precondition', `${formatHash(hash)} is missing or is not a manifest node`);
     }
     agree(hash, node);
-    if ('parts' in node) {
-      for (const part of node.parts) {
+    if ('children' in node) {
+      for (const part of node.children) {
         agree(part.node, { level: node.level - 1, bytes: part.bytes, chunkCount: part.chunkCount });
       }
     }
@@ -53,7 +53,7 @@ async function loadRoot(store: Store, root: BlobHash): Promise<ManifestNode> {
     if (errorCode(cause) !== 'corrupt') throw cause;
     throw new CairnError('failed_precondition', (cause as Error).message, { cause });
   });
-  if ('parts' in node && node.parts.length < 2) {
+  if ('children' in node && node.children.length < 2) {
     throw new CairnError(
       'failed_precondition',
       `manifest root ${formatHash(root)} is a branch with fewer than two children`,

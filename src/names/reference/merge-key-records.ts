@@ -8,7 +8,7 @@ import { decodeReference, isLater, isReference, referenceKey } from './reference
 import { decodeTarget, isAlias } from './target.js';
 
 /** Keeps existing aliases and newer values. Throws `invalid_argument`, before any write, for a malformed record. */
-export async function mergeNotes(
+export async function mergeKeyRecords(
   store: Pick<KeyRecordStore, 'read' | 'write'>,
   keyRecords: readonly KeyRecord[],
 ): Promise<void> {

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { needOf, type Retention } from '../../store/gc/retaining-store.js';
+import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
 import { encodeReference, findReference, type Reference, type ReferenceName, referenceKey } from './reference.js';
 
 export interface ReferencesDeps {
@@ -31,7 +31,7 @@ export class References {
   ): Promise<void> {
     const { store, retention, valuesAreCollectable } = this.deps;
     const { digest } = await store.write(value, { ...options, collectable: valuesAreCollectable?.() || undefined });
-    const release = retention.hold(needOf([digest.hash]));
+    const release = retention.hold(referrerOf([digest.hash]));
     await this.set(name, digest, details).finally(release);
   }
 

@@ -2,7 +2,7 @@
 // stream, because the order of its pieces is in the shared metadata and their bytes are collectable blobs.
 
 import { setMaxListeners } from 'node:events';
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -44,7 +44,7 @@ export interface StreamStatus {
 }
 
 /** A byte range of a stream. Without `end`, it follows the stream until that ends. */
-export interface StreamPart {
+export interface StreamRange {
   readonly start: number;
   readonly end?: number | undefined;
 }
@@ -152,7 +152,7 @@ export class LiveStreams {
   }
 
   /** The ranges for a reader that joins now: the latest metadata record, if any, then all future records. */
-  async partsFromNow(stream: StreamRow): Promise<readonly StreamPart[]> {
+  async rangesFromNow(stream: StreamRow): Promise<readonly StreamRange[]> {
     const tail = (await this.#catalog.readTail(stream.id))?.tail;
     const live = { start: await this.#endOf(stream, tail) };
     return tail?.metadata === undefined ? [live] : [tail.metadata, live];
@@ -167,7 +167,7 @@ export class LiveStreams {
   }
 
   /** Yields batches of records as they become available. */
-  records(stream: StreamRow, range: StreamPart, signal: AbortSignal): AsyncGenerator<readonly PlacedRecord[]> {
+  records(stream: StreamRow, range: StreamRange, signal: AbortSignal): AsyncGenerator<readonly PlacedRecord[]> {
     return this.#counted(
       stream,
       this.#read(stream, range, signal, (reader) => reader.records()),
@@ -175,7 +175,7 @@ export class LiveStreams {
   }
 
   /** Yields bytes as they become available. */
-  bytes(stream: StreamRow, range: StreamPart, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  bytes(stream: StreamRow, range: StreamRange, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     return this.#counted(
       stream,
       this.#read(stream, range, signal, (reader) => reader.bytes()),
@@ -200,7 +200,7 @@ export class LiveStreams {
         // The key may have been reused for another stream.
         if (row.id !== stream.id) throw noStream(stream.key);
         if (row.blob !== undefined) return row;
-        refuseWhenCanceled(signal);
+        throwIfCanceled(signal);
         this.#leaving.signal.throwIfAborted();
         const stuck = this.#stuck.get(stream.id);
         if (stuck !== undefined) throw stuck.error;
@@ -234,7 +234,7 @@ export class LiveStreams {
 
   async *#read<T>(
     { key, id }: Pick<StreamRow, 'key' | 'id'>,
-    range: StreamPart,
+    range: StreamRange,
     signal: AbortSignal,
     next: (reader: StreamReader) => Promise<T | undefined>,
   ): AsyncGenerator<T> {
@@ -263,7 +263,7 @@ export class LiveStreams {
     for (const { id, state, nodeId: last } of this.#tails.all()) {
       if (state === 'live' || (last !== nodeId && !standsInFor(last))) continue;
       const since = this.#stuck.get(id)?.since;
-      if (since === undefined || clock.now() - since >= limits.streamBackpressureMilliseconds) this.#settle(id);
+      if (since === undefined || clock.now() - since >= limits.streamNoSpaceRetryMilliseconds) this.#settle(id);
     }
     this.#cancelSweep = clock.after(limits.streamSweepMilliseconds, () => this.#sweep());
   }

@@ -1,6 +1,6 @@
 // Reads a stream from an offset, and then follows new appends. However slow a reader is, it buffers only its last read.
 
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -125,7 +125,7 @@ export class StreamReader {
   }
 
   #refuseWhenOver(): void {
-    refuseWhenCanceled(this.#range.signal);
+    throwIfCanceled(this.#range.signal);
     this.#deps.leaving.throwIfAborted();
   }
 }

@@ -5,7 +5,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, nextVersionTime, unkept } from '../../base/keep-rule.js';
+import { checkKeepRule, type KeepRule, nextVersionTime, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -55,7 +55,7 @@ export interface PruneOptions {
   readonly before?: number | undefined;
   /** The time of an upcoming version. The rule counts it as if it existed, to free space in advance. */
   readonly next?: number | undefined;
-  readonly isQuestion?: boolean | undefined;
+  readonly isDryRun?: boolean | undefined;
 }
 
 interface Removal {
@@ -160,13 +160,13 @@ export class TreeNames {
    * Removes and returns the versions that the rule does not keep, newest first. If the result has
    * `prunedPerTxnCountMax` items, call again for more. Throws `not_found` if there is no such name.
    */
-  async prune(name: string, rule: KeepRule, { before, next, isQuestion }: PruneOptions = {}): Promise<NamedTree[]> {
+  async prune(name: string, rule: KeepRule, { before, next, isDryRun }: PruneOptions = {}): Promise<NamedTree[]> {
     checkTreeName(name);
     checkKeepRule(rule);
     return untilCommitted(this.deps, async () => {
       const { item } = await this.#read(name);
-      const pruned = await unkept(this.#versions(name), rule, before, next);
-      if (isQuestion || pruned.length === 0) return pruned;
+      const pruned = await versionsToPrune(this.#versions(name), rule, before, next);
+      if (isDryRun || pruned.length === 0) return pruned;
       const deletions = pruned.map(({ version }) => {
         return { kind: 'delete', range: { start: treeNameKeys.version(name, version) } } as const;
       });

@@ -12,14 +12,14 @@ import { PartitionKeyRecords } from '../../store/replicated/key-records/partitio
 import { ReplicaKeyRecords } from '../../store/replicated/key-records/replica-key-records.js';
 import { ReplicatedKeyRecords } from '../../store/replicated/key-records/replicated-key-records.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
-import { type ClusterMap, refuseWhenCutOff } from '../../store/replicated/placement/cluster-map.js';
+import { type ClusterMap, throwIfCutOff } from '../../store/replicated/placement/cluster-map.js';
 import type { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 
 export interface ClusterKeyRecordsDeps {
   /** The key records on this node's disk. */
   readonly keyRecords: LocalKeyRecordStore;
   readonly map: ClusterMap;
-  readonly behind: StaleMarks;
+  readonly staleMarks: StaleMarks;
   /** The blobs of the whole cluster. */
   readonly blobs: Pick<BlobStore, 'stat'>;
   readonly clock: Clock;
@@ -29,9 +29,9 @@ export interface ClusterKeyRecordsDeps {
 
 export interface ClusterKeyRecords {
   /** The local replica, which this node and its peers call. */
-  readonly own: ReplicaKeyRecords;
+  readonly local: ReplicaKeyRecords;
   readonly replicated: ReplicatedKeyRecords;
-  readonly groups: PartitionKeyRecords;
+  readonly partitions: PartitionKeyRecords;
   /** Implements `StaleKeyRecordsDeps.dropStale` for the local replica. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
 }
@@ -39,29 +39,32 @@ export interface ClusterKeyRecords {
 export function clusterKeyRecordsOf({
   keyRecords,
   map,
-  behind,
+  staleMarks,
   blobs,
   clock,
   nodeOf,
 }: ClusterKeyRecordsDeps): ClusterKeyRecords {
   const referenced = new ReferencedBlobs(keyRecords);
-  const own = new ReplicaKeyRecords({
+  const local = new ReplicaKeyRecords({
     ...{ keyRecords, map, clock, isLater },
     findReferences: (hashes) => referenced.find(hashes),
   });
-  const nodes = new NodeStores<NodeKeyRecords>({ of: (nodeId) => (nodeId === map.self ? own : nodeOf(nodeId)), clock });
+  const nodes = new NodeStores<NodeKeyRecords>({
+    of: (nodeId) => (nodeId === map.self ? local : nodeOf(nodeId)),
+    clock,
+  });
   const written = keyRecords.written.bind(keyRecords);
-  const replicated = new ReplicatedKeyRecords({ map, nodes, behind, clock, isLater, written });
+  const replicated = new ReplicatedKeyRecords({ map, nodes, staleMarks, clock, isLater, written });
   return {
-    own,
+    local,
     replicated,
-    groups: new PartitionKeyRecords({ map, own, nodes, replicated }),
+    partitions: new PartitionKeyRecords({ map, local, nodes, replicated }),
     dropStale: (found) =>
-      own.drop(found, async () => {
+      local.drop(found, async () => {
         const whole = found.flatMap(({ key, blob }) => (blob === undefined ? [] : [{ key, blob }]));
         const stats = await blobs.stat(whole.map(({ blob }) => blob));
         // A node that is cut off may have an outdated placement, and would report blobs that have moved as missing.
-        refuseWhenCutOff(map);
+        throwIfCutOff(map);
         return new Set(whole.flatMap(({ key }, at) => (stats[at] === undefined ? [] : [hashKey(key)])));
       }),
   };

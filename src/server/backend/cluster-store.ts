@@ -13,15 +13,15 @@ import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
 import { ReadReportingStore } from '../../store/replicated/read-reporting-store.js';
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { NodeView } from '../open/follow-nodes.js';
 
 export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'cache'>;
   readonly kv: Omit<KvStore, 'close'>;
-  readonly nodeView: OpenedNodes;
+  readonly nodeView: NodeView;
   readonly clock: Clock;
   readonly random: Random;
-  localReplica(map: FollowedMap, behind: StaleMarks): Local;
+  localReplica(map: FollowedMap, staleMarks: StaleMarks): Local;
 }
 
 export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Local>) {
@@ -29,13 +29,16 @@ export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Loc
   const { rows, nodes, peers } = deps.nodeView;
   const self = config.nodeId;
   const map = new FollowedMap({ self, rows, nodes });
-  const behind = new StaleMarks({ kv, map, clock });
-  const own = deps.localReplica(map, behind);
-  const stores = new NodeStores<BlobStore>({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
+  const staleMarks = new StaleMarks({ kv, map, clock });
+  const local = deps.localReplica(map, staleMarks);
+  const stores = new NodeStores<BlobStore>({
+    of: (nodeId) => (nodeId === self ? local : peers.storeOf(nodeId)),
+    clock,
+  });
   const tombstones = new Tombstones({ kv, map, random });
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
-  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
+  const replicated = new ReplicatedStore({ map, nodes: stores, staleMarks, tombstones, clock, freeBytes });
   // A cache reports reads to the replicas, for their LRU eviction.
   const clients: BlobStore = config.cache === undefined ? replicated : new ReadReportingStore(replicated, clock);
-  return { map, behind, own, stores, tombstones, replicated, clients };
+  return { map, staleMarks, local, stores, tombstones, replicated, clients };
 }

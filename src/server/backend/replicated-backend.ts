@@ -11,17 +11,17 @@ import type { Replication } from './replication.js';
 
 export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replication: Replication): Backend {
   const base = localBackend(deps, disk);
-  const { own, replicated, groups, dropStale } = replication.clusterNotes;
-  const onDisk = { find: (blobs: readonly BlobHash[]) => own.findReferences(blobs) };
+  const { local, replicated, partitions, dropStale } = replication.clusterKeyRecords;
+  const onDisk = { find: (blobs: readonly BlobHash[]) => local.findReferences(blobs) };
   const anywhere = {
-    find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : own).findReferences(blobs),
+    find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : local).findReferences(blobs),
   };
   return {
     ...base,
-    ...{ blobs: replication.store, nodeStore: replication.own, replication },
+    ...{ blobs: replication.store, nodeStore: replication.local, replication },
     keyRecords: {
       ...forwardKeyRecords(() => (replication.isReplicated ? replicated : disk.keyRecords)),
-      list: (after, limit) => (replication.isReplicated ? groups.list(after) : base.keyRecords!.list(after, limit)),
+      list: (after, limit) => (replication.isReplicated ? partitions.list(after) : base.keyRecords!.list(after, limit)),
       // Without gateways an explicit delete should not wait for other nodes, or fail with them.
       referenced: deps.config.gateways.length > 0 ? anywhere : onDisk,
       referencedAnywhere: anywhere,

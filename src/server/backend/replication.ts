@@ -16,13 +16,13 @@ import { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';
 import type { Rebalancing } from '../../cluster/rebalancing.js';
-import { isWholeIn, type RecoveryDeps } from '../../cluster/recovery.js';
+import { isIntactIn, type RecoveryDeps } from '../../cluster/recovery.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { holdersOf, TwoPhaseDeletes } from '../../store/replicated/delete/two-phase-delete.js';
-import { cacheCapabilities, refuseOtherTerms } from '../../store/replicated/placement/cache-settings.js';
+import { cacheCapabilities, checkCacheSettings } from '../../store/replicated/placement/cache-settings.js';
 import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/placement/client-nodes.js';
 import { dataNodes, holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
 import type { FollowedMap } from '../../store/replicated/placement/followed-map.js';
@@ -69,19 +69,19 @@ export interface ReplicationDeps {
 }
 
 export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> {
-  readonly mend: NonNullable<RecoveryDeps['mend']>;
+  readonly repair: NonNullable<RecoveryDeps['repair']>;
   locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
-  readonly keepers: Pick<Cluster, 'copyCount' | 'replicasOf'>;
+  readonly replicaInfo: Pick<Cluster, 'replicasMin' | 'replicasOf'>;
   /** The local replica, which this node and its peers call. */
-  readonly own: LocalReplica;
+  readonly local: LocalReplica;
   /** Registers another thread's `ReplicatedStore.settled`, until `gone` aborts. */
   addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
   readonly spread: ReplicatedStore['spread'];
   /** The blobs of the whole cluster. Closing it closes the local store. */
   readonly store: BlobStore;
   /** The key records of the whole cluster. Use them only while `isReplicated` is true. */
-  readonly clusterNotes: ClusterKeyRecords;
+  readonly clusterKeyRecords: ClusterKeyRecords;
   readonly listCandidates: BlobStore['list'];
   readonly isReplicated: boolean;
   /** False after a crash, until this node has compared its partitions with the other replicas. */
@@ -93,7 +93,7 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   /** The capabilities that this node registers when it joins. */
   readonly capabilities: readonly string[];
   /** Call this after the node has joined. Resolves when the cluster has a placement, or after a timeout. */
-  start(member: Pick<ClusterMember, 'turn' | 'compare' | 'known' | 'whenJoined'>): Promise<void>;
+  start(member: Pick<ClusterMember, 'term' | 'compare' | 'known' | 'whenJoined'>): Promise<void>;
   /** Call this before the node leaves the cluster. */
   close(): Promise<void>;
 }
@@ -102,12 +102,12 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const { config, logger, clock, random, kv, onReplicated } = deps;
   const { rows, nodes, peers, generation } = deps.nodeView;
   const self = config.nodeId;
-  const { map, behind, own, stores, tombstones, replicated, clients } = clusterStore({
+  const { map, staleMarks, local, stores, tombstones, replicated, clients } = clusterStore({
     ...deps,
-    localReplica: (map, behind) =>
+    localReplica: (map, staleMarks) =>
       new LocalReplica({
         ...{ store: deps.store, map, clock, leases: deps.leases, pendingDeletesCount: deps.pendingDeletesCount },
-        onDeleteLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+        onDeleteLost: (blobs) => staleMarks.mark(() => holdersOf(map.placement, blobs)),
       }),
   });
   const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
@@ -116,16 +116,16 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     if (node === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
     return agentAt(node.url);
   };
-  const clusterNotes = clusterKeyRecordsOf({
-    ...{ keyRecords: deps.store.keyRecords, map, behind, blobs: replicated, clock, nodeOf: agentOf },
+  const clusterKeyRecords = clusterKeyRecordsOf({
+    ...{ keyRecords: deps.store.keyRecords, map, staleMarks, blobs: replicated, clock, nodeOf: agentOf },
   });
   const participant: DeleteParticipant = {
-    condemn: (...sweep) => own.condemn(...sweep),
-    endSweep: (...sweep) => own.endSweep(...sweep),
+    prepare: (...sweep) => local.prepare(...sweep),
+    commit: (...sweep) => local.commit(...sweep),
     findHeld: (blobs) => deps.findHeld(blobs),
   };
   const sweeps = new TwoPhaseDeletes({
-    ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
+    ...{ map, staleMarks, tombstones, clock, random, changes: replicated.changes },
     async clientNodes() {
       const members = (await deps.members?.list()) ?? [];
       return clientNodes(
@@ -142,9 +142,9 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     if (settings === undefined || !candidates.some(({ use }) => use === 'open')) return undefined;
     return {
       nodes: candidates,
-      copies: settings.replicas,
-      isBehind: (nodeId, partition) => map.isBehind(nodeId, partition),
-      fillsPerNodeMax: limits.backfillsAssignedCountMax,
+      replicationFactor: settings.replicas,
+      isStale: (nodeId, partition) => map.isStale(nodeId, partition),
+      backfillsPerNodeMax: limits.backfillsAssignedCountMax,
     };
   };
   const rebalancing = new ReplicaRebalancing({
@@ -155,11 +155,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     },
     isHandingOff() {
       const isDraining = (nodeId: string) => nodes.find(nodeId)?.state === 'draining';
-      return map.placement.groups.some(
+      return map.placement.partitions.some(
         ({ replicas, leaving }) => replicas.some(isDraining) || leaving.some((nodeId) => map.isUp(nodeId)),
       );
     },
-    blobsPerGroup: async () => (await replicated.usage()).blobs / map.placement.groups.length,
+    blobsPerGroup: async () => (await replicated.usage()).blobs / map.placement.partitions.length,
   });
   const rateLimiter = new RateLimiter(clock, () => {
     const rate = rebalancing.bytesPerSecond;
@@ -177,22 +177,22 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   // A former replica that rejoins after it was forgotten must not contribute its blobs: they may have been deleted
   // since.
   const wasReplica = generation?.isReplica === true && settingsIn(rows) !== undefined;
-  const hasOldBlobs = () => !wasReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
-  const isInPlacement = map.placement.groups.some(({ replicas, joining, leaving }) =>
+  const hasPreexistingBlobs = () => !wasReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
+  const isInPlacement = map.placement.partitions.some(({ replicas, joining, leaving }) =>
     [...replicas, ...joining, ...leaving].includes(self),
   );
   // Whether this node has blobs from before it joined. A node that is in the placement, and was registered without such
   // blobs, received all its blobs from other nodes.
   const isHolder =
     !wasReplica &&
-    (!isInPlacement || hasOldBlobs()) &&
+    (!isInPlacement || hasPreexistingBlobs()) &&
     (settingsIn(rows) === undefined || (await deps.store.list({ limit: 1 })).length > 0);
   const moveDeps: MoveDeps = {
-    ...{ map, nodes: stores, own, behind, tombstones, clock, random, replicated, hasOldBlobs },
-    keyRecords: clusterNotes.groups,
-    pace: (...bytes) => rateLimiter.take(...bytes),
-    places: new Semaphore(limits.copiesConcurrencyMax),
-    readMany: (nodeId, digests) => stores.ask(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
+    ...{ map, nodes: stores, local, staleMarks, tombstones, clock, random, replicated, hasPreexistingBlobs },
+    keyRecords: clusterKeyRecords.partitions,
+    throttle: (...bytes) => rateLimiter.take(...bytes),
+    transfers: new Semaphore(limits.copiesConcurrencyMax),
+    readMany: (nodeId, digests) => stores.call(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
     isExpected: (nodeId) =>
       dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost'),
     async writesSettled(blobs) {
@@ -233,7 +233,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   /** Whether initial members have yet to register. Waiting for them lets the first placement cover all of them. */
   const awaitsInitialMembers = () =>
     rows.get(placementKey) === undefined &&
-    nodes.list().length < config.raft.founders.length &&
+    nodes.list().length < config.raft.initialMembers.length &&
     clock.monotonic() - openedAt < limits.bootstrapMillisecondsMax;
 
   const stopping = new AbortController();
@@ -245,7 +245,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     if (term === undefined || target === undefined || !map.isCurrent || awaitsInitialMembers()) return undefined;
     const holders = nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return {
-      ...{ row: rows.get(placementKey), placement: map.placement, reports: map.reports, aims: target },
+      ...{ row: rows.get(placementKey), placement: map.placement, reports: map.reports, target },
       holders: holders.map(({ nodeId }) => nodeId),
     };
   };
@@ -253,11 +253,12 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   return {
     rebalancing,
     locate: (blobs) => locateReplicas({ map, nodes: stores, clock }, blobs),
-    keepers: {
-      copyCount: () => (isReplicated ? currentReplicasMin(map) : 1),
-      replicasOf: (blob) => (isReplicated ? map.placement.groups[partitionOf(map.placement, blob)]!.replicas : [self]),
+    replicaInfo: {
+      replicasMin: () => (isReplicated ? currentReplicasMin(map) : 1),
+      replicasOf: (blob) =>
+        isReplicated ? map.placement.partitions[partitionOf(map.placement, blob)]!.replicas : [self],
     },
-    own,
+    local,
     map,
     store: {
       stat: (...args) => current().stat(...args),
@@ -291,11 +292,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     },
     listCandidates: (options) =>
       isReplicated ? replicated.list({ ...options, everywhere: true }) : unreplicated.list(options),
-    clusterNotes,
-    keyRecords: () => clusterNotes.own,
+    clusterKeyRecords,
+    keyRecords: () => clusterKeyRecords.local,
     sweeps,
     swept: () => participant,
-    take: (...blob) => own.write(...blob),
+    take: (...blob) => local.write(...blob),
     capabilities: [
       supportsTwoPhaseDelete,
       writesTombstones,
@@ -303,7 +304,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       ...cacheCapabilities(config.cache?.keepSeconds),
     ],
     async fill(partition, signal, onProgress) {
-      if (!map.placement.groups[partition]?.replicas.includes(self)) {
+      if (!map.placement.partitions[partition]?.replicas.includes(self)) {
         throw new CairnError('failed_precondition', `this node is not a replica of partition ${partition}`);
       }
       for await (const progress of backfillPartition(moveDeps, partition, signal)) onProgress(progress);
@@ -314,37 +315,37 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       gone.addEventListener('abort', () => writers.delete(settled));
     },
     spread: (...written) => replicated.spread(...written),
-    async mend(chunk, signal) {
+    async repair(chunk, signal) {
       if (isReplicated) return repairBlob(moveDeps, chunk, signal);
-      return { isWhole: await isWholeIn(deps.store, chunk, signal), mendedCopies: 0 };
+      return { isIntact: await isIntactIn(deps.store, chunk, signal), mendedCopies: 0 };
     },
     async start(member) {
       controller = new PlacementController({
         ...{ kv, clock },
-        state: () => stateFor(member.turn),
+        state: () => stateFor(member.term),
         compare: () => member.compare(),
         beginsPlacing: async () => deps.members?.requireReplicas(),
         onFailed: (err) => logger.warn({ err }, 'placement update failed; retrying'),
       });
       map.onChange(() => {
-        controller?.look();
+        controller?.reconcile();
         // If this fails, the next change of the map retries it.
-        if (member.turn !== undefined) rebalancing.endIfDone().catch(() => {});
+        if (member.term !== undefined) rebalancing.endIfDone().catch(() => {});
       });
-      controller.look();
+      controller.reconcile();
       member.whenJoined(() => {
         rebalancer.start();
         const onFailed = (err: unknown) => logger.warn({ err }, 'repair of damaged replicas failed; retrying');
         repairing = repairDamage({ ...moveDeps, store: deps.store, onFailed }, stopping.signal);
         generation?.start({
-          changesCount: () => own.changesCount,
-          isReplica: () => isReplicated && !hasOldBlobs(),
+          changesCount: () => local.changesCount,
+          isReplica: () => isReplicated && !hasPreexistingBlobs(),
         });
       });
       if (settingsIn(rows) === undefined) return;
       const keepSeconds = config.cache?.keepSeconds;
-      await refuseOtherTerms({ self, keepSeconds, nodes, known: () => member.known(), clock });
-      const isPlaced = () => map.placement.groups.every(({ replicas }) => replicas.length > 0);
+      await checkCacheSettings({ self, keepSeconds, nodes, known: () => member.known(), clock });
+      const isPlaced = () => map.placement.partitions.every(({ replicas }) => replicas.length > 0);
       await untilTrue(isPlaced, (listener) => map.onChange(listener), clock, limits.firstPlacementMillisecondsMax);
     },
     async close() {

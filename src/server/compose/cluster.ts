@@ -23,14 +23,14 @@ import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { membershipCheck } from '../health/metadata-checks.js';
-import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { NodeView } from '../open/follow-nodes.js';
 
 type Logger = ReturnType<typeof createLogger>;
 
 export interface ClusterComposeDeps extends Pick<MemberClusterDeps, 'stats' | 'refuseWrites' | 'chunkCount'> {
   readonly replication: Replication | undefined;
   readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
-  readonly nodeView: OpenedNodes;
+  readonly nodeView: NodeView;
   readonly health: ClusterHealthSource;
   readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly logger: Logger;
@@ -74,12 +74,12 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
   });
   await tasks.forgetUnfinished();
   const recovery = new Recovery({
-    ...{ ...deps, mend: replication?.mend },
+    ...{ ...deps, repair: replication?.repair },
     onStart: (task) => tasks.begin(recoveryReport(task)),
     onProgress: (task) => tasks.report(recoveryReport(task)),
   });
   const cluster = new MemberCluster({
-    ...{ ...deps, nodes, member, nodeId, keepers: replication?.keepers },
+    ...{ ...deps, nodes, member, nodeId, replicaInfo: replication?.replicaInfo },
     clusterId: await ensureClusterId(kv, random),
     recovery,
     tasks,

@@ -24,7 +24,7 @@ export interface MetadataGuardDeps {
 }
 
 /** Decides whether the metadata can be trusted for deleting blobs. */
-export type MetadataGuard = CollectorDeps['witness'] & Pick<MetadataRollbackGuard, 'verify' | 'refusal'>;
+export type MetadataGuard = CollectorDeps['rollbackGuard'] & Pick<MetadataRollbackGuard, 'verify' | 'refusal'>;
 
 export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<MetadataGuard> {
   const { config, logger, kv } = deps;
@@ -32,7 +32,7 @@ export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<Met
   const rollbackGuard = new MetadataRollbackGuard({
     kv,
     id: await ensureClusterId(kv, deps.random),
-    place: knownMetadata,
+    storage: knownMetadata,
   });
   const tables = new CheckedTables({ clock: deps.clock, directories: () => metadataDirectories(config) });
   const refuseIncomplete = async (rest: () => Promise<void>) => {

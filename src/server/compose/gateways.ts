@@ -4,7 +4,7 @@ import type { GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gate
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
-import type { LaneMethod } from '../../api/rpc/fast-path/method.js';
+import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
@@ -33,7 +33,7 @@ export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retenti
 export interface Gateways {
   readonly routes: readonly Route[];
   services(rpc: GatewayRpcDeps): RpcService[];
-  fastPathMethods(rpc: GatewayRpcDeps): LaneMethod[];
+  fastPathMethods(rpc: GatewayRpcDeps): FastPathMethod[];
 }
 
 /** Throws `failed_precondition` if gateways are enabled on a store without key records. */

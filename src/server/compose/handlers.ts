@@ -36,14 +36,14 @@ import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Backend, Scrubbing } from '../backend/backend.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { guardsFor } from '../config/origin-checks.js';
+import { originChecksFor } from '../config/origin-checks.js';
 import type { Closers } from '../open/closers.js';
-import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { NodeView } from '../open/follow-nodes.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import type { Gateways } from './gateways.js';
-import type { FilesComposition } from './names.js';
+import type { NamesComposition } from './names.js';
 import { agentDepsOf, composeNodeCalls } from './node-calls.js';
 import { readersElsewhere } from './remote-readers.js';
 import type { RetentionComposition } from './retention.js';
@@ -64,17 +64,17 @@ export interface HandlersDeps {
   readonly backend: Backend;
   readonly metadata: OpenedMetadata;
   readonly accounts: Accounts;
-  readonly nodes: OpenedNodes;
+  readonly nodes: NodeView;
   readonly scrub: Scrubbing | undefined;
   readonly retention: RetentionComposition;
   readonly retentionCalls: RetentionCalls;
-  readonly files: FilesComposition;
+  readonly files: NamesComposition;
   readonly gateways: Gateways | undefined;
   /** Receives the cleanup of what is opened here. */
   readonly closers: Closers;
 }
 
-export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
+export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
   readonly http: HttpHandler;
   /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
@@ -82,7 +82,7 @@ export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
   listenersFor(address: ListenAddress): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
-export function composeFaces(deps: HandlersDeps): Faces {
+export function composeHandlers(deps: HandlersDeps): Handlers {
   const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, backend, accounts, closers } = deps;
   const { disk, replication } = backend;
   const { store } = deps.retention;
@@ -100,7 +100,7 @@ export function composeFaces(deps: HandlersDeps): Faces {
       metrics.observeCall,
       callLogger(logger),
       slowCallLogger(logger, config.slowCallMilliseconds),
-      ...(tracer === undefined ? [] : [tracer.answered]),
+      ...(tracer === undefined ? [] : [tracer.callFinished]),
     ]),
   };
 
@@ -121,33 +121,33 @@ export function composeFaces(deps: HandlersDeps): Faces {
   const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
   const services = rpcServices(rpcDeps, deps.gateways?.services(rpcDeps));
   const methods = [...ownMethods(rpcDeps), ...(deps.gateways?.fastPathMethods(rpcDeps) ?? [])];
-  const fastPath = config.lane ? new FastPath(rpcDeps, methods) : undefined;
+  const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;
   const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, fastPath);
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
-  const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
+  const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
   const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
     ...{ config, clients: rpcDeps, store: backend.nodeStore, outboards: ownOutboards, http },
-    admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyTurn, clock })),
+    admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold }),
   });
 
   const cors = createCors(config.corsOrigins);
-  const originCheckFor = guardsFor(config);
+  const originCheckFor = originChecksFor(config);
   return {
     http,
     shutdown,
     admit: rpcDeps.admit,
     verifyNode,
-    listenersFor: ({ face, host }) => ({
+    listenersFor: ({ protocol, host }) => ({
       ...createDispatcher({
-        ...{ originCheck: originCheckFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
-        ...(face === 'http'
+        ...{ originCheck: originCheckFor(host), cors, http, serving, servesHttp: protocol !== 'grpc' },
+        ...(protocol === 'http'
           ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined }
           : { rpc, fastPath, nodeCalls }),
       }),
-      lmof: face === 'all' ? lmof : undefined,
+      lmof: protocol === 'all' ? lmof : undefined,
       budget,
       http2: config.http2,
     }),
@@ -172,7 +172,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: deps.retentionCalls,
     scrub: deps.scrub,
-    readersElsewhere: readersElsewhere({ opened: deps.nodes, nodeId, clock, random }),
+    readersElsewhere: readersElsewhere({ nodeView: deps.nodes, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
     lookups: new TurnBudget(limits.lookupSliceCountMax),

@@ -13,7 +13,7 @@ import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged, etcdCheck, quorumCheck } from '../health/metadata-checks.js';
 import { cacheCheck, diskFailure, scrubCheck, serverCheck } from '../health/node-checks.js';
-import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { NodeView } from '../open/follow-nodes.js';
 import type { Cache } from '../open/open-cache.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
 
@@ -25,7 +25,7 @@ export interface HealthDeps {
   readonly serving: ServingState;
   readonly backend: Backend;
   readonly metadata: OpenedMetadata;
-  readonly nodeView: OpenedNodes;
+  readonly nodeView: NodeView;
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing | undefined;
   lastWorkerDeathAt(): number | undefined;

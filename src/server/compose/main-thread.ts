@@ -23,7 +23,7 @@ import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
-import { composeFaces, type Faces } from './handlers.js';
+import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
 import { composeNames } from './names.js';
 import { composeRetention } from './retention.js';
@@ -47,7 +47,7 @@ export interface ComposeDeps {
   onWaiting(peers: readonly string[]): void;
 }
 
-export interface Composition extends Pick<Faces, 'http' | 'shutdown' | 'listenersFor'> {
+export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'listenersFor'> {
   /** The state and services for workers. Undefined if the backend has no local store to share. */
   readonly sharing: Sharing | undefined;
   readonly accounts: Pick<Accounts, 'exist'>;
@@ -97,13 +97,13 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...{ kv, clock, random, logger, passwordCost },
     onExist: () => Atomics.store(numbers.accountsExist, 0, 1),
     onInvalidate: () => Atomics.add(numbers.credentialGeneration, 0, 1),
-    onKeysRead: () => Atomics.add(numbers.keyTurn, 0, 1),
+    onKeysRead: () => Atomics.add(numbers.keyGeneration, 0, 1),
   });
   closers.add(() => accounts.close());
 
   // The other nodes, and the backend. The node leaves its cluster only after replication has stopped.
-  const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
-  const nodeView = await openThisNode({ ...common, kv, signed: accounts.signed, keyTurn });
+  const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
+  const nodeView = await openThisNode({ ...common, kv, signed: accounts.signed, keyGeneration });
   const { nodes } = nodeView;
   closers.add(() => nodeView.close());
   const clusterClosers = closers.reserve();
@@ -157,7 +157,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const { cluster, streams } = files;
   clusterClosers.add(() => cluster.cluster.close());
-  const retentionCalls = retention.startCollector(() => !backend.hasPeers() || cluster.member.turn !== undefined);
+  const retentionCalls = retention.startCollector(() => !backend.hasPeers() || cluster.member.term !== undefined);
 
   // The protocol handlers.
   const { keyRecords } = backend;
@@ -170,7 +170,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     });
   keyRecords?.cleaner?.start();
   closers.add(() => keyRecords?.cleaner?.close());
-  const { http, shutdown, listenersFor, admit, verifyNode } = composeFaces({
+  const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...{ ...base, tokens, budget, metadata, accounts, scrub, nodes: nodeView },
     ...{ retention, retentionCalls, files, gateways },
   });

@@ -6,7 +6,7 @@ import type { Route } from '../../api/http/router.js';
 import { startPageRoutes } from '../../api/http/start-page.js';
 import { streamRoutes } from '../../api/http/stream-routes.js';
 import { apiV1Routes } from '../../api/http/v1/api-v1.js';
-import { browserPageRoutes } from '../../api/http/web-ui.js';
+import { webUiRoutes } from '../../api/http/web-ui.js';
 import { streamEvent } from '../../api/rpc/events/event-source.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -34,7 +34,7 @@ import type { createLogger } from '../config/logger.js';
 import { readDocument } from '../documents.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import type { Closers } from '../open/closers.js';
-import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { NodeView } from '../open/follow-nodes.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
@@ -52,7 +52,7 @@ export interface NamesDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly budget: ByteBudget;
-  readonly nodeView: OpenedNodes;
+  readonly nodeView: NodeView;
   readonly backend: Backend;
   /** Throws during maintenance. */
   refuseWrites(): void;
@@ -64,7 +64,7 @@ export interface NamesDeps {
   readonly closers: Closers;
 }
 
-export interface FilesComposition {
+export interface NamesComposition {
   readonly cluster: ClusterComposition;
   readonly files: FileService;
   readonly treeNames: TreeNames;
@@ -73,7 +73,7 @@ export interface FilesComposition {
   readonly apiRoutes: readonly Route[];
 }
 
-export async function composeNames(deps: NamesDeps): Promise<FilesComposition> {
+export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
   const { nodeView, connections, health } = deps;
   const staging = await openStaging(config);
@@ -87,7 +87,7 @@ export async function composeNames(deps: NamesDeps): Promise<FilesComposition> {
       onFailed: (err) => logger.warn({ err }, 'watching live streams failed; retrying'),
     }),
     announce: (change, key) => streamEvent(change, key, clock.now()),
-    standsInFor: (nodeId) => cluster.member.turn !== undefined && !nodeView.nodes.find(nodeId)?.isOnline,
+    standsInFor: (nodeId) => cluster.member.term !== undefined && !nodeView.nodes.find(nodeId)?.isOnline,
     onFailed: (err) => logger.warn({ err }, 'converting an ended stream to a blob failed'),
     // The disk space of an injected store is unknown.
     diskSpace: async () => (config.store === undefined ? diskSpaceOf(config.data) : { totalBytes: 0, freeBytes: 0 }),
@@ -122,7 +122,7 @@ export async function composeNames(deps: NamesDeps): Promise<FilesComposition> {
     streams,
     apiRoutes: [
       // The first matching route wins. Without the web UI, `/` serves the start page.
-      ...(document === undefined ? [] : browserPageRoutes({ document, readFile: readUiFile })),
+      ...(document === undefined ? [] : webUiRoutes({ document, readFile: readUiFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
       ...apiV1Routes({ cluster: cluster.cluster, health, kv, files, uploads, random, version }),

@@ -22,7 +22,7 @@ interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHol
 }
 
 export interface NodeCallsDeps {
-  readonly config: Pick<ServerConfig, 'lane'>;
+  readonly config: Pick<ServerConfig, 'fastPath'>;
   /** The dependencies for calls from clients. */
   readonly clients: RpcDeps & ServiceDeps;
   /** The local replica. It does not check references before a delete; the calling node has done that. */
@@ -67,7 +67,7 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     readersElsewhere: undefined,
     completeTrees: undefined,
   };
-  const fastPath = config.lane ? new FastPath(rpcDeps, ownMethods(rpcDeps)) : undefined;
+  const fastPath = config.fastPath ? new FastPath(rpcDeps, ownMethods(rpcDeps)) : undefined;
   const notFound = new CairnError('not_found', 'calls from nodes must use RPC');
   const refuse: RequestListener = (request, response) => http.refuse(request, response, notFound);
   return { fastPath, handler: rpcHandler(rpcDeps, rpcServices(rpcDeps), refuse, fastPath) };

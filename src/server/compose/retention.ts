@@ -10,7 +10,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KvStore } from '../../meta/kv.js';
 import { Pins } from '../../names/pin/pins.js';
-import { mergeNotes } from '../../names/reference/merge-key-records.js';
+import { mergeKeyRecords } from '../../names/reference/merge-key-records.js';
 import { withReferences } from '../../names/reference/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../../names/reference/unclassified-blobs.js';
 import { Collector } from '../../store/gc/collector.js';
@@ -24,7 +24,7 @@ import { dataKinds } from '../data-kinds.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import type { Closers } from '../open/closers.js';
-import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { NodeView } from '../open/follow-nodes.js';
 import type { Cache, CacheDeps } from '../open/open-cache.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import { composeMetadataGuard } from './collector.js';
@@ -37,7 +37,7 @@ export interface RetentionDeps extends CacheDeps {
   readonly metrics: Metrics;
   /** Throws during maintenance. */
   refuseWrites(): void;
-  readonly nodeView: Pick<OpenedNodes, 'rows'>;
+  readonly nodeView: Pick<NodeView, 'rows'>;
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
   readonly monitor: Pick<HealthMonitor, 'add'>;
@@ -71,7 +71,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   // A restore of etcd, also under running servers, interrupts the watch of these rows.
   const { rows } = deps.nodeView;
   if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
-  const needed = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
+  const reachability = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
   const findReferenced = async (candidates: readonly BlobHash[]) =>
     ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
 
@@ -90,7 +90,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     ...{ ...deps, backend: blobs },
     guardDeletes: (store) =>
       new RetainingStore({
-        ...{ store, needed, findReferenced, holds, clock, kv, onReleased, distrust },
+        ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, distrust },
         shared: gc.twoPhaseDelete,
       }),
   });
@@ -121,7 +121,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     },
     async writeNotes(records) {
       if (keyRecords === undefined) throw new CairnError('failed_precondition', 'this store has no key records');
-      await mergeNotes(keyRecords, records);
+      await mergeKeyRecords(keyRecords, records);
     },
     checkMetadata: () => guard.verify(),
     async beginHold(ofAll) {
@@ -134,7 +134,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
-      ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll, witness: guard },
+      ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll, rollbackGuard: guard },
       isSuspended: () => guard.refusal !== undefined || gc.inventory?.isForgetful === true,
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
       onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),

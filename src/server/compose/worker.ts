@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
-import { everybody } from '../../api/auth/principal.js';
+import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
@@ -19,7 +19,7 @@ import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute, isShortForm } from '../../api/http/v1/file-upload-route.js';
 import { createCors } from '../../api/listener/cors.js';
 import {
-  createEntrance,
+  createPrecheck,
   type FastPathChoice,
   fastPathStreams,
   isForNodes,
@@ -29,7 +29,7 @@ import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
-import type { LaneMethod } from '../../api/rpc/fast-path/method.js';
+import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
@@ -45,7 +45,7 @@ import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js'
 import type { WorkerReplication, WorkerReplicationDeps } from '../backend/worker-replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { guardsFor } from '../config/origin-checks.js';
+import { originChecksFor } from '../config/origin-checks.js';
 import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
@@ -56,7 +56,7 @@ import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 export type WorkerConfig = Pick<
   ServerConfig,
   | 'listen'
-  | 'lane'
+  | 'fastPath'
   | 'http2'
   | 'transportTokens'
   | 'negotiateConcurrency'
@@ -128,7 +128,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     metrics.observeCall,
     callLogger(logger),
     slowCallLogger(logger, config.slowCallMilliseconds),
-    ...(tracer === undefined ? [] : [tracer.answered]),
+    ...(tracer === undefined ? [] : [tracer.callFinished]),
   ]);
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();
@@ -147,7 +147,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     readmit,
     watch: (principal, permission, end) => revocations.watch(principal, permission, end),
     isOpen: () => !hasAccounts(),
-    admit: (caller, permission) => (hasAccounts() ? tokenCache.admit(caller, permission) : everybody),
+    admit: (caller, permission) => (hasAccounts() ? tokenCache.admit(caller, permission) : unrestrictedPrincipal),
   };
   const fastPathDeps = {
     ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },
@@ -166,7 +166,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const handlersOver = (
     store: BlobStore,
     outboards: Outboards,
-    gatewayMethods: readonly LaneMethod[] = [],
+    gatewayMethods: readonly FastPathMethod[] = [],
   ): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards };
     const files = filesProxy(channel.proxy('files'), { store, budget, clock });
@@ -200,7 +200,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   let replicated: ClientHandlers | undefined;
   const nodeAuthorizer = new NodeAuthorizer({
     verify: auth.verifyNode,
-    keyTurn: () => Atomics.load(numbers.keyTurn, 0),
+    keyGeneration: () => Atomics.load(numbers.keyGeneration, 0),
     clock,
   });
   const nodeFastPath = new FastPath(
@@ -209,7 +209,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   );
   const currentHandlers = () => (isReplicated() ? replicated : unreplicated);
   const cors = createCors(config.corsOrigins);
-  const originCheckFor = guardsFor(config);
+  const originCheckFor = originChecksFor(config);
 
   return {
     serving,
@@ -222,22 +222,22 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     useReplication({ blobs, refuseWrites }) {
       replicated = handlersOver(stackOver(blobs, refuseWrites), new Outboards(blobs));
     },
-    listenersFor({ face, host }, forwarder) {
-      const hasFastPath = face !== 'http' && config.lane;
+    listenersFor({ protocol, host }, forwarder) {
+      const hasFastPath = protocol !== 'http' && config.fastPath;
       const fastPathFor: FastPathChoice = (headers, path) => {
         if (!hasFastPath) return undefined;
         if (isForNodes(headers, path)) return nodeFastPath;
         return currentHandlers()?.fastPath;
       };
       const originCheck = originCheckFor(host);
-      const enters = createEntrance({ originCheck, cors, http, serving });
+      const enters = createPrecheck({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
       const httpFor = (request: NodeRequest) =>
-        face !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
+        protocol !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
           ? currentHandlers()?.http
           : undefined;
       return {
-        lmof: face === 'all' ? (socket) => forwarder.connection(socket) : undefined,
+        lmof: protocol === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
           const serveOnFastPath = fastPathFor(request.headers, request.url)?.matchRequest(request, response);
           const serve = serveOnFastPath ?? httpFor(request)?.handler;
@@ -246,7 +246,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
         },
         streams: takesStream,
         gets:
-          face === 'grpc'
+          protocol === 'grpc'
             ? undefined
             : plainGets({ originCheck, cors, serving, httpNow: () => currentHandlers()?.http }),
         budget,
@@ -298,10 +298,10 @@ function mainThreadAdmission(
   };
   return (method, header, caller, session) => {
     const isOpen = !hasAccounts() && transportTokens === 'optional';
-    if (isOpen && tokenHeaders.every((name) => !header.get(name))) return everybody;
+    if (isOpen && tokenHeaders.every((name) => !header.get(name))) return unrestrictedPrincipal;
     const presented = tokenHeaders.flatMap((name) => header.get(name) ?? []).join(' ');
     const state = session && stateOf(session);
-    if (isOpen && state?.seen.has(presented)) return everybody;
+    if (isOpen && state?.seen.has(presented)) return unrestrictedPrincipal;
     const headers: Record<string, string> = {};
     for (const name of tokenHeaders) {
       const value = header.get(name);

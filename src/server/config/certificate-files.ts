@@ -102,7 +102,7 @@ async function withTlsError<T>(path: string, work: () => Promise<T> | T): Promis
 
 function warnIfExpiring({ cert }: Certificates, { clock, files, logger }: CertificateFilesDeps): void {
   const end = parseTime(new X509Certificate(cert).validTo);
-  if (end - clock.now() > limits.certificateEndMilliseconds) return;
+  if (end - clock.now() > limits.certificateExpiryWarningMilliseconds) return;
   logger.warn(
     { certificate: files.cert, validTo: new X509Certificate(cert).validTo },
     'the certificate has expired or expires soon',

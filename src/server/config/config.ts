@@ -11,10 +11,10 @@ import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { canPassSockets } from '../threads/socket-pipe.js';
 
 /** The protocols that a listener serves. `all`, the default, serves every protocol on one port. */
-export type Face = 'all' | 'grpc' | 'http';
+export type Protocol = 'all' | 'grpc' | 'http';
 
 export interface ListenAddress {
-  readonly face: Face;
+  readonly protocol: Protocol;
   /** A name or an IP literal, IPv6 without brackets. */
   readonly host: string;
   /** 0 picks a free port. */
@@ -39,7 +39,7 @@ export interface RaftConfig {
   /**
    * The members that bootstrap a group, including this node; if empty, this node alone. Ignored once the group exists.
    */
-  readonly founders: readonly { readonly name: string; readonly address: string }[];
+  readonly initialMembers: readonly { readonly name: string; readonly address: string }[];
   /** Addresses of members of an existing group, to join it instead of bootstrapping one. */
   readonly join: readonly string[];
   /** A copy of a member's `raft/SECRET`, required to join a group that has accounts. */
@@ -106,7 +106,7 @@ export interface ServerConfig {
   /** How many slices of one query for missing blobs are looked up concurrently. */
   readonly negotiateConcurrency: number;
   /** Whether blob transfers use the RPC fast path. The general handler gives the same responses, but is slower. */
-  readonly lane: boolean;
+  readonly fastPath: boolean;
   /** The HTTP/2 implementation for clients: Cairn's own, or Node's. */
   readonly http2: 'own' | 'node';
   /**
@@ -149,14 +149,14 @@ export interface ServerConfig {
 /** Fills in the defaults for missing settings. */
 export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig {
   return {
-    listen: [{ face: 'all', host: '127.0.0.1', port: 9000 }],
+    listen: [{ protocol: 'all', host: '127.0.0.1', port: 9000 }],
     data: './cairn-data',
     nodeId: 'node-1',
     role: 'both',
     zone: '',
     raft: {
       listen: { host: '127.0.0.1', port: 9100 },
-      founders: [],
+      initialMembers: [],
       join: [],
       advertise: undefined,
       tls: undefined,
@@ -171,7 +171,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     gateways: [],
     maintenanceIntervalMilliseconds: 5000,
     negotiateConcurrency: availableParallelism(),
-    lane: true,
+    fastPath: true,
     http2: 'own',
     workers: 0,
     recommendedConcurrency: availableParallelism(),

@@ -2,10 +2,10 @@
 
 import { hostname } from 'node:os';
 import { isLoopback } from '../../api/listener/origin-check.js';
-import type { Face, ServerConfig } from './config.js';
+import type { Protocol, ServerConfig } from './config.js';
 
 interface Listening {
-  readonly face: Face;
+  readonly protocol: Protocol;
   readonly url: string;
 }
 
@@ -19,7 +19,7 @@ export function nodeUrl(
   { advertise, raft }: Pick<ServerConfig, 'advertise' | 'raft'>,
   listeners: readonly Listening[],
 ) {
-  const url = new URL((listeners.find(({ face }) => face !== 'http') ?? listeners[0]!).url);
+  const url = new URL((listeners.find(({ protocol }) => protocol !== 'http') ?? listeners[0]!).url);
   if (advertise !== undefined) {
     url.hostname = advertise.ip.includes(':') ? `[${advertise.ip}]` : advertise.ip;
     url.port = `${advertise.port}`;
@@ -36,7 +36,7 @@ export function isUnreachableByPeers(
 ): boolean {
   const isHere = (each: string) => isLoopback(new URL(each).hostname.replace(/^\[|\]$/g, ''));
   if (meta === 'level' || !isHere(url)) return false;
-  const peers = [raft.advertise ?? [], raft.founders.map(({ address }) => address), raft.join].flat();
+  const peers = [raft.advertise ?? [], raft.initialMembers.map(({ address }) => address), raft.join].flat();
   const others = meta === 'etcd' ? etcd : peers.map((address) => `http://${address}`);
   return !others.every(isHere);
 }

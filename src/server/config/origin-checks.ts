@@ -8,7 +8,7 @@ import {
 } from '../../api/listener/origin-check.js';
 import type { ServerConfig } from './config.js';
 
-export function guardsFor({
+export function originChecksFor({
   allowedHosts,
   corsOrigins,
   tls,

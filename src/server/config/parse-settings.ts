@@ -11,13 +11,13 @@ const addressPattern = /^(?:(?<protocol>[a-z]+)=)?(?:\[(?<ipv6>[0-9a-fA-F:.]+)\]
 /** Parses `[protocol=]HOST:PORT`, with IPv6 as `[::1]:9000`. */
 export function parseListenAddress(text: string): ListenAddress {
   const found = addressPattern.exec(text)?.groups;
-  const face = found?.protocol ?? 'all';
+  const protocol = found?.protocol ?? 'all';
   const host = found?.ipv6 ?? found?.host;
   const port = Number(found?.port);
-  if (host === undefined || port > 65_535 || (face !== 'all' && face !== 'grpc' && face !== 'http')) {
+  if (host === undefined || port > 65_535 || (protocol !== 'all' && protocol !== 'grpc' && protocol !== 'http')) {
     throw invalidSetting(text, 'listen address: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT or http=HOST:PORT');
   }
-  return { face, host, port };
+  return { protocol, host, port };
 }
 
 /** The default size of fixed chunks. */
@@ -84,22 +84,22 @@ export function parseZone(text: string): string {
 
 /** Parses `HOST:PORT`, with IPv6 as `[::1]:9100`. */
 export function parsePeerAddress(text: string): PeerAddress {
-  const { face, host, port } = parseListenAddress(text);
-  if (face !== 'all') throw invalidSetting(text, 'peer address: expected HOST:PORT');
+  const { protocol, host, port } = parseListenAddress(text);
+  if (protocol !== 'all') throw invalidSetting(text, 'peer address: expected HOST:PORT');
   return { host, port };
 }
 
 /** Parses `NAME=HOST:PORT,…`. */
-export function parseInitialMembers(text: string): RaftConfig['founders'] {
-  const founders = text.split(',').map((one) => {
+export function parseInitialMembers(text: string): RaftConfig['initialMembers'] {
+  const initialMembers = text.split(',').map((one) => {
     const [name = '', address = ''] = one.split('=');
     parsePeerAddress(address);
     return { name: parseNodeName(name), address };
   });
-  if (new Set(founders.map(({ name }) => name)).size < founders.length) {
+  if (new Set(initialMembers.map(({ name }) => name)).size < initialMembers.length) {
     throw new CairnError('invalid_argument', 'the list of peers names a node twice');
   }
-  return founders;
+  return initialMembers;
 }
 
 function invalidSetting(text: string, what: string): CairnError {

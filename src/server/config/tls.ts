@@ -1,13 +1,13 @@
 // Sets up TLS for the listeners, with certificates that are reloaded when their files change.
 
-import { type Certificates, createTlsEnd, type TlsEnd } from '../../api/listener/tls-server.js';
+import { type Certificates, createTlsServer, type TlsServer } from '../../api/listener/tls-server.js';
 import type { Clock } from '../../base/clock.js';
 import { CertificateFiles } from './certificate-files.js';
 import type { TlsFiles } from './config.js';
 import type { createLogger } from './logger.js';
 
 export interface OpenedTls {
-  readonly end: TlsEnd;
+  readonly end: TlsServer;
   readonly files: CertificateFiles;
 }
 
@@ -16,9 +16,9 @@ export async function openTls(
   clock: Clock,
   logger: ReturnType<typeof createLogger>,
 ): Promise<OpenedTls> {
-  let end: TlsEnd | undefined;
+  let end: TlsServer | undefined;
   const onChange = (changed: Certificates) => end?.setCertificates(changed);
   const { files, certificates } = await CertificateFiles.open({ files: tlsFiles, clock, logger, onChange });
-  end = createTlsEnd(certificates);
+  end = createTlsServer(certificates);
   return { end, files };
 }

@@ -51,7 +51,7 @@ export class ClusterHealth implements ClusterHealthSource {
     this.#deps = deps;
   }
 
-  async ownConditions(): Promise<Condition[]> {
+  async localConditions(): Promise<Condition[]> {
     return (await this.#deps.monitor.conditions(true)).filter(({ node }) => node !== undefined);
   }
 

@@ -109,7 +109,7 @@ export function membershipCheck(
       if (['failed_precondition', 'already_exists'].includes(errorCode(trouble.error))) {
         return [{ ...refusal, code: 'not_a_member', message, advice: 'stop this node' }];
       }
-      if (clock.monotonic() - trouble.since < limits.heartbeatTroubleMilliseconds) return [];
+      if (clock.monotonic() - trouble.since < limits.heartbeatFailureMilliseconds) return [];
       const advice = 'check that the nodes can reach each other at the addresses that `cairn cluster nodes` prints';
       return [{ code: 'heartbeats_fail', state: 'degraded', message: `heartbeats are failing: ${message}`, advice }];
     },

@@ -6,7 +6,7 @@ import type { ClusterNode } from '../../cluster/node-rows.js';
 import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
-import { lostGroups } from '../../store/replicated/placement/lost-partitions.js';
+import { lostPartitions } from '../../store/replicated/placement/lost-partitions.js';
 import { majority } from '../../store/replicated/placement/placement.js';
 
 /** One node's current view of its cluster. */
@@ -14,7 +14,7 @@ export interface ClusterView {
   readonly nodes: readonly ClusterNode[];
   /** Undefined unless blobs are replicated over the nodes' disks. */
   readonly map:
-    | Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange' | 'withOldBlobs'>
+    | Pick<ClusterMap, 'placement' | 'placementRevision' | 'isStale' | 'onChange' | 'withPreexistingBlobs'>
     | undefined;
   /** The replication factor; 1 for a server that has never had peers. */
   readonly replicationFactor: number;
@@ -84,10 +84,10 @@ export function voterConditions({ nodes }: ClusterView, voters: readonly string[
 
 export function replicaConditions({ nodes, map, replicationFactor, acceptsWrites }: ClusterView): Condition[] {
   if (map === undefined) return [];
-  const { groups } = map.placement;
+  const { partitions } = map.placement;
   const known = new Set(nodes.map(({ nodeId }) => nodeId));
   const isKnown = (nodeId: string) => known.has(nodeId);
-  const share = (affected: number) => `${affected} of ${count(groups.length, 'partition', 'partitions')}`;
+  const share = (affected: number) => `${affected} of ${count(partitions.length, 'partition', 'partitions')}`;
   const found: Condition[] = [];
   const add = (condition: Omit<Condition, 'part'>) => found.push({ part: 'replicas', ...condition });
 
@@ -96,30 +96,30 @@ export function replicaConditions({ nodes, map, replicationFactor, acceptsWrites
     add({ code: 'no_placement', state: 'failing', message, advice: 'start the other nodes of the cluster' });
     return found;
   }
-  const lost = new Set(lostGroups({ map }, isKnown));
+  const lost = new Set(lostPartitions({ map }, isKnown));
   if (lost.size > 0) {
     const message = `${share(lost.size)} may have lost blobs with the removed nodes, and refuse writes`;
     const advice =
       '`cairn cluster accept-loss` estimates the loss, and `cairn cluster accept-loss --yes` resumes writes';
     add({ code: 'partitions_lost', state: 'failing', message, advice });
   }
-  const withoutQuorum = groups.filter(
+  const withoutQuorum = partitions.filter(
     (partition, index) => !lost.has(index) && partition.replicas.filter(acceptsWrites).length < majority(partition),
   );
   if (withoutQuorum.length > 0) {
     const message = `${share(withoutQuorum.length)} have no quorum of replicas, and refuse writes`;
     add({ code: 'no_write_quorum', state: 'failing', message, advice: 'bring back the nodes that this report names' });
   }
-  const repairing = groups.filter(
+  const repairing = partitions.filter(
     ({ replicas, joining }, index) =>
-      !lost.has(index) && (joining.length > 0 || replicas.some((nodeId) => map.isBehind(nodeId, index))),
+      !lost.has(index) && (joining.length > 0 || replicas.some((nodeId) => map.isStale(nodeId, index))),
   );
-  if (repairing.length > 0 || map.withOldBlobs.length > 0) {
+  if (repairing.length > 0 || map.withPreexistingBlobs.length > 0) {
     const message = `${repairing.length > 0 ? share(repairing.length) : 'some partitions'} have a replica that lacks blobs`;
     const advice = 'wait: a running, writable node fetches its missing blobs automatically';
     add({ code: 'stale_replicas', state: 'degraded', message, advice });
   }
-  const fewest = Math.min(...new Set(groups.map(({ replicas }) => replicas.filter(isKnown).length)));
+  const fewest = Math.min(...new Set(partitions.map(({ replicas }) => replicas.filter(isKnown).length)));
   if (fewest < replicationFactor) {
     const candidates = nodes.filter(({ roles, state }) => roles.includes('datanode') && state !== 'draining').length;
     const advice =
@@ -141,6 +141,6 @@ function drainObstacle({ nodes, map, replicationFactor, responds }: ClusterView,
 }
 
 function partitionsOf(map: ClusterView['map'], nodeId: string): number {
-  const groups = map?.placement.groups ?? [];
-  return groups.filter(({ replicas, leaving }) => replicas.includes(nodeId) || leaving.includes(nodeId)).length;
+  const partitions = map?.placement.partitions ?? [];
+  return partitions.filter(({ replicas, leaving }) => replicas.includes(nodeId) || leaving.includes(nodeId)).length;
 }

@@ -20,11 +20,11 @@ export function metadataTrustCheck(distrust: (isOnDemand: boolean) => Promise<Ca
   };
 }
 
-export function collectionCheck(collector: Pick<Collector, 'lastingFailure'>): HealthCheck {
+export function collectionCheck(collector: Pick<Collector, 'persistentFailure'>): HealthCheck {
   return {
     part: 'gc',
     read() {
-      const failure = collector.lastingFailure;
+      const failure = collector.persistentFailure;
       if (failure === undefined) return [];
       const message = `garbage collection keeps failing, so deleted data still uses space: ${failure.message}`;
       const advice = 'fix the cause, then run `cairn gc` against this node';

@@ -11,7 +11,7 @@ import { errorCodeHeader } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { guardsFor } from '../config/origin-checks.js';
+import { originChecksFor } from '../config/origin-checks.js';
 import { type OpenedTls, openTls } from '../config/tls.js';
 
 export interface StartupListenersDeps {
@@ -58,7 +58,7 @@ export class StartupListeners {
     const budget = new ByteBudget(limits.streamBudgetBytes);
     // Port 0 is skipped: no client can know a port that the system has yet to choose.
     for (const { host, port } of config.listen.filter(({ port }) => port !== 0)) {
-      const originCheck = guardsFor(config)(host);
+      const originCheck = originChecksFor(config)(host);
       const handler: RequestListener = (request, response) => {
         const [status, body] = this.#responseTo(request.url, originCheck(request) === undefined);
         const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' };

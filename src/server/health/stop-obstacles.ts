@@ -33,13 +33,13 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
     }
     return obstacles;
   }
-  if (map === undefined || map.withOldBlobs.includes(nodeId)) {
+  if (map === undefined || map.withPreexistingBlobs.includes(nodeId)) {
     return [...obstacles, `${nodeId} may have blobs that no other node has`];
   }
   const unfit: string[] = [];
-  const atRisk = map.placement.groups.filter((partition, index) => {
+  const atRisk = map.placement.partitions.filter((partition, index) => {
     if (!partition.replicas.includes(nodeId) && !partition.leaving.includes(nodeId)) return false;
-    const isFit = (name: string) => acceptsWrites(name) && !map.isBehind(name, index);
+    const isFit = (name: string) => acceptsWrites(name) && !map.isStale(name, index);
     const others = partition.replicas.filter(isOther);
     if (others.filter(isFit).length >= majority(partition)) return false;
     unfit.push(...others.filter((name) => !isFit(name)));

@@ -6,7 +6,7 @@ import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
 import { mintToken } from '../../api/auth/mint-token.js';
 import { refuseWeak } from '../../api/auth/password-check.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
-import { everybody } from '../../api/auth/principal.js';
+import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -72,12 +72,12 @@ class OfflineAccounts implements AccountAdmin {
 
   async addAccount({ name, roles, password, email = '' }: NewAccount): Promise<AccountInfo> {
     const passwordHash = password === undefined ? undefined : await this.#hash(password);
-    return this.deps.book.add({ name, roles, passwordHash, email });
+    return this.deps.accountStore.add({ name, roles, passwordHash, email });
   }
 
   async *accounts(): AsyncGenerator<AccountInfo> {
     for (let after: string | undefined; ; ) {
-      const page: Account[] = await this.deps.book.list({ after, limit: limits.kvPageCountMax });
+      const page: Account[] = await this.deps.accountStore.list({ after, limit: limits.kvPageCountMax });
       yield* page;
       if (page.length < limits.kvPageCountMax) return;
       after = page.at(-1)!.name;
@@ -85,31 +85,31 @@ class OfflineAccounts implements AccountAdmin {
   }
 
   setRoles(name: string, roles: readonly RoleName[]): Promise<AccountInfo> {
-    return this.deps.book.setRoles(name, roles);
+    return this.deps.accountStore.setRoles(name, roles);
   }
 
   removeAccount(name: string): Promise<void> {
-    return this.deps.book.remove(name, { evenTheLast: true });
+    return this.deps.accountStore.remove(name, { evenTheLast: true });
   }
 
   async setPassword(name: string | undefined, password: string): Promise<void> {
-    await this.deps.book.setPassword(required(name), await this.#hash(password));
+    await this.deps.accountStore.setPassword(required(name), await this.#hash(password));
   }
 
   async createToken({ account, label = '', operations = [], seconds = 0 }: NewToken) {
     const request = { name: required(account), label, operations, seconds };
-    const { text, token } = await mintToken(this.deps, systemClock, everybody, request);
+    const { text, token } = await mintToken(this.deps, systemClock, unrestrictedPrincipal, request);
     return { ...token, expiresAt: token.expiresAt, token: text };
   }
 
   async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
-    for (const token of await this.deps.book.tokens(required(account))) {
+    for (const token of await this.deps.accountStore.tokens(required(account))) {
       yield { ...token, expiresAt: token.expiresAt, ...(token.parent && { parentId: token.parent.id }) };
     }
   }
 
   revokeToken(account: string | undefined, id: string): Promise<void> {
-    return this.deps.book.revokeToken(required(account), id);
+    return this.deps.accountStore.revokeToken(required(account), id);
   }
 
   rotateKey(overlapSeconds: number): Promise<void> {

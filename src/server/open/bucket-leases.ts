@@ -19,12 +19,12 @@ export class BucketLeases implements BlobUse {
   }
 
   want(hash: BlobHash): void {
-    this.#leases.give([hash]);
+    this.#leases.grant([hash]);
   }
 
   findUsed(blobs: readonly BlobHash[], seconds: number): readonly BlobHash[] {
     if (this.#hasUnknownLeases) return blobs;
-    const isUsed = (blob: BlobHash) => this.#leases.isKnown(blob) && this.#leases.secondsSince(blob) < seconds;
+    const isUsed = (blob: BlobHash) => this.#leases.isKnown(blob) && this.#leases.secondsSinceExpiry(blob) < seconds;
     return blobs.filter(isUsed);
   }
 

@@ -48,7 +48,7 @@ export class CheckedTables {
   async #refuse(path: string): Promise<void> {
     try {
       if ((await damageOfTable(path)) === undefined) return;
-      await sleep(this.#deps.clock, limits.tableAgainMilliseconds);
+      await sleep(this.#deps.clock, limits.tableRecheckMilliseconds);
       const damage = await damageOfTable(path);
       if (damage === undefined) return;
       const advice = 'stop the server and run `cairn fsck`';

@@ -16,7 +16,7 @@ export interface FollowNodesDeps extends Pick<PeersDeps, 'clock' | 'token' | 'du
   readonly tls: ServerConfig['raft']['tls'];
 }
 
-export interface OpenedNodes {
+export interface NodeView {
   /** The rows of the metadata under `cluster/`. */
   readonly rows: FollowedRows;
   readonly nodes: Nodes;
@@ -25,7 +25,7 @@ export interface OpenedNodes {
 }
 
 /** Rejects if the metadata cannot be read. */
-export async function followNodes(deps: FollowNodesDeps): Promise<OpenedNodes> {
+export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
   const { logger, kv, clock, random, token, durability, tls, tracer } = deps;
   const rows = await FollowedRows.open({
     ...{ kv, clock, prefix: 'cluster/' },

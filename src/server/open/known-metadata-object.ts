@@ -33,7 +33,7 @@ export function knownMetadataObject(
       const at = clock.monotonic();
       const isSameStill = known.id === written?.id && known.revision >= written.revision;
       // Requests cost money, and a revision that is an hour old is recent enough.
-      if (isUsual && isSameStill && at - written!.at < limits.bucketKnownMilliseconds) return;
+      if (isUsual && isSameStill && at - written!.at < limits.bucketRevisionMarkerMilliseconds) return;
       const name = nameOf(known);
       const others = (await readNames()).filter((other) => other !== name);
       // Some object stores do not keep empty objects.

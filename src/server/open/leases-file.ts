@@ -21,7 +21,7 @@ interface SavedLeases {
 
 /** Loads the leases from the file, and removes it. Leaves the leases unchanged if the file is missing or damaged. */
 export async function restoreLeases(directory: string, { now, cells }: SharedLeases): Promise<void> {
-  const saved = await readPromises(directory, cells.length);
+  const saved = await readLeases(directory, cells.length);
   if (saved !== undefined) {
     now[0] = saved.now;
     cells.set(saved.cells);
@@ -30,7 +30,7 @@ export async function restoreLeases(directory: string, { now, cells }: SharedLea
 }
 
 /** Returns undefined if the file is missing or damaged. */
-export async function readPromises(
+export async function readLeases(
   directory: string,
   cellsCount: number = limits.leaseCellsCount,
 ): Promise<SavedLeases | undefined> {
@@ -41,7 +41,7 @@ export async function readPromises(
   return decodeLeases(bytes.subarray(0, length), cellsCount);
 }
 
-export async function savePromises(directory: string, leases: SharedLeases): Promise<void> {
+export async function saveLeases(directory: string, leases: SharedLeases): Promise<void> {
   await replaceFile(nodeFileSystem, pathIn(directory), encodeLeases(leases));
 }
 

@@ -53,7 +53,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, takesBucket } = deps;
   const { data } = config;
   refuseUnsupported(config);
-  const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...surroundings }));
+  const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...objectStoreEnvironment }));
   const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
   const closers = new Closers();
@@ -113,7 +113,7 @@ function refuseUnsupported({ workers }: OpenStoresDeps['config']): void {
 }
 
 /** The sources of the object store's credentials, region and endpoint. */
-export const surroundings = {
+export const objectStoreEnvironment = {
   variables: process.env,
   homeDirectory: homedir(),
   async readTextFile(path: string): Promise<string | undefined> {

@@ -8,7 +8,7 @@ import { Leases, type SharedLeases, shareLeases } from '../../store/gc/leases.js
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { BucketLeases } from './bucket-leases.js';
-import { restoreLeases, savePromises } from './leases-file.js';
+import { restoreLeases, saveLeases } from './leases-file.js';
 
 export interface Cache {
   readonly evictor: Evictor;
@@ -51,7 +51,7 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
     },
     async close() {
       await evictor.close();
-      await savePromises(data, leases).catch((err: unknown) =>
+      await saveLeases(data, leases).catch((err: unknown) =>
         logger.warn({ err }, 'saving the leases failed; the next start will delay eviction'),
       );
     },

@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Tracer } from '../../base/tracer.js';
-import { becomeFirstOfMany } from '../../cluster/first-of-many.js';
+import { convertToCluster } from '../../cluster/first-of-many.js';
 import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { compactRegularly } from '../../meta/compact-regularly.js';
@@ -142,9 +142,9 @@ async function openGroup(
   level: Pick<MetadataDeps, 'clock' | 'makeSpace'>,
   listeners: Pick<RaftThreadDeps, 'onFailed' | 'onWaiting'>,
 ): Promise<RaftThread> {
-  const { listen, founders, join: addresses, tls } = raft;
-  const self = founders.find(({ name }) => name === nodeId);
-  if (founders.length > 0 && self === undefined) {
+  const { listen, initialMembers, join: addresses, tls } = raft;
+  const self = initialMembers.find(({ name }) => name === nodeId);
+  if (initialMembers.length > 0 && self === undefined) {
     throw new CairnError('invalid_argument', `node ${nodeId} is not listed in --peers`);
   }
   const advertise = raft.advertise ?? self?.address;
@@ -152,7 +152,7 @@ async function openGroup(
     name: nodeId,
     listen,
     advertise,
-    founders: founders.length > 0 ? founders : [{ name: nodeId, address: advertise ?? '' }],
+    initialMembers: initialMembers.length > 0 ? initialMembers : [{ name: nodeId, address: advertise ?? '' }],
     join: addresses,
     joinSecretFile: raft.joinSecretFile,
     votes: role !== 'data',
@@ -163,7 +163,7 @@ async function openGroup(
   if (metadata !== undefined && !(await nodeFileSystem.list(join(directory, 'state'))).includes('CURRENT')) {
     // The group is about to be bootstrapped, and will take over this metadata.
     const kv = await LevelKv.open({ directory: metadata, nodeId, level });
-    await becomeFirstOfMany(kv).finally(() => kv.close());
+    await convertToCluster(kv).finally(() => kv.close());
   }
   const { makeSpace } = level;
   const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeSpace, ...listeners });

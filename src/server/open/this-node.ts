@@ -12,7 +12,7 @@ import { recordStoreId } from '../../store/replicated/placement/lost-store.js';
 import { StoreGeneration } from '../../store/replicated/placement/store-generation.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { followNodes, type OpenedNodes } from './follow-nodes.js';
+import { followNodes, type NodeView } from './follow-nodes.js';
 import { generationFile } from './generation-file.js';
 
 export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId'> {
@@ -24,7 +24,7 @@ export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId'> {
   readonly tracer: Tracer | undefined;
 }
 
-export interface ThisNode extends OpenedNodes {
+export interface ThisNode extends NodeView {
   readonly token: NodeToken;
   /** Undefined unless this node can be a replica. */
   readonly generation: StoreGeneration | undefined;

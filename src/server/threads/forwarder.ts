@@ -13,7 +13,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } f
 import type { Socket } from 'node:net';
 import { type AnonymousRequests, anonymousHeader } from '../../api/auth/anonymous-requests.js';
 import { connectionOf } from '../../api/auth/connection.js';
-import { hostOfOldRequests } from '../../api/common/authority.js';
+import { http10DefaultHost } from '../../api/common/authority.js';
 import { contained } from '../../api/common/contain-errors.js';
 import type { Http2Request, Http2Response } from '../../api/common/http2-request.js';
 import { lingerOver } from '../../api/common/linger.js';
@@ -230,7 +230,7 @@ function forwardResponse(reply: IncomingMessage, response: ServerResponse): void
 /** Headers that mark an HTTP/1.0 request for the main thread: its version, and a Host if it has none. */
 function http10Headers({ httpVersion, headers }: IncomingMessage): string[] {
   if (httpVersion !== '1.0') return [];
-  return ['via', '1.0 worker', ...(headers.host === undefined ? ['host', hostOfOldRequests] : [])];
+  return ['via', '1.0 worker', ...(headers.host === undefined ? ['host', http10DefaultHost] : [])];
 }
 
 /** Returns the headers to forward, as alternating names and values. */

@@ -81,7 +81,7 @@ function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void 
     for (let piece = socket.read(); piece !== null; piece = socket.read()) {
       line = Buffer.concat([line, piece as Buffer]);
       const end = line.indexOf('\n');
-      if (end < 0 && line.length < limits.tunnelLineBytesMax) continue;
+      if (end < 0 && line.length < limits.forwardingPreambleBytesMax) continue;
       socket.off('readable', onReadable);
       if (end < 0) {
         socket.destroy();
@@ -97,7 +97,7 @@ function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void 
 
 /** Gives the socket the addresses and the certificate of the client's connection. */
 function asClientSocket(socket: Socket, { commonName, ...preamble }: Preamble): Socket {
-  const shown = { ...preamble, isTunnel: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
+  const shown = { ...preamble, isForwarded: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
   for (const [name, value] of Object.entries(shown)) Object.defineProperty(socket, name, { value });
   return socket;
 }

@@ -71,7 +71,7 @@ export class LocalReplicaProxy extends ForwardingStore {
     options: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
     const { pendingDeletes, leases } = this.#numbers;
-    if (options.reliedOn && leases !== undefined) new Leases(leases).give(hashes);
+    if (options.reliedOn && leases !== undefined) new Leases(leases).grant(hashes);
     const stats = await super.stat(hashes, options);
     // A deletion that is prepared after this check sees the caller's lease or hold.
     if (!(options.intent === 'hold' || options.reliedOn) || Atomics.load(pendingDeletes, 0) === 0) return stats;

@@ -13,7 +13,7 @@ export interface SharedNumbers {
   /** Incremented whenever cached credentials may have become invalid: see `TokenCache`. */
   readonly credentialGeneration: Int32Array;
   /** Incremented whenever the key that signs tokens may have been rotated. */
-  readonly keyTurn: Int32Array;
+  readonly keyGeneration: Int32Array;
   /** 1 once the blobs have replicas on other nodes. */
   readonly isReplicated: Int32Array;
   /** The number of two-phase deletes that are prepared on this node. */
@@ -34,7 +34,7 @@ export function newBudgetShares(): BudgetShares {
 
 export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
-    ...{ ...newBudgetShares(), accountsExist: number(), credentialGeneration: number(), keyTurn: number() },
+    ...{ ...newBudgetShares(), accountsExist: number(), credentialGeneration: number(), keyGeneration: number() },
     ...{ isReplicated: number(), pendingDeletes: number(), leases, holds: shareHolds() },
   };
 }

@@ -74,7 +74,7 @@ export interface Sharing {
 interface SharedCluster extends Pick<MainThreadServices['cluster'], 'nodeToken'> {
   readonly kv: KvStore;
   readonly replication: Pick<ReplicatedStore, 'spread'> & {
-    readonly own: LocalReplica;
+    readonly local: LocalReplica;
     addWriter(settled: ReplicatedStore['settled'], exited: AbortSignal): void;
   };
 }
@@ -91,7 +91,7 @@ export interface SharedWithWorker {
 /** Shares the store with one worker, which needs `deps` and `shares` to start. */
 export function shareWithWorker(sharing: Sharing): SharedWithWorker {
   const changes = new Listeners<[SharedChange]>();
-  const { deps, owner: mainThread, end } = sharing.store.share((change) => changes.emit(change));
+  const { deps, mainThread, end } = sharing.store.share((change) => changes.emit(change));
   const shares = newBudgetShares();
   /** Aborts only when no commit of the worker is in flight. */
   const exited = new AbortController();
@@ -103,7 +103,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('auth', authService(sharing));
     if (sharing.cluster === undefined) return;
     const { replication, kv, nodeToken } = sharing.cluster;
-    channel.expose('replica', replicaService(replication.own, exited.signal));
+    channel.expose('replica', replicaService(replication.local, exited.signal));
     channel.expose('kv', kvService(kv, exited.signal));
     channel.expose('cluster', {
       nodeToken,

@@ -78,7 +78,7 @@ export class BucketStore implements BlobStore {
   async #join(): Promise<LiveSession> {
     let session: LiveSession | undefined;
     let isOver = false;
-    const onKeyRecord = (note: Digest) => this.keyRecords.onWritten(note);
+    const onKeyRecord = (keyRecord: Digest) => this.keyRecords.onWritten(keyRecord);
     session = await LiveSession.open({ ...this.#deps, onKeyRecord }, () => {
       isOver = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
@@ -216,8 +216,8 @@ export class BucketStore implements BlobStore {
   }
 
   /** Whether this node's view has an undamaged copy of the blob. */
-  hasWhole(hash: BlobHash): boolean {
-    return this.#current?.hasWhole(hash) === true;
+  hasIntact(hash: BlobHash): boolean {
+    return this.#current?.hasIntact(hash) === true;
   }
 
   /** Rebuilds the blob index from the bucket's contents. */
@@ -263,16 +263,16 @@ export class BucketStore implements BlobStore {
   }
 
   /** See `SharedBlobs` in `store/gc/`. */
-  readonly takesOrders = true;
+  readonly preparesExplicitDeletes = true;
 
-  condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
+  prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
     return this.#change(async ({ deletions, fence }) => {
       // Garbage collection and eviction rely on the metadata to name every root.
       if (cause !== 'ordered') {
         await fence.untilCurrent();
         this.refuseForgetful();
       }
-      return deletions.condemn(blobs, cause);
+      return deletions.prepare(blobs, cause);
     });
   }
 

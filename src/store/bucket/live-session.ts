@@ -81,7 +81,7 @@ export interface LiveSessionDeps {
   /** The metadata is saved in the bucket, which retains every object that it lists. Disables generations. */
   readonly isMetadataInBucket?: boolean | undefined;
   /** As `ListableKeyRecords.onWritten`. */
-  readonly onKeyRecord: (note: Digest) => void;
+  readonly onKeyRecord: (keyRecord: Digest) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly report: StoreReport;
@@ -279,8 +279,8 @@ export class LiveSession {
   }
 
   /** May have to read the index, which blocks the event loop. */
-  hasWhole(hash: BlobHash): boolean {
-    return this.#rows.catalog.hasWhole(hash);
+  hasIntact(hash: BlobHash): boolean {
+    return this.#rows.catalog.hasIntact(hash);
   }
 
   /** See `CommitLog.isCoordinator`. */
@@ -421,7 +421,7 @@ export class LiveSession {
       }
       await this.#heartbeat.beat();
       await this.#deadObjects.clean({ ofAll: true });
-      await sleep(clock, limits.bucketBeatMilliseconds / 4);
+      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4);
     }
     if (left === 0) return;
     const message = `${left} objects with deleted blobs also contain damaged ones: delete those or store them again, then repeat the purge`;
@@ -462,7 +462,7 @@ export class LiveSession {
     if (this.#writer.count === 0) return;
     const name = logName(this.#id, 'end', confirmed);
     const { bytes } = encodeLogObject(name, { revision: this.#commitLog.applied, replaces: [] }, []);
-    await this.#putLast(name, bytes, limits.bucketBeatMilliseconds);
+    await this.#putLast(name, bytes, limits.bucketHeartbeatMilliseconds);
   }
 
   /** Hands this node's leases to the other nodes; see `BlobUse`. */

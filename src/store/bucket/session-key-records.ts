@@ -23,7 +23,7 @@ export interface SessionKeyRecordsDeps {
   readonly commitLog: Pick<CommitLog, 'catchUp'>;
   readonly rows: ObjectRows;
   readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp'>;
-  readonly writer: Pick<CommitWriter, 'append' | 'waitForRoom'>;
+  readonly writer: Pick<CommitWriter, 'append' | 'waitForSpace'>;
   /** Announces every applied key record, and serializes the writers of a key. */
   readonly commits: CommitQueue;
 }
@@ -44,7 +44,7 @@ export class SessionKeyRecords implements KeyRecordStore {
     const { store, rows } = this.#deps;
     const isPresent = (key: BlobHash) => {
       const row = rows.catalog.find(key);
-      return row?.note === true && !row.damaged;
+      return row?.keyRecord === true && !row.damaged;
     };
     if (!keys.every(isPresent)) await store.catchUp();
     const keyRecords: (Uint8Array | undefined)[] = [];
@@ -78,16 +78,16 @@ export class SessionKeyRecords implements KeyRecordStore {
     const { writer, commits } = this.#deps;
     const append = async ({ key, bytes }: KeyRecord) => {
       assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
-      await writer.waitForRoom();
+      await writer.waitForSpace();
       const entry = { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined } as const;
       await writer.append({ entry, record: encodeKeyRecord(key, bytes) });
     };
     await allDone(
-      keyRecords.map((note) =>
+      keyRecords.map((keyRecord) =>
         commits.run(
-          note.key,
+          keyRecord.key,
           () => false,
-          () => append(note),
+          () => append(keyRecord),
         ),
       ),
     );

@@ -141,7 +141,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     return this.#open(key, true);
   }
 
-  async #open(hash: BlobHash, note: BlobRow['note']): Promise<BlobHandle | undefined> {
+  async #open(hash: BlobHash, keyRecord: BlobRow['keyRecord']): Promise<BlobHandle | undefined> {
     const { commitLog, rows } = this.#deps;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
@@ -151,7 +151,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         continue;
       }
       const row = rows.catalog.find(hash);
-      if (row === undefined || row.note !== note) {
+      if (row === undefined || row.keyRecord !== keyRecord) {
         if (isCaughtUp) return undefined;
         await this.catchUp();
         isCaughtUp = true;
@@ -270,7 +270,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       }
       this.#deps.want(hash);
       const { catalog } = rows;
-      if (!(collectable ? catalog.hasWhole(hash) : catalog.hasStandalone(hash))) break;
+      if (!(collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash))) break;
       if (heartbeat.isValid) return true;
       await heartbeat.beat();
     }
@@ -290,7 +290,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   /** Undefined if the blob has no delete or commit in flight and the queue has space. The caller must not yield then. */
   #untilFree(hash: BlobHash): Promise<void> | undefined {
     const { commits, writer } = this.#deps;
-    return this.#untilReleased([hash], 'rely') ?? commits.settled(hash) ?? writer.waitForRoom();
+    return this.#untilReleased([hash], 'rely') ?? commits.settled(hash) ?? writer.waitForSpace();
   }
 
   /** Appends the item even if the blob already exists. */

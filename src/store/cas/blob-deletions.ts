@@ -36,7 +36,7 @@ export class BlobDeletions {
   async #delete(hash: BlobHash, { isExempt, isHeld }: Exemptions): Promise<boolean> {
     if (isEmptyBlob(hash)) return false;
     const { log, catalog } = this.#deps;
-    await log.waitForRoom();
+    await log.waitForSpace();
     const isAbsent = () => {
       const row = catalog.find(hash);
       return row === undefined || isExempt(row);

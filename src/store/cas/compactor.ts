@@ -143,7 +143,7 @@ export class Compactor {
     // A long run of dead records would otherwise block the event loop, since nothing below waits for them.
     if (++this.#scannedCount % limits.compactionStepRecordsMax === 0) await nextTurn();
     await appends.waitForSpace();
-    await this.#deps.log.waitForRoom();
+    await this.#deps.log.waitForSpace();
     const blob = decodeBlobRecord(record);
     if (blob?.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
     else if (blob?.kind === 'quarantine') this.#moveQuarantine(blob.hash, blob.copy, appends);
@@ -156,10 +156,10 @@ export class Compactor {
     if (!this.#pointsTo(hash, record.place)) return;
     const copy = await this.#readCopy(record, blob);
     // A key record may be being overwritten. The copy of its old value must not follow the new one in the log.
-    for (let other = commits.settled(hash); blob.note && other !== undefined; other = commits.settled(hash))
+    for (let other = commits.settled(hash); blob.keyRecord && other !== undefined; other = commits.settled(hash))
       await other;
     if (!this.#pointsTo(hash, record.place)) return;
-    if (!catalog.hasWhole(hash) || commits.settled(hash) !== undefined) {
+    if (!catalog.hasIntact(hash) || commits.settled(hash) !== undefined) {
       throw new CairnError('corrupt', `${formatHash(hash)} is damaged`);
     }
     appends.add(
@@ -189,9 +189,9 @@ export class Compactor {
     const reader = await this.#deps.log.openRecord(record.place, record.place.length);
     try {
       const payload = await reader.read({ start: 0, end: record.payloadBytes });
-      const { digest, collectable, note } = blob;
+      const { digest, collectable, keyRecord } = blob;
       if (blob.kind === 'large') return largeBlobRecord(digest, { ...blob, unsynced: false }, payload);
-      return note ? encodeKeyRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, collectable);
+      return keyRecord ? encodeKeyRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, collectable);
     } finally {
       await reader.close();
     }

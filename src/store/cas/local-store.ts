@@ -203,13 +203,14 @@ export class LocalStore implements BlobStore {
   }
 
   delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
-    const isExempt = ({ note, collectable }: BlobRow) => note === true || (collectableOnly === true && !collectable);
+    const isExempt = ({ keyRecord, collectable }: BlobRow) =>
+      keyRecord === true || (collectableOnly === true && !collectable);
     return this.#delete(hashes, { isExempt, isHeld });
   }
 
   /** Deletes those of the blobs that are standalone and that the quota does not protect. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    const isExempt = ({ note, collectable }: BlobRow) => note === true || collectable === true;
+    const isExempt = ({ keyRecord, collectable }: BlobRow) => keyRecord === true || collectable === true;
     return this.#delete(hashes, { isExempt, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
   }
 
@@ -313,7 +314,7 @@ export class LocalStore implements BlobStore {
     });
     return {
       deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
-      owner: mainThread,
+      mainThread,
       async end() {
         stopWatching();
         catalog.table.unshare(onMove);

@@ -43,7 +43,7 @@ export interface SharedDeps {
 /** A store as it is shared with one thread. */
 export interface StoreShare {
   readonly deps: SharedDeps;
-  readonly owner: MainThreadStore;
+  readonly mainThread: MainThreadStore;
   /** Call it when the thread has died. Waits for the commits that the thread requested, and removes its temporary files. */
   end(): Promise<void>;
 }

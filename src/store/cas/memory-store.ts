@@ -1,6 +1,6 @@
 // A `BlobStore` in memory, for tests and as the simplest implementation of the interface.
 
-import { Interruptible, refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { Interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -84,7 +84,7 @@ export class MemoryStore implements BlobStore {
     const bytes = await collect(source, expect, signal);
     const digest = digestBlob(bytes);
     checkExpected(expect, digest);
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     const held = this.#find(digest.hash);
     const existed = held !== undefined && (collectable || !held.collectable) === true;
     if (!existed) this.#blobs.set(hashHex(digest.hash), { digest, bytes, collectable });
@@ -151,7 +151,7 @@ async function collect(
   expect: ExpectedBlob | undefined,
   signal: AbortSignal | undefined,
 ): Promise<Uint8Array> {
-  refuseWhenCanceled(signal);
+  throwIfCanceled(signal);
   if (source instanceof Uint8Array) return new Uint8Array(source);
   const reader = new Interruptible(source);
   const cancel = () =>

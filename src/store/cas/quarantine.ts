@@ -25,7 +25,7 @@ export async function quarantine(
   const blob = formatHash(hash);
   report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });
   try {
-    await log.waitForRoom();
+    await log.waitForSpace();
     await log.append(quarantineRecord(hash, { segment, offset }), (place) =>
       catalog.usage.addTombstone(place.segment, quarantineRecordBytes()),
     );

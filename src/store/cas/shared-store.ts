@@ -2,7 +2,7 @@
 // directly, and hashes and spools writes. The main thread commits, deletes, lists, and resolves the lookups that the
 // table cannot. Each call sees every change that the main thread has acknowledged to any thread.
 
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { BatchedWrites } from '../../base/batched-writes.js';
 import type {
   BlobHandle,
@@ -44,7 +44,7 @@ import { type Committer, writeSource } from './writes/write-source.js';
 
 export interface SharedStoreDeps {
   readonly shared: SharedDeps;
-  readonly owner: MainThreadStore;
+  readonly mainThread: MainThreadStore;
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly random: Random;
@@ -66,7 +66,7 @@ export class SharedStore implements BlobStore {
   #closing: Promise<void> | undefined;
 
   constructor(deps: SharedStoreDeps) {
-    const { shared, owner: mainThread, fs, clock, random } = deps;
+    const { shared, mainThread, fs, clock, random } = deps;
     this.#deps = deps;
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
@@ -90,7 +90,7 @@ export class SharedStore implements BlobStore {
       damaged: (hash, row, error) => mainThread.damaged(hash, row, String(error)).catch(() => {}),
     };
     const keyRecordLocator = { ...this.#locator, find: (key: BlobHash) => this.#row(key) };
-    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, owner: mainThread, clock });
+    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, mainThread, clock });
     this.#smallCommits = new BatchedWrites((blobs) => mainThread.commitMany(blobs, {}));
     this.#smallCollectableCommits = new BatchedWrites((blobs) => mainThread.commitMany(blobs, { collectable: true }));
     this.#committer = {
@@ -144,7 +144,7 @@ export class SharedStore implements BlobStore {
   #row(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined> {
     this.#refuseWhenClosed();
     const row = this.#view.find(hash);
-    return row === 'unknown' ? this.#deps.owner.find([hash]).then(([found]) => found) : row;
+    return row === 'unknown' ? this.#deps.mainThread.find([hash]).then(([found]) => found) : row;
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
@@ -157,7 +157,7 @@ export class SharedStore implements BlobStore {
       return size === undefined && isEmptyBlob(hashes[index]!) ? { size: 0 } : undefined;
     });
     if (unknown.length === 0) return stats;
-    const rows = await this.#deps.owner.find(unknown.map((index) => hashes[index]!));
+    const rows = await this.#deps.mainThread.find(unknown.map((index) => hashes[index]!));
     for (const [i, row] of rows.entries()) {
       const index = unknown[i]!;
       if (row !== undefined && !isHidden(row, options)) stats[index] = { size: row.size };
@@ -186,12 +186,12 @@ export class SharedStore implements BlobStore {
   }
 
   async #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    if (this.#isFull) await this.#deps.owner.checkFreeSpace();
+    if (this.#isFull) await this.#deps.mainThread.checkFreeSpace();
     return writeSource(this.#committer, this.#temporary, source, options);
   }
 
   async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
-    const { owner: mainThread } = this.#deps;
+    const { mainThread } = this.#deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
@@ -212,24 +212,24 @@ export class SharedStore implements BlobStore {
     refuseMoreReplicas(1, options);
     const refused = blobs.map((blob) => refusalOf(blob, options.signal));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    const results = good.length === 0 ? [] : await this.#tracked(this.#deps.owner.commitMany(good, options));
+    const results = good.length === 0 ? [] : await this.#tracked(this.#deps.mainThread.commitMany(good, options));
     let next = 0;
     return refused.map((refusal) => refusal ?? results[next++]!);
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(this.#deps.owner.delete(hashes, options));
+    return this.#tracked(this.#deps.mainThread.delete(hashes, options));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return this.#deps.owner.list(options);
+    return this.#deps.mainThread.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    return this.#deps.owner.usage();
+    return this.#deps.mainThread.usage();
   }
 
   async #tracked<T>(writing: Promise<T>): Promise<T> {
@@ -256,7 +256,7 @@ export class SharedStore implements BlobStore {
 
 function refusalOf({ digest, bytes }: NamedBlob, signal: AbortSignal | undefined): CairnError | undefined {
   try {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     checkExpected(digest, digestBlob(bytes));
     return undefined;
   } catch (error) {

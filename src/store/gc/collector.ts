@@ -7,7 +7,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundTime } from '../../base/async/background-time.js';
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -15,7 +15,7 @@ import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { MetadataRollbackGuard } from './known-metadata.js';
-import { PassedMarks } from './marks.js';
+import { CallbackMarks } from './marks.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
 import type { Referrer } from './root.js';
 import { Throttle } from './throttle.js';
@@ -32,7 +32,7 @@ export interface CollectorDeps {
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly background: BackgroundTime;
-  readonly witness: Pick<MetadataRollbackGuard, 'trust'> & {
+  readonly rollbackGuard: Pick<MetadataRollbackGuard, 'trust'> & {
     /** Like `MetadataRollbackGuard.check`. A long check awaits `pause` periodically. */
     check(pause: () => Promise<void>): Promise<void>;
   };
@@ -76,21 +76,21 @@ export class Collector {
   }
 
   /** The error with which background runs keep failing. Any successful run clears it. */
-  get lastingFailure(): Error | undefined {
+  get persistentFailure(): Error | undefined {
     return this.#failures.persistent;
   }
 
   start(): void {
-    this.#scheduleFullScan(limits.firstCollectionMilliseconds);
+    this.#scheduleFullScan(limits.firstFullGcMilliseconds);
   }
 
   #scheduleFullScan(milliseconds: number): void {
     this.#cancelFullScan = this.#deps.clock.after(milliseconds, () => {
       const scanning = this.#deps.scansAll()
-        ? this.#inBackground(() => this.#fullScan(limits.backgroundRestMillisecondsMax))
+        ? this.#inBackground(() => this.#fullScan(limits.backgroundPauseMillisecondsMax))
         : Promise.resolve();
       void scanning.then(() => {
-        if (!this.#isClosed) this.#scheduleFullScan(limits.collectionMilliseconds);
+        if (!this.#isClosed) this.#scheduleFullScan(limits.fullGcMilliseconds);
       });
     });
   }
@@ -100,7 +100,7 @@ export class Collector {
     if (this.#isClosed) return;
     if (this.#released.length < limits.releasedRootsCountMax) this.#released.push(referrer);
     else this.#isFullScanDue = true;
-    this.#scheduleRun(limits.collectionDelayMilliseconds);
+    this.#scheduleRun(limits.gcDelayMilliseconds);
   }
 
   #scheduleRun(milliseconds: number): void {
@@ -116,7 +116,7 @@ export class Collector {
     this.#callersCount++;
     try {
       return await this.#lock.run(async () => {
-        if (trustMetadata) await this.#deps.witness.trust();
+        if (trustMetadata) await this.#deps.rollbackGuard.trust();
         const collected = await this.#fullScan(undefined, signal, onProgress);
         this.#failures.clear();
         return collected;
@@ -143,27 +143,27 @@ export class Collector {
       if (this.#deps.isSuspended()) return this.#failures.clear();
       this.#failures.add(error as Error);
       // The failed work is still due, so a successful retry proves that the cause is gone.
-      this.#scheduleRun(limits.collectionRetryMilliseconds);
+      this.#scheduleRun(limits.gcRetryMilliseconds);
     }
   }
 
   async #collectDue(): Promise<Collected> {
     if (!this.#isFullScanDue) {
-      const pause = this.#pauser(limits.collectionRestMillisecondsMax);
-      await this.#deps.witness.check(() => pause(false));
+      const pause = this.#pauser(limits.gcPauseMillisecondsMax);
+      await this.#deps.rollbackGuard.check(() => pause(false));
       this.#report(await this.#collectReleased(false));
     }
-    return this.#isFullScanDue ? this.#fullScan(limits.collectionRestMillisecondsMax) : nothing;
+    return this.#isFullScanDue ? this.#fullScan(limits.gcPauseMillisecondsMax) : nothing;
   }
 
   async #collectReleased(isFullScan: boolean, signal?: AbortSignal): Promise<Collected> {
-    const pause = this.#pauser(limits.collectionRestMillisecondsMax, signal);
+    const pause = this.#pauser(limits.gcPauseMillisecondsMax, signal);
     const released = this.#released;
     this.#released = [];
     let collected = nothing;
     try {
       for (let candidates = new Map<string, BlobHash>(), next = 0; next < released.length; candidates = new Map()) {
-        const marks = new PassedMarks((hash) => {
+        const marks = new CallbackMarks((hash) => {
           if (candidates.size < limits.gcCandidatesCountMax) candidates.set(hashKey(hash), hash);
           else this.#isFullScanDue = true;
         });
@@ -203,9 +203,9 @@ export class Collector {
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
-    const { store, witness, listCandidates = (options) => store.list(options) } = this.#deps;
+    const { store, rollbackGuard, listCandidates = (options) => store.list(options) } = this.#deps;
     const pause = this.#pauser(pauseMax, signal);
-    await witness.check(() => pause(false));
+    await rollbackGuard.check(() => pause(false));
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
@@ -248,10 +248,10 @@ export class Collector {
     const throttle = new Throttle(this.#deps.clock, this.#deps.background);
     return async (isAwaited) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'garbage collection was stopped');
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       if (pauseMax === undefined || isAwaited || this.#callersCount > 0) return nextTurn();
       // Shorter pauses while there are fresh deletes, so that their space is freed soon.
-      await throttle.pause(this.#released.length > 0 ? limits.collectionRestMillisecondsMax : pauseMax);
+      await throttle.pause(this.#released.length > 0 ? limits.gcPauseMillisecondsMax : pauseMax);
     };
   }
 
@@ -293,8 +293,8 @@ class CollectionFailures {
     const isPermanent = permanentCodes.includes(errorCode(error));
     const permanentSince = isPermanent ? (this.#streak?.permanentSince ?? now) : undefined;
     this.#streak = { last: error, since, permanentSince };
-    const isConfirmed = now - (permanentSince ?? now) >= limits.collectionRetryMilliseconds;
-    if (isConfirmed || now - since >= limits.collectionOutageMilliseconds) this.#persistent = error;
+    const isConfirmed = now - (permanentSince ?? now) >= limits.gcRetryMilliseconds;
+    if (isConfirmed || now - since >= limits.gcOutageMilliseconds) this.#persistent = error;
   }
 
   clear(): void {

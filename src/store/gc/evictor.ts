@@ -89,7 +89,7 @@ export class Evictor implements Quota {
     const { leases, clock } = this.#deps;
     if (this.isCrowded) void this.#makeSpace();
     this.#cancel = clock.after(limits.evictionCheckMilliseconds, () => {
-      leases.passSecond();
+      leases.advanceClock();
       this.#poll();
     });
   }
@@ -101,11 +101,11 @@ export class Evictor implements Quota {
   }
 
   want(hash: BlobHash): void {
-    this.#deps.leases.give([hash]);
+    this.#deps.leases.grant([hash]);
   }
 
   isWanted(hash: BlobHash): boolean {
-    return this.#deps.leases.isRunning(hash);
+    return this.#deps.leases.isActive(hash);
   }
 
   get isCrowded(): boolean {
@@ -196,7 +196,7 @@ export class Evictor implements Quota {
       const after = toHash(random.bytes(32));
       sample.push(...(await store.list({ after, limit: limits.evictionSampleBlobsCount })));
     }
-    const byEnd = sample.map(({ hash, size }) => ({ end: leases.endOf(hash), size })).sort((a, b) => a.end - b.end);
+    const byEnd = sample.map(({ hash, size }) => ({ end: leases.expiryOf(hash), size })).sort((a, b) => a.end - b.end);
     const all = byEnd.reduce((sum, { size }) => sum + size, 0);
     let left = all * (1 - (lowWatermark * this.bytesMax) / store.liveBytes);
     const last = byEnd.find(({ size }) => {
@@ -217,7 +217,7 @@ export class Evictor implements Quota {
     let hasWrapped = start === undefined;
     for (;;) {
       const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax });
-      const old = page.filter(({ hash }) => this.#deps.leases.endOf(hash) <= end && !retained?.has(hash));
+      const old = page.filter(({ hash }) => this.#deps.leases.expiryOf(hash) <= end && !retained?.has(hash));
       const hashes = old.map(({ hash }) => hash);
       const cause = { unusedSeconds: this.#deps.leases.now - end };
       const gone = new Set(

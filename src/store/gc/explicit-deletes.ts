@@ -28,7 +28,7 @@ interface DeleteRequest {
 
 export interface ExplicitDeletesDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open' | 'delete'>;
-  readonly needed: Pick<Reachability, 'find'>;
+  readonly reachability: Pick<Reachability, 'find'>;
   readonly clock: Pick<Clock, 'after'>;
   readonly barrier: GcBarrier;
   readonly epoch: DeletionEpoch;
@@ -86,7 +86,7 @@ export class ExplicitDeletes {
     const allowed = await this.#rejectReferenced(possible);
     const wanted = allowed.filter(({ isDryRun, hashes }) => !isDryRun && hashes.length > 0);
     for (const { resolve } of allowed.filter((deletion) => !wanted.includes(deletion))) resolve([]);
-    const twoPhase = !shared?.takesOrders
+    const twoPhase = !shared?.preparesExplicitDeletes
       ? []
       : wanted.filter(({ force, collectableOnly }) => !force && !collectableOnly);
     const others = wanted.filter((deletion) => !twoPhase.includes(deletion));
@@ -104,13 +104,13 @@ export class ExplicitDeletes {
   async #deleteShared(shared: SharedBlobs, deletions: readonly DeleteRequest[]): Promise<void> {
     let left = deletions;
     try {
-      const prepared = await shared.condemn(hashesOf(deletions), 'ordered');
+      const prepared = await shared.prepare(hashesOf(deletions), 'ordered');
       left = withoutRefused(deletions, prepared.refused);
-      const { deleted, spared } = await commitUnreachable(this.#deps.epoch, prepared, async () => {
+      const { deleted, aborted } = await commitUnreachable(this.#deps.epoch, prepared, async () => {
         left = await this.#rejectReferenced(left);
         return hashesOf(left);
       });
-      const [deletedKeys, abortedKeys] = [new Set(deleted.map(hashKey)), new Set(spared.map(hashKey))];
+      const [deletedKeys, abortedKeys] = [new Set(deleted.map(hashKey)), new Set(aborted.map(hashKey))];
       for (const deletion of left) this.#settle(deletion, deletedKeys, abortedKeys);
     } catch (error) {
       for (const { reject } of left) reject(error);
@@ -162,7 +162,7 @@ export class ExplicitDeletes {
       deletion.reject(error);
     };
     try {
-      const roots = await this.#deps.needed.find(await this.#presentIn(unforced, refuse));
+      const roots = await this.#deps.reachability.find(await this.#presentIn(unforced, refuse));
       this.scheduleRefresh();
       for (const deletion of unforced) {
         const blobs = deletion.hashes.filter((hash) => roots.has(hashKey(hash)));

@@ -19,15 +19,15 @@ export interface KnownMetadataStorage {
 }
 
 /** Suspends GC until `MetadataRollbackGuard.trust` is called. */
-export async function distrustMetadata(place: KnownMetadataStorage): Promise<void> {
-  const known = await place.read().catch(() => undefined);
-  await place.write({ id: known?.id ?? 'lost', revision: Number.MAX_SAFE_INTEGER });
+export async function distrustMetadata(storage: KnownMetadataStorage): Promise<void> {
+  const known = await storage.read().catch(() => undefined);
+  await storage.write({ id: known?.id ?? 'lost', revision: Number.MAX_SAFE_INTEGER });
 }
 
 export class MetadataRollbackGuard {
   readonly #kv: Pick<KvStore, 'range'>;
   readonly #id: string;
-  readonly #place: KnownMetadataStorage;
+  readonly #storage: KnownMetadataStorage;
   #refusal: CairnError | undefined;
   #isRefusalRecorded = false;
   #trustCount = 0;
@@ -35,11 +35,11 @@ export class MetadataRollbackGuard {
   constructor(deps: {
     readonly kv: Pick<KvStore, 'range'>;
     readonly id: string;
-    readonly place: KnownMetadataStorage;
+    readonly storage: KnownMetadataStorage;
   }) {
     this.#kv = deps.kv;
     this.#id = deps.id;
-    this.#place = deps.place;
+    this.#storage = deps.storage;
   }
 
   /** Why the metadata is distrusted, as of the last `check` or `verify`; undefined if it is trusted. */
@@ -50,9 +50,9 @@ export class MetadataRollbackGuard {
   /** Like `verify`, but also records the outcome durably. Calls must not overlap. */
   async check(): Promise<void> {
     const { knownId, revision } = await this.#compare();
-    if (this.#refusal === undefined) return this.#place.write({ id: this.#id, revision }, true);
+    if (this.#refusal === undefined) return this.#storage.write({ id: this.#id, revision }, true);
     // Make the refusal permanent: the revision of rolled-back metadata would eventually overtake the recorded one.
-    await this.#place.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
+    await this.#storage.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
     this.#isRefusalRecorded = true;
     throw this.#refusal;
   }
@@ -68,7 +68,7 @@ export class MetadataRollbackGuard {
 
   async #compare(): Promise<{ readonly knownId: string; readonly revision: number }> {
     const trustCount = this.#trustCount;
-    const known = await this.#place.read();
+    const known = await this.#storage.read();
     const revision = await currentRevision(this.#kv);
     if (trustCount !== this.#trustCount) return this.#compare();
     if (known !== undefined && (known.id !== this.#id || revision < known.revision)) {
@@ -85,7 +85,7 @@ export class MetadataRollbackGuard {
   }
 
   async trust(): Promise<void> {
-    await this.#place.write({ id: this.#id, revision: await currentRevision(this.#kv) });
+    await this.#storage.write({ id: this.#id, revision: await currentRevision(this.#kv) });
     this.#refusal = undefined;
     this.#trustCount++;
   }

@@ -36,12 +36,12 @@ export class Leases {
   }
 
   /** Main thread only, at most once a second. A stall therefore extends all leases, and none expires early. */
-  passSecond(): void {
+  advanceClock(): void {
     Atomics.add(this.#shared.now, 0, 1);
   }
 
   /** Must be called before the blobs are looked up. */
-  give(hashes: readonly BlobHash[]): void {
+  grant(hashes: readonly BlobHash[]): void {
     const { seconds, now, cells } = this.#shared;
     // The current, partial second does not count.
     const until = Atomics.load(now, 0) + seconds + 1;
@@ -51,14 +51,14 @@ export class Leases {
   }
 
   /** When the blob's lease expires or expired, by the lease clock. */
-  endOf(hash: BlobHash): number {
+  expiryOf(hash: BlobHash): number {
     const { cells } = this.#shared;
     return Atomics.load(cells, cellOf(hash, cells));
   }
 
   /** False only if the blob is known never to have had a lease. */
   isKnown(hash: BlobHash): boolean {
-    return this.endOf(hash) > 0;
+    return this.expiryOf(hash) > 0;
   }
 
   /** Merges in the leases of the previous process. No other thread may grant leases during the call. */
@@ -70,12 +70,12 @@ export class Leases {
     }
   }
 
-  isRunning(hash: BlobHash): boolean {
-    return this.secondsSince(hash) < 0;
+  isActive(hash: BlobHash): boolean {
+    return this.secondsSinceExpiry(hash) < 0;
   }
 
   /** Negative while the lease is active. */
-  secondsSince(hash: BlobHash): number {
-    return this.now - this.endOf(hash);
+  secondsSinceExpiry(hash: BlobHash): number {
+    return this.now - this.expiryOf(hash);
   }
 }

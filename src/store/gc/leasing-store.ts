@@ -36,18 +36,18 @@ export class LeasingStore extends ForwardingStore {
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
     // A caller without an intent does not rely on the result.
-    if (options?.intent) this.#leases?.give(hashes);
+    if (options?.intent) this.#leases?.grant(hashes);
     if (options?.intent === 'hold') holdBlobs(this.#holds, hashes);
     return super.stat(hashes, options);
   }
 
   override open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.#leases?.give([hash]);
+    this.#leases?.grant([hash]);
     return super.open(hash);
   }
 
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    this.#leases?.give([hash]);
+    this.#leases?.grant([hash]);
     return super.readNow(hash, target);
   }
 

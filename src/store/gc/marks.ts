@@ -4,7 +4,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { HashSet } from './hash-set.js';
 import type { Marks } from './root.js';
 
-export class PassedMarks implements Marks {
+export class CallbackMarks implements Marks {
   /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashSet();
   readonly #onMark: (blob: BlobHash, size?: number) => void;

@@ -32,7 +32,7 @@ import { DeletionEpoch, type RootWriter } from './deletion-epoch.js';
 import { ExplicitDeletes } from './explicit-deletes.js';
 import { GcBarrier } from './gc-barrier.js';
 import type { Holds } from './holds.js';
-import { PassedMarks } from './marks.js';
+import { CallbackMarks } from './marks.js';
 import type { Pause, Reachability } from './reachability.js';
 import type { Referrer } from './root.js';
 import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
@@ -71,7 +71,7 @@ interface Sweep {
 
 export interface RetainingStoreDeps {
   readonly store: BlobStore;
-  readonly needed: Pick<Reachability, 'find' | 'findUnreachable'>;
+  readonly reachability: Pick<Reachability, 'find' | 'findUnreachable'>;
   /** Returns the blobs that evictable data, such as a cache key, references. */
   readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
   readonly clock: Pick<Clock, 'after'>;
@@ -86,7 +86,7 @@ export interface RetainingStoreDeps {
 }
 
 export class RetainingStore extends ForwardingStore implements Retention {
-  readonly #needed: RetainingStoreDeps['needed'];
+  readonly #reachability: RetainingStoreDeps['reachability'];
   readonly #findReferenced: RetainingStoreDeps['findReferenced'];
   readonly #onReleased: (referrer: Referrer) => void;
   readonly #holds = new Set<Referrer>();
@@ -98,23 +98,23 @@ export class RetainingStore extends ForwardingStore implements Retention {
   #sweep: Sweep | undefined;
 
   constructor(deps: RetainingStoreDeps) {
-    const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onReleased = () => {} } = deps;
+    const { store, reachability, clock, kv, holds, distrust, shared = () => undefined, onReleased = () => {} } = deps;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
-    this.#barrier = new GcBarrier(this.#epoch, (vetoed) => this.release(needOf(vetoed)));
+    this.#barrier = new GcBarrier(this.#epoch, (vetoed) => this.release(referrerOf(vetoed)));
     this.#shared = shared;
     this.#isHeldByClient = holds && ((collectable) => holds.isHeld(collectable));
     this.#onReleased = onReleased;
-    this.#needed = needed;
+    this.#reachability = reachability;
     this.#findReferenced = deps.findReferenced;
     const find: Reachability['find'] = async (blobs) => {
       const refusal = blobs.length > 0 ? await distrust?.() : undefined;
       if (refusal !== undefined) throw refusal;
-      return needed.find(blobs);
+      return reachability.find(blobs);
     };
     this.#deletions = new ExplicitDeletes({
       store,
-      needed: { find },
+      reachability: { find },
       clock,
       shared,
       barrier: this.#barrier,
@@ -171,7 +171,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   /** Describes a root that references the blob, for display; undefined if there is none. */
   referrersOf(blob: BlobHash): Promise<string | undefined> {
     return this.#deletions.runExclusive(async () =>
-      (await this.#needed.find([blob])).get(hashKey(blob))?.describe(blob),
+      (await this.#reachability.find([blob])).get(hashKey(blob))?.describe(blob),
     );
   }
 
@@ -217,7 +217,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   ): Promise<BlobHash[]> {
     const unreachable = await this.#deletions.runExclusive(() => this.#findCandidates(blobs, evicts, pause));
     if (unreachable.length === 0) return [];
-    const prepared = await shared.condemn(unreachable, cause);
+    const prepared = await shared.prepare(unreachable, cause);
     const check = (some: readonly BlobHash[]) =>
       this.#deletions.runExclusive(() => this.#findUnreachable(some, evicts));
     return [...(await commitUnreachable(this.#epoch, prepared, check)).deleted];
@@ -243,9 +243,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
   ): Promise<BlobHash[]> {
     // A write that ends during the query may commit its root too late for the query to see it.
     const before = [...this.#holds];
-    const unreachable = await this.#needed.findUnreachable(blobs, pause);
+    const unreachable = await this.#reachability.findUnreachable(blobs, pause);
     const referenced = evicts || unreachable.length === 0 ? [] : ((await this.#findReferenced?.(unreachable)) ?? []);
-    return withoutReferenced(unreachable, new Set([needOf(referenced), ...before, ...this.#holds]));
+    return withoutReferenced(unreachable, new Set([referrerOf(referenced), ...before, ...this.#holds]));
   }
 
   override delete(
@@ -266,7 +266,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 }
 
-export function needOf(blobs: readonly BlobHash[]): Referrer {
+export function referrerOf(blobs: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       for (const collectable of blobs) marks.add(collectable);
@@ -278,7 +278,7 @@ export function needOf(blobs: readonly BlobHash[]): Referrer {
 /** Returns the blobs that none of the referrers marks, or no blobs if a referrer is unreadable. */
 async function withoutReferenced(blobs: readonly BlobHash[], referrers: Iterable<Referrer>): Promise<BlobHash[]> {
   const left = new Map(blobs.map((hash) => [hashKey(hash), hash]));
-  const marks = new PassedMarks((hash) => void left.delete(hashKey(hash)));
+  const marks = new CallbackMarks((hash) => void left.delete(hashKey(hash)));
   for (const referrer of [...referrers]) {
     if (left.size === 0) break;
     if (!(await referrer.mark(marks))) return [];

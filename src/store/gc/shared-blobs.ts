@@ -11,11 +11,11 @@ import type { DeletionEpoch } from './deletion-epoch.js';
 
 export interface SharedBlobs {
   /** Whether explicit deletes use the protocol too. If false, they are passed to the store's own `delete`. */
-  readonly takesOrders: boolean;
+  readonly preparesExplicitDeletes: boolean;
   /** The blobs that cannot be deleted now, by `hashKey`, as far as that is known without contacting other servers. */
   refusals?(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError>;
   /** Hides the blobs from every caller that would rely on them, until the result is committed. */
-  condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete>;
+  prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete>;
 }
 
 export interface PreparedDelete {
@@ -24,13 +24,13 @@ export interface PreparedDelete {
   /** Like `refusals`, for the obstacles that were found while preparing. */
   readonly refused?: ReadonlyMap<string, CairnError>;
   /** Deletes these blobs and aborts the rest; `commit([])` aborts all. Absent blobs are in neither result list. */
-  end(unreachable: readonly BlobHash[]): Promise<DeletedBlobs>;
+  commit(unreachable: readonly BlobHash[]): Promise<DeletedBlobs>;
 }
 
 export interface DeletedBlobs {
   readonly deleted: readonly BlobHash[];
   /** Not deleted, because they were written again or too few servers responded. */
-  readonly spared: readonly BlobHash[];
+  readonly aborted: readonly BlobHash[];
 }
 
 /** Steps 2 and 3. If `findUnreachable` misses a concurrent root, the new epoch makes its writer check again. */
@@ -46,8 +46,8 @@ export async function commitUnreachable(
       unreachable = await findUnreachable(prepared.blobs);
     }
   } catch (error) {
-    await prepared.end([]);
+    await prepared.commit([]);
     throw error;
   }
-  return prepared.end(unreachable);
+  return prepared.commit(unreachable);
 }

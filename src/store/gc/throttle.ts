@@ -20,7 +20,7 @@ export class Throttle {
   /** Await this every few milliseconds. Most calls only yield to the event loop. */
   async pause(millisecondsMax: number): Promise<void> {
     const worked = this.#clock.monotonic() - this.#workingSince;
-    if (worked < limits.backgroundStretchMilliseconds) return nextTurn();
+    if (worked < limits.backgroundSliceMilliseconds) return nextTurn();
     await sleep(this.#clock, this.#background.restAfter(worked, millisecondsMax));
     this.#workingSince = this.#clock.monotonic();
   }

@@ -2,14 +2,14 @@
 // shares. One pass over the roots computes both. It takes about 40 bytes of memory per blob, so passes run one at a
 // time.
 
-import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashNumbers } from './hash-set.js';
-import { PassedMarks } from './marks.js';
+import { CallbackMarks } from './marks.js';
 import type { Holder, RootKind } from './root.js';
 import { rootRows } from './root-rows.js';
 
@@ -75,7 +75,7 @@ class UsageTally {
   #totalBytes = 0;
   /** Blobs whose size has to be looked up. These are tree nodes, so there are few. */
   #unsized: BlobHash[] = [];
-  marks = new PassedMarks(() => {});
+  marks = new CallbackMarks(() => {});
 
   constructor(
     private readonly store: Pick<BlobStore, 'stat'>,
@@ -84,8 +84,8 @@ class UsageTally {
 
   beginName(name: Pick<NameUsage, 'kind' | 'name'>): void {
     this.#names.push({ ...name, bytes: 0, aloneBytes: 0 });
-    this.marks = new PassedMarks((blob, size) => {
-      refuseWhenCanceled(this.signal);
+    this.marks = new CallbackMarks((blob, size) => {
+      throwIfCanceled(this.signal);
       if (size !== undefined) this.#count(blob, size);
       // A copy, because the hash may be a view of a whole node.
       else this.#unsized.push(blob.slice() as BlobHash);

@@ -46,7 +46,7 @@ import { writeManyQuorum } from './write/write-quorum.js';
 export interface ReplicatedStoreDeps {
   readonly map: ClusterMap;
   readonly nodes: NodeStores;
-  readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark' | 'staleSince'>;
   readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
   readonly freeBytes?: () => Promise<number>;
@@ -104,25 +104,25 @@ export class ReplicatedStore implements BlobStore {
 
   async list(options: ClusterListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return listPartitions(this.#deps, (group) => readersOf(this.#deps, group), options);
+    return listPartitions(this.#deps, (partition) => readersOf(this.#deps, partition), options);
   }
 
   /** An estimate, extrapolated from the nodes that respond. */
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
     const { map, nodes, clock } = this.#deps;
-    const { groups } = map.placement;
-    const names = [...new Set(groups.flatMap(({ replicas }) => replicas))];
+    const { partitions } = map.placement;
+    const names = [...new Set(partitions.flatMap(({ replicas }) => replicas))];
     const attempts = names
       .filter((nodeId) => map.isUp(nodeId))
       .map((nodeId): NodeCall<StoreUsage> => {
         const run = (stopped: AbortSignal) =>
-          nodes.ask(nodeId, (store) => unlessCanceled(store.usage(), stopped), stopped);
+          nodes.call(nodeId, (store) => unlessCanceled(store.usage(), stopped), stopped);
         return { nodeId, run };
       });
     const { done } = await awaitQuorum(attempts, (soFar) => (soFar.done.size > 0 ? 'enough' : 'open'), clock);
     const usages = [...done.values()];
-    const replicasPerPartition = groups.reduce((sum, { replicas }) => sum + replicas.length, 0) / groups.length;
+    const replicasPerPartition = partitions.reduce((sum, { replicas }) => sum + replicas.length, 0) / partitions.length;
     const share = usages.length === 0 ? 0 : names.length / usages.length / replicasPerPartition;
     const sum = (of: (usage: StoreUsage) => number) => usages.reduce((total, usage) => total + of(usage), 0);
     return {

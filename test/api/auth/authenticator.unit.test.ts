@@ -35,8 +35,8 @@ async function lasting(
   operations: Operation[],
   expiresAt?: number,
 ): Promise<{ id: string; text: string }> {
-  const { book, signed } = test.accounts;
-  const { id } = await book.createToken(name, { label: '', operations, expiresAt });
+  const { accountStore, signed } = test.accounts;
+  const { id } = await accountStore.createToken(name, { label: '', operations, expiresAt });
   const text = await signed.sign({ kind: 'token', name, id, turn: 0, expiresAt: expiresAt && expiresAt / 1000 });
   return { id, text: `Bearer ${text}` };
 }
@@ -86,7 +86,7 @@ describe('authenticate', () => {
     const presented = (i: number) => caller(`Bearer${' '.repeat(i)}${text.slice(7)}`);
     const spellings = Math.floor(limits.credentialCharactersMax / 2);
     const more = (await lasting('ann', ['read'])).text;
-    for (let i = 0; i < limits.credentialsRememberedCountMax; i++) {
+    for (let i = 0; i < limits.credentialCacheCountMax; i++) {
       const authorization = i < spellings ? presented(i + 1) : caller(`${more}${' '.repeat(i - spellings)}`);
       await authenticator.authenticate(authorization);
     }
@@ -117,19 +117,21 @@ describe('revocation takes effect immediately', () => {
         name: 'a revoked token',
         authorization: async () => (await lasting('ann', ['read'])).text,
         take: async () => {
-          const [token] = await test.accounts.book.tokens('ann');
-          await test.accounts.book.revokeToken('ann', token!.id);
+          const [token] = await test.accounts.accountStore.tokens('ann');
+          await test.accounts.accountStore.revokeToken('ann', token!.id);
         },
       },
       {
         name: 'a changed password',
         authorization: async () => basic('ann'),
-        take: async () => test.accounts.book.setPassword('ann', await test.accounts.hasher.hash('new password')),
+        take: async () =>
+          test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash('new password')),
       },
       {
         name: 'a login after its password was changed',
         authorization: async () => `Bearer ${(await test.signIn.login('ann', password, '')).accessToken}`,
-        take: async () => test.accounts.book.setPassword('ann', await test.accounts.hasher.hash('new password')),
+        take: async () =>
+          test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash('new password')),
       },
       {
         name: 'a token whose key was rotated',
@@ -147,13 +149,13 @@ describe('revocation takes effect immediately', () => {
       {
         name: 'a password of a removed account',
         authorization: async () => basic('ann'),
-        take: () => test.accounts.book.remove('ann'),
+        take: () => test.accounts.accountStore.remove('ann'),
       },
       {
         name: 'a token of a removed and recreated account',
         authorization: async () => (await lasting('ann', ['read'])).text,
         take: async () => {
-          await test.accounts.book.remove('ann');
+          await test.accounts.accountStore.remove('ann');
           await test.add('ann', 'writer');
         },
       },
@@ -181,10 +183,10 @@ describe('revocation takes effect immediately', () => {
     const all = (on: TestAccounts) => Promise.all(texts.map((text) => rights(on, text)));
     for (const on of [test, other])
       expect(await all(on)).toEqual(['read,write', ...Array(2).fill('read,write,delete')]);
-    await test.accounts.book.setRoles('ann', ['reader']);
+    await test.accounts.accountStore.setRoles('ann', ['reader']);
     expect(await all(test)).toEqual(['read', 'read', 'read']);
     await expect.poll(() => all(other)).toEqual(['read', 'read', 'read']);
-    await test.accounts.book.setRoles('ann', ['writer']);
+    await test.accounts.accountStore.setRoles('ann', ['writer']);
     expect(await all(test)).toEqual(['read,write', ...Array(2).fill('read,write,delete')]);
   });
 
@@ -193,10 +195,13 @@ describe('revocation takes effect immediately', () => {
     for (let i = 0; i < 20; i++) {
       const requested = outcome(test, credentials);
       const next = `password ${i}`;
-      await Promise.all([requested, test.accounts.book.setPassword('ann', await test.accounts.hasher.hash(next))]);
+      await Promise.all([
+        requested,
+        test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash(next)),
+      ]);
       expect(await outcome(test, credentials)).toBe('unauthenticated');
       test.clock.pass(limits.failedLoginByNameMilliseconds);
-      await test.accounts.book.setPassword('ann', await test.accounts.hasher.hash(password));
+      await test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash(password));
     }
   });
 });

@@ -23,9 +23,14 @@ it('concurrent use of one refresh token revokes the login', async () => {
     },
   };
   const changed: string[] = [];
-  const book = new LoginStore({ kv: slow, clock, random: systemRandom, onChange: (name) => changed.push(name) });
-  const { id } = await accounts.logins.begin((await accounts.book.get('root'))!);
-  const both = await Promise.allSettled([book.advance('root', id, 0), book.advance('root', id, 0)]);
+  const accountStore = new LoginStore({
+    kv: slow,
+    clock,
+    random: systemRandom,
+    onChange: (name) => changed.push(name),
+  });
+  const { id } = await accounts.logins.begin((await accounts.accountStore.get('root'))!);
+  const both = await Promise.allSettled([accountStore.advance('root', id, 0), accountStore.advance('root', id, 0)]);
   expect(both.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
   expect(await accounts.logins.get('root', id)).toBeUndefined();
   expect(changed).toEqual(['root', 'root']);
@@ -35,8 +40,8 @@ it('concurrent use of one refresh token revokes the login', async () => {
 it('a login fails if the account has changed since it was read', async () => {
   const { accounts, add } = await testAccounts();
   await add('root', 'admin');
-  const account = (await accounts.book.get('root'))!;
-  await accounts.book.setPassword('root', 'another hash');
+  const account = (await accounts.accountStore.get('root'))!;
+  await accounts.accountStore.setPassword('root', 'another hash');
   await expect(accounts.logins.begin(account)).rejects.toMatchObject({ code: 'conflict' });
   await accounts.close();
 });

@@ -4,12 +4,12 @@ import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js'
 import { rpcRoutes } from '../../../src/api/rpc/call/rpc-service.js';
 import { rpcServices } from '../../../src/api/rpc/rpc-services.js';
 import { testAccounts } from '../../support/accounts.js';
-import { testParts } from '../rpc/rpc-server.js';
+import { testDeps } from '../rpc/rpc-server.js';
 
 it('every method has a required permission, and only the expected ones are public', async () => {
   const { accounts, signIn } = await testAccounts();
   const router = createConnectRouter();
-  rpcRoutes(rpcServices(testParts({ accounts: { accounts, signIn } }).deps))(router);
+  rpcRoutes(rpcServices(testDeps({ accounts: { accounts, signIn } }).deps))(router);
   const methods = router.handlers.map(({ requestPath }) => requestPath.slice(1));
   expect(methods.filter((method) => permissionOfMethod(method) === 'public').sort()).toEqual([
     'cairn.v1.AccountService/Login',

@@ -97,12 +97,12 @@ describe('the descendants of a token', () => {
     expect(await isValid(grandchild)).toBe(true);
     return { parent, child, grandchild, other };
   }
-  const leftOfAnn = async () => (await test.accounts.book.tokens('ann')).map(({ id }) => id);
+  const leftOfAnn = async () => (await test.accounts.accountStore.tokens('ann')).map(({ id }) => id);
 
   it.each<[string, (parent: { bearer: string; id: string }) => Promise<unknown>]>([
     ['it is revoked', ({ id }) => as(basic('root')).revokeToken({ id })],
     ['it revokes itself', ({ bearer, id }) => as(bearer).revokeToken({ id })],
-    ['its account is removed', () => test.add('heir', 'admin').then(() => test.accounts.book.remove('root'))],
+    ['its account is removed', () => test.add('heir', 'admin').then(() => test.accounts.accountStore.remove('root'))],
   ])('lose their records when %s', async (_, end) => {
     const { parent, grandchild, other } = await family();
     await end(parent);
@@ -130,7 +130,12 @@ describe('the descendants of a token', () => {
   it('cannot be created once it is revoked', async () => {
     const parent = { name: 'ann', kind: 'login', id: 'gone' } as const;
     expect(await test.kv.get(loginKey('ann', 'gone'))).toBeUndefined();
-    const made = test.accounts.book.createToken('ann', { label: '', operations: [], expiresAt: undefined, parent });
+    const made = test.accounts.accountStore.createToken('ann', {
+      label: '',
+      operations: [],
+      expiresAt: undefined,
+      parent,
+    });
     await expect(made).rejects.toMatchObject({ code: 'conflict' });
   });
 });

@@ -7,18 +7,18 @@ import { HeldClock } from '../../support/accounts.js';
 const refused = { code: 'unauthenticated' };
 
 let clock: HeldClock;
-let keyTurn: number;
+let keyGeneration: number;
 let verified: number;
 let token: NodeToken;
 let authorizer: NodeAuthorizer;
 
 beforeEach(() => {
   clock = new HeldClock();
-  keyTurn = 0;
+  keyGeneration = 0;
   verified = 0;
-  const keys = async () => ({ current: new Uint8Array(32).fill(keyTurn), earlier: [] });
+  const keys = async () => ({ current: new Uint8Array(32).fill(keyGeneration), earlier: [] });
   const signed = new SignedTokens({ keys, clock });
-  const turns = { keyTurn: () => keyTurn, clock };
+  const turns = { keyGeneration: () => keyGeneration, clock };
   token = new NodeToken({ ...turns, signed, nodeId: 'node-2' });
   authorizer = new NodeAuthorizer({
     ...turns,
@@ -53,7 +53,7 @@ describe('node tokens', () => {
   it('become invalid on key rotation, and are signed again', async () => {
     const first = await token.text();
     await authorizer.admit(first);
-    keyTurn++;
+    keyGeneration++;
     await expect(authorizer.admit(first)).rejects.toMatchObject(refused);
     await authorizer.admit(await token.text());
   });
@@ -61,7 +61,7 @@ describe('node tokens', () => {
   it('are signed again after a failure', async () => {
     let fails = true;
     const signed = { sign: async () => (fails ? Promise.reject(new Error('no metadata')) : 'good') };
-    const tried = new NodeToken({ signed, clock, nodeId: 'node-2', keyTurn: () => 0 });
+    const tried = new NodeToken({ signed, clock, nodeId: 'node-2', keyGeneration: () => 0 });
     await expect(tried.text()).rejects.toThrow('no metadata');
     fails = false;
     expect(await tried.text()).toBe('good');

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import {
+  anonymousPrincipal,
   authorize,
-  everybody,
-  nobody,
   operationsOf,
   type Permission,
   type Principal,
   type Role,
+  unrestrictedPrincipal,
 } from '../../../src/api/auth/principal.js';
 
 const permissions: Permission[] = ['public', 'account', 'read', 'write', 'delete', 'admin', 'node'];
@@ -38,7 +38,7 @@ describe('authorize', () => {
   });
 
   it('the unrestricted principal has every permission, and the anonymous one no operation', () => {
-    expect(may(everybody)).toEqual(permissions);
-    expect(may(nobody)).toEqual(['public', 'account']);
+    expect(may(unrestrictedPrincipal)).toEqual(permissions);
+    expect(may(anonymousPrincipal)).toEqual(['public', 'account']);
   });
 });

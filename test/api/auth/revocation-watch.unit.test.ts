@@ -3,7 +3,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
-import { everybody, type Principal } from '../../../src/api/auth/principal.js';
+import { type Principal, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../../src/api/auth/revocation-watch.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
@@ -44,7 +44,7 @@ async function admitAll(): Promise<Record<string, Principal>> {
     password: await admit(basic('ann')),
     certificate: await admit(undefined, 'ann'),
     login: await admit(`Bearer ${(await test.signIn.login('ann', password, '')).accessToken}`),
-    token: await admit(`Bearer ${(await mintToken(test.accounts, test.clock, everybody, request)).text}`),
+    token: await admit(`Bearer ${(await mintToken(test.accounts, test.clock, unrestrictedPrincipal, request)).text}`),
   };
 }
 
@@ -53,20 +53,20 @@ const all = ['password', 'certificate', 'login', 'token'];
 it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
   ['the expiry of an access token', () => test.clock.pass(2000 * limits.accessTokenSeconds), []],
   ['the expiry of a token', () => test.clock.pass(7_200_000), ['token']],
-  ['a revocation', ({ token }) => test.accounts.book.revokeToken('ann', token!.session!.id), ['token']],
+  ['a revocation', ({ token }) => test.accounts.accountStore.revokeToken('ann', token!.session!.id), ['token']],
   ['a logout', ({ login }) => test.signIn.logoutOf(login!), ['login']],
   ['a new key', () => test.accounts.rotateKey(0), ['login', 'token']],
   [
     'a new password',
-    async () => test.accounts.book.setPassword('ann', await test.accounts.hasher.hash('another horse')),
+    async () => test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash('another horse')),
     ['password', 'login'],
   ],
-  ['a role change that keeps the permission', () => test.accounts.book.setRoles('ann', ['admin']), []],
-  ['a role change that loses the permission', () => test.accounts.book.setRoles('ann', ['reader']), all],
+  ['a role change that keeps the permission', () => test.accounts.accountStore.setRoles('ann', ['admin']), []],
+  ['a role change that loses the permission', () => test.accounts.accountStore.setRoles('ann', ['reader']), all],
   [
     'another account of the same name',
     async () => {
-      await test.accounts.book.remove('ann');
+      await test.accounts.accountStore.remove('ann');
       test.clock.pass(1);
       await test.add('ann', 'writer');
     },
@@ -81,21 +81,21 @@ it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
 });
 
 it('ends a call that began before the first account', async () => {
-  expect(await endsInAMinute(everybody)).toBe(true);
+  expect(await endsInAMinute(unrestrictedPrincipal)).toBe(true);
 });
 
 it('ends calls while the metadata is unreachable, but tolerates one failure', async () => {
   const failure = new CairnError('unavailable', 'no leader');
-  expect(await endsInAMinute(everybody, () => new Promise(() => {}))).toBe(true);
-  expect(await endsInAMinute(everybody, () => Promise.reject(failure))).toBe(true);
-  expect(await endsInAMinute(everybody, vi.fn(async () => {}).mockRejectedValueOnce(failure))).toBe(false);
+  expect(await endsInAMinute(unrestrictedPrincipal, () => new Promise(() => {}))).toBe(true);
+  expect(await endsInAMinute(unrestrictedPrincipal, () => Promise.reject(failure))).toBe(true);
+  expect(await endsInAMinute(unrestrictedPrincipal, vi.fn(async () => {}).mockRejectedValueOnce(failure))).toBe(false);
 });
 
 it('checks a caller once for all its calls, and not after they have ended', () => {
   const clock = new ManualClock();
   const readmit = vi.fn(async () => {});
   const watch = new RevocationWatch(clock, readmit);
-  const stops = [1, 2, 3].map(() => watch.watch(everybody, 'read', () => {}));
+  const stops = [1, 2, 3].map(() => watch.watch(unrestrictedPrincipal, 'read', () => {}));
   clock.advance(limits.credentialsRecheckMilliseconds);
   for (const stop of stops) stop();
   clock.advance(limits.credentialsRecheckMilliseconds);

@@ -60,7 +60,7 @@ describe('a login', () => {
 
   it('is not counted as a failure if the server could not check it', async () => {
     const checkPassword = passwordCheck({
-      book: { get: () => Promise.reject(new CairnError('unavailable', 'the metadata is away')) },
+      accountStore: { get: () => Promise.reject(new CairnError('unavailable', 'the metadata is away')) },
       hasher: test.accounts.hasher,
       failures: test.accounts.failures,
     });

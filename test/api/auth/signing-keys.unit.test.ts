@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
-import { everybody } from '../../../src/api/auth/principal.js';
+import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
@@ -23,7 +23,7 @@ const hour = 3_600_000;
 
 async function lastingOf({ accounts, clock }: TestAccounts): Promise<string> {
   const request = { name: 'root', label: '', operations: [], seconds: 0 };
-  return (await mintToken(accounts, clock, everybody, request)).text;
+  return (await mintToken(accounts, clock, unrestrictedPrincipal, request)).text;
 }
 
 const lasting = () => lastingOf(test);
@@ -108,8 +108,8 @@ describe('a new signing key', () => {
     for (const token of [kept, revoked]) await expect.poll(() => outcome(disconnected, token)).toBe('root');
     cut();
     await new Promise(setImmediate);
-    const [token] = await test.accounts.book.tokens('root');
-    await test.accounts.book.revokeToken('root', token!.id);
+    const [token] = await test.accounts.accountStore.tokens('root');
+    await test.accounts.accountStore.revokeToken('root', token!.id);
     await test.accounts.rotateKey(hour / 1000);
     const outcomes = await Promise.all([kept, revoked, await lasting()].map((token) => outcome(disconnected, token)));
     expect(outcomes.sort()).toEqual(['root', 'root', 'unauthenticated']);

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type Accounts, openAccounts } from '../../../src/api/auth/accounts.js';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
-import { everybody, type Operation, type Permission } from '../../../src/api/auth/principal.js';
+import { type Operation, type Permission, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { TokenCache } from '../../../src/api/auth/token-cache.js';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { errorCode } from '../../../src/base/errors.js';
@@ -26,8 +26,8 @@ beforeEach(async () => {
     onInvalidate: () => generation++,
   });
   const passwordHash = await accounts.hasher.hash(password);
-  await accounts.book.add({ name: 'root', roles: ['admin'], passwordHash, email: '' });
-  await accounts.book.add({ name: 'ann', roles: ['writer'], passwordHash, email: '' });
+  await accounts.accountStore.add({ name: 'root', roles: ['admin'], passwordHash, email: '' });
+  await accounts.accountStore.add({ name: 'ann', roles: ['writer'], passwordHash, email: '' });
   cache = new TokenCache({
     async admit(caller, permission) {
       const principal = await accounts.authorizer.admit(caller, permission);
@@ -53,7 +53,7 @@ async function outcome(authorization: string, permission?: Permission): Promise<
 }
 
 async function newToken(operations: Operation[] = []) {
-  const { text, token } = await mintToken(accounts, clock, everybody, {
+  const { text, token } = await mintToken(accounts, clock, unrestrictedPrincipal, {
     name: 'ann',
     label: '',
     operations,
@@ -80,11 +80,15 @@ it('admits a cached token without the main thread, and only for its operations',
 });
 
 it.each<{ name: string; change(id: string): unknown; want?: string }>([
-  { name: 'its revocation', change: (id) => accounts.book.revokeToken('ann', id) },
+  { name: 'its revocation', change: (id) => accounts.accountStore.revokeToken('ann', id) },
   { name: 'its expiry', change: () => clock.pass(60_000) },
-  { name: 'the deletion of its account', change: () => accounts.book.remove('ann') },
+  { name: 'the deletion of its account', change: () => accounts.accountStore.remove('ann') },
   { name: 'a key rotation', change: () => accounts.rotateKey(0) },
-  { name: 'a change of roles', change: () => accounts.book.setRoles('ann', ['reader']), want: 'permission_denied' },
+  {
+    name: 'a change of roles',
+    change: () => accounts.accountStore.setRoles('ann', ['reader']),
+    want: 'permission_denied',
+  },
 ])('refuses a cached token immediately after $name', async ({ change, want = 'unauthenticated' }) => {
   const { header, id } = await cachedToken();
   expect(await outcome(header, 'write')).toBe('ann');
@@ -99,7 +103,7 @@ it('does not reuse a result that a revocation has overtaken', async () => {
   delivered = delivery.promise;
   const first = outcome(header);
   await expect.poll(() => callCount).toBe(1);
-  await accounts.book.revokeToken('ann', id);
+  await accounts.accountStore.revokeToken('ann', id);
   await new Promise((resolve) => setTimeout(resolve, 20));
   delivery.resolve();
   expect([await first, await outcome(header)]).toEqual(['ann', 'unauthenticated']);

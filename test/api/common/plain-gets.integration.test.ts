@@ -3,8 +3,8 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { openGate } from '../../../src/api/auth/authorizer.js';
-import { everybody } from '../../../src/api/auth/principal.js';
+import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
+import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
@@ -21,7 +21,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
-import { portParts, streamMemory } from '../../support/stream-memory.js';
+import { listenerDeps, streamMemory } from '../../support/stream-memory.js';
 
 const blob = seededRandom(7).bytes(10_000);
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;
@@ -39,7 +39,7 @@ let ports: ProtocolListener[];
 let numbers: number[];
 let fastPathCount: number;
 
-async function open(corsOrigins: readonly string[] = [], authorizer = openGate): Promise<void> {
+async function open(corsOrigins: readonly string[] = [], authorizer = openAuthorizer): Promise<void> {
   store = await ReadyStore.of(blob);
   serving = { status: 'serving' };
   [calls, fastPathCount] = [[], 0];
@@ -75,7 +75,7 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openGate):
       return typeof result === 'boolean' ? count(result) : result.then(count);
     },
   };
-  ports = [gets, undefined].map((some) => createProtocolListener({ ...dispatcher, ...portParts(), gets: some }));
+  ports = [gets, undefined].map((some) => createProtocolListener({ ...dispatcher, ...listenerDeps(), gets: some }));
   const bound = await Promise.all(ports.map((port) => port.listen({ host: '127.0.0.1', port: 0 })));
   numbers = bound.map(({ port }) => port);
 }
@@ -196,10 +196,10 @@ describe('the response is the same', () => {
 
 it('records the account of a token, and a refusal once, as the general handler does', async () => {
   await open([], {
-    ...openGate,
+    ...openAuthorizer,
     isOpen: () => false,
     async admit({ authorization }) {
-      if (authorization === 'Bearer good') return { ...everybody, name: 'ann' };
+      if (authorization === 'Bearer good') return { ...unrestrictedPrincipal, name: 'ann' };
       throw new CairnError('unauthenticated', 'invalid token');
     },
   });

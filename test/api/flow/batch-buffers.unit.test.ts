@@ -5,7 +5,11 @@ import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import { streamMemory } from '../../support/stream-memory.js';
 
-const { uploadBatchBytesMin: first, uploadBatchBytesMax: largest, uploadBatchBytesBesideMax: largestBeside } = limits;
+const {
+  uploadBatchBytesMin: first,
+  uploadBatchBytesMax: largest,
+  uploadBatchBytesContendedMax: largestBeside,
+} = limits;
 
 /** The lengths and contents of all batches of a blob. */
 function batchesOf(size: number, budget: ByteBudget): { lengths: number[]; bytes: Buffer; batches: BatchBuffers } {

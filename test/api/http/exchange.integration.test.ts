@@ -3,7 +3,7 @@
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openGate } from '../../../src/api/auth/authorizer.js';
+import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { streamRoutes } from '../../../src/api/http/stream-routes.js';
@@ -19,7 +19,7 @@ import { ask } from '../../support/http-client.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { openRetained } from '../../support/retained.js';
 import { WatchedStore } from '../../support/served.js';
-import { portParts, streamMemory } from '../../support/stream-memory.js';
+import { listenerDeps, streamMemory } from '../../support/stream-memory.js';
 
 const fastClock: Clock = {
   ...systemClock,
@@ -43,7 +43,7 @@ beforeEach(async () => {
   const handler = httpHandler({
     store,
     outboards: new Outboards(store),
-    authorizer: openGate,
+    authorizer: openAuthorizer,
     ...streamMemory({ clock: { ...systemClock, after: (...alarm) => clock.after(...alarm) } }),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },
@@ -53,7 +53,7 @@ beforeEach(async () => {
     onCall: (call) => ours.push(call),
     apiRoutes: streamRoutes({ streams, store, random: systemRandom }),
   });
-  port = createProtocolListener({ handler: handler.handler, ...portParts() });
+  port = createProtocolListener({ handler: handler.handler, ...listenerDeps() });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 });
 afterEach(async () => {

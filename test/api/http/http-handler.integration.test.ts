@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openGate } from '../../../src/api/auth/authorizer.js';
+import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
@@ -41,7 +41,7 @@ beforeEach(async () => {
   const handler = httpHandler({
     store,
     outboards: new Outboards(store),
-    authorizer: openGate,
+    authorizer: openAuthorizer,
     ...streamMemory(),
     random: systemRandom,
     logger: { error: (fields) => errors.push(fields), warn: () => {} },

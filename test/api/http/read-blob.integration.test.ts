@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type Asked, ask, type HttpVersion } from '../../support/http-client.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
@@ -32,7 +32,7 @@ const blobHeaders = {
 };
 const wholeHeaders = { ...blobHeaders, 'content-type': 'application/octet-stream', 'content-length': `${size}` };
 
-interface Row extends Asked {
+interface Row extends TestRequest {
   readonly name: string;
   readonly at?: string;
   readonly status: number;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openGate } from '../../../src/api/auth/authorizer.js';
+import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { sliceType } from '../../../src/api/http/read-slice.js';
@@ -13,7 +13,7 @@ import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
-import { type Asked, ask } from '../../support/http-client.js';
+import { ask, type TestRequest } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
 import { streamMemory } from '../../support/stream-memory.js';
@@ -33,7 +33,7 @@ beforeEach(async () => {
   const handler = httpHandler({
     store,
     outboards: new Outboards(store),
-    authorizer: openGate,
+    authorizer: openAuthorizer,
     ...streamMemory(),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },
@@ -52,13 +52,13 @@ afterEach(() => {
 });
 
 /** Omits the date, which may differ between two responses. */
-async function responseTo(asked: Asked, at: string) {
+async function responseTo(asked: TestRequest, at: string) {
   const { headers, ...response } = await ask('h1', `http://127.0.0.1:${port}${at}`, asked);
   return { ...response, headers: { ...headers, date: '' } };
 }
 
 describe('the response is the same', () => {
-  it.each<Asked & { name: string; at?: string; isReadNow: boolean }>([
+  it.each<TestRequest & { name: string; at?: string; isReadNow: boolean }>([
     { name: 'to a plain request', isReadNow: true },
     { name: 'with any other Accept', headers: { accept: 'text/html, */*;q=0.1' }, isReadNow: true },
     { name: 'to HEAD', method: 'HEAD', isReadNow: false },

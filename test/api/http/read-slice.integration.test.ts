@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type Asked, ask, type HttpVersion } from '../../support/http-client.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 import { openSlice } from '../../support/slices.js';
@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => served.server.close());
 
 describe.each<HttpVersion>(['h1', 'h2'])('slices over %s', (version) => {
-  const get = ({ headers, ...asked }: Asked = {}, at = hashHex(hash)) =>
+  const get = ({ headers, ...asked }: TestRequest = {}, at = hashHex(hash)) =>
     ask(version, `${served.url}/blobs/${at}`, {
       headers: { accept: 'application/vnd.cairn.slice', ...headers },
       ...asked,

@@ -4,7 +4,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import type { Exchange } from '../../../src/api/http/exchange.js';
 import { Router } from '../../../src/api/http/router.js';
-import { browserPageRoutes } from '../../../src/api/http/web-ui.js';
+import { webUiRoutes } from '../../../src/api/http/web-ui.js';
 
 const script = Buffer.from('export {};\n'.repeat(100));
 const files: Readonly<Record<string, Uint8Array>> = {
@@ -12,7 +12,7 @@ const files: Readonly<Record<string, Uint8Array>> = {
   'a-1.js.gz': gzipSync(script),
   'b.css': script,
 };
-const routes = browserPageRoutes({ document: Buffer.from('<!doctype html>'), readFile: async (name) => files[name] });
+const routes = webUiRoutes({ document: Buffer.from('<!doctype html>'), readFile: async (name) => files[name] });
 const router = new Router(routes);
 
 const ask = async (path: string, headers: Readonly<Record<string, string>> = {}) => {

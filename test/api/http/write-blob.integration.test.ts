@@ -7,7 +7,7 @@ import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type Asked, ask, type HttpVersion } from '../../support/http-client.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
@@ -27,7 +27,7 @@ beforeEach(async () => {
 });
 afterEach(() => served.server.close());
 
-interface Row extends Asked {
+interface Row extends TestRequest {
   readonly name: string;
   readonly at?: string;
   /** Whether the blob exists before the request. */
@@ -196,7 +196,7 @@ const put: Row[] = [
 describe.each<HttpVersion>(['h1', 'h2'])('writing over %s', (version) => {
   const isThere = async () => (await store.stat([hash]))[0] !== undefined;
   /** HTTP/2 has no Transfer-Encoding; a body of unknown length needs no header. */
-  const headersOf = ({ headers = {} }: Asked) =>
+  const headersOf = ({ headers = {} }: TestRequest) =>
     version === 'h1'
       ? headers
       : Object.fromEntries(Object.entries(headers).filter(([name]) => name !== 'transfer-encoding'));

@@ -11,7 +11,7 @@ let servers: Record<'none' | 'listed' | 'everyone', Served>;
 
 beforeAll(async () => {
   // Not on loopback, so that the origin check does not interfere with CORS.
-  const settings = { listen: [{ face: 'all' as const, host: '0.0.0.0', port: 0 }], insecure: true };
+  const settings = { listen: [{ protocol: 'all' as const, host: '0.0.0.0', port: 0 }], insecure: true };
   servers = {
     none: await serve(new WatchedStore(), settings),
     listed: await serve(new WatchedStore(), { ...settings, corsOrigins: [page] }),

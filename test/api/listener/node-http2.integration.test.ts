@@ -4,14 +4,14 @@ import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { limits } from '../../../src/base/limits.js';
-import { portParts } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/stream-memory.js';
 
 let port: ProtocolListener;
 let session: ClientHttp2Session;
 
 beforeEach(async () => {
   port = createProtocolListener({
-    ...portParts(),
+    ...listenerDeps(),
     http2: 'node',
     handler: (request, response) => {
       response.writeHead(200);

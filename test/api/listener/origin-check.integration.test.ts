@@ -127,7 +127,7 @@ it('an HTTP/2 request must pass with both :authority and Host', async () => {
 });
 
 it('a server on all addresses accepts any host', async () => {
-  const listen = [{ face: 'all' as const, host: '0.0.0.0', port: 0 }];
+  const listen = [{ protocol: 'all' as const, host: '0.0.0.0', port: 0 }];
   const { server } = await serve(new WatchedStore(), { listen, insecure: true });
   const port = new URL(server.listeners[0]!.url).port;
   const response = await ask('h1', `http://127.0.0.1:${port}/healthz`, { headers: { host: 'store.example' } });

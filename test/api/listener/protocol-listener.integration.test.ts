@@ -12,7 +12,7 @@ import {
 import { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
-import { portParts } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/stream-memory.js';
 
 let port: ProtocolListener | undefined;
 let number = 0;
@@ -33,7 +33,7 @@ async function open(
   handler: RequestListener = respondWithVersion,
   more: Partial<ProtocolListenerDeps> = {},
 ): Promise<void> {
-  port = createProtocolListener({ handler, ...portParts(), ...more });
+  port = createProtocolListener({ handler, ...listenerDeps(), ...more });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 }
 
@@ -59,7 +59,7 @@ const lmof = (socket: Socket) =>
       account: '',
       isAnonymous: () => false,
       admit: async () => {},
-      perform: async () => ({ action: 'DELETE', answer: {} }),
+      perform: async () => ({ action: 'DELETE', response: {} }),
     },
     onCall: () => {},
   });

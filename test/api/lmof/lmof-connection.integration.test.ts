@@ -55,7 +55,7 @@ afterEach(async () => {
 });
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
-const nothing = async (): Promise<AnyResponse> => ({ action: 'DELETE', answer: {} });
+const nothing = async (): Promise<AnyResponse> => ({ action: 'DELETE', response: {} });
 const file = { file_id: 'f_000000000001', file_name: 'a', file_size: 10, offset: 0, length: 10 };
 
 async function* pieces(...texts: string[]): AsyncGenerator<Uint8Array> {
@@ -92,7 +92,7 @@ describe('version 1', () => {
     const contents: string[] = [];
     await connect(async ({ request }) => {
       contents.push(`${(request as { content: unknown }).content}`);
-      return { action: 'DOWNLOAD', answer: { ...file, content: pieces('01234', '56789') } };
+      return { action: 'DOWNLOAD', response: { ...file, content: pieces('01234', '56789') } };
     });
     client.sendJson('UPLOAD', 1n, { file_name: 'a', file_size: 14, file_content: 'SGVsbG8gTHVtZW9GUw==' });
     expect(await client.receiveJson()).toMatchObject({ data: { file_content: 'MDEyMzQ1Njc4OQ==' } });
@@ -107,7 +107,7 @@ describe('version 1', () => {
     const content = new Uint8Array((limits.lmofJsonBytesMax / 4) * 3 - 1024);
     await connect(async ({ request }) => {
       const length = (request as { content: Uint8Array }).content.length;
-      return { action: 'DOWNLOAD', answer: { ...file, length, content: pieces() } };
+      return { action: 'DOWNLOAD', response: { ...file, length, content: pieces() } };
     });
     client.sendJson('UPLOAD', 1n, { file_name: 'a', file_content: Buffer.from(content).toString('base64') });
     expect(await client.receiveJson()).toMatchObject({ data: { length: content.length } });
@@ -115,7 +115,7 @@ describe('version 1', () => {
 
   it('does not buffer a large file for a response', async () => {
     const length = limits.lmofJsonContentBytesMax + 1;
-    await connect(async () => ({ action: 'DOWNLOAD', answer: { ...file, length, content: pieces() } }));
+    await connect(async () => ({ action: 'DOWNLOAD', response: { ...file, length, content: pieces() } }));
     client.sendJson('DOWNLOAD', 1n, { file_id: 'f' });
     expect(await client.receiveJson()).toMatchObject({ type: 'DOWNLOAD_RESPONSE', code: 1001 });
   });
@@ -128,7 +128,7 @@ describe('version 2', () => {
     const { file_id, file_name } = file;
     const at = '2026-01-05T10:00:00Z';
     const rest = { version: 1, created_at: at, modified_at: at, chunks: [], chunk_count: 0 };
-    return { action: 'UPLOAD', answer: { file_id, file_name, file_size: bytes, ...rest } };
+    return { action: 'UPLOAD', response: { file_id, file_name, file_size: bytes, ...rest } };
   };
 
   it('streams content without buffering it', async () => {
@@ -175,13 +175,13 @@ describe('version 2', () => {
       open = resolve;
     });
     await connect(async ({ action }) => {
-      if (action === 'DELETE') return { action, answer: {} };
+      if (action === 'DELETE') return { action, response: {} };
       const slow = async function* () {
         yield Buffer.from('01234');
         await opened;
         yield Buffer.from('56789');
       };
-      return { action: 'DOWNLOAD', answer: { ...file, content: slow() } };
+      return { action: 'DOWNLOAD', response: { ...file, content: slow() } };
     });
     client.sendMessage('DOWNLOAD', 1n, DownloadRequestSchema, { fileId: 'f' });
     const first = await client.receiveMessage();
@@ -200,7 +200,7 @@ describe('version 2', () => {
       { ...file, file_size: 0, length: 0, content: pieces() },
       { ...file, content: pieces('01234') },
     ];
-    await connect(async () => ({ action: 'DOWNLOAD', answer: responses.shift()! }));
+    await connect(async () => ({ action: 'DOWNLOAD', response: responses.shift()! }));
     client.sendMessage('DOWNLOAD', 1n, DownloadRequestSchema, { fileId: 'f' });
     expect((await client.receiveMessage()).response.outcome.value).toMatchObject({ length: 0n, isLast: true });
     client.sendMessage('DOWNLOAD', 2n, DownloadRequestSchema, { fileId: 'f' });
@@ -246,7 +246,7 @@ describe('a connection', () => {
     await connect(async () => {
       isAsked = true;
       await asked;
-      return { action: 'DELETE', answer: {} };
+      return { action: 'DELETE', response: {} };
     });
     client.sendJson('DELETE', 1n, { file_id: 'f' });
     await expect.poll(() => isAsked && clock.waiting).toBe(1);
@@ -278,7 +278,7 @@ describe('a connection', () => {
       most = Math.max(most, ++inFlight);
       await turn();
       inFlight--;
-      return { action: 'DELETE', answer: {} };
+      return { action: 'DELETE', response: {} };
     });
     const count = 200;
     for (let id = 1; id <= count; id++) client.sendJson('DELETE', BigInt(id), { file_id: 'f' });

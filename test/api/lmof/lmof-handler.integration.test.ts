@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
-import { type Authorizer, openGate } from '../../../src/api/auth/authorizer.js';
-import { everybody } from '../../../src/api/auth/principal.js';
+import { type Authorizer, openAuthorizer } from '../../../src/api/auth/authorizer.js';
+import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { lmofHandler } from '../../../src/api/lmof/lmof-handler.js';
@@ -36,7 +36,7 @@ let client: LmofClient;
 let calls: Call[];
 let runs: Promise<void>[];
 
-async function serve(files: FileService, authorizer: Authorizer = openGate): Promise<void> {
+async function serve(files: FileService, authorizer: Authorizer = openAuthorizer): Promise<void> {
   calls = [];
   runs = [];
   const handler = lmofHandler({
@@ -188,12 +188,12 @@ describe('version 2', () => {
 it('authenticates once, and authorizes each call with those credentials', () =>
   withFiles(async ({ files }) => {
     const authorizer: Authorizer = {
-      ...openGate,
+      ...openAuthorizer,
       isOpen: () => false,
       admit({ authorization }, need) {
-        if (need === 'public') return everybody;
+        if (need === 'public') return unrestrictedPrincipal;
         if (authorization === 'Bearer reader' && (need === 'read' || need === 'account')) {
-          return { ...everybody, name: 'ann', roles: ['reader'] };
+          return { ...unrestrictedPrincipal, name: 'ann', roles: ['reader'] };
         }
         const code = authorization === 'Bearer reader' ? 'permission_denied' : 'unauthenticated';
         throw new CairnError(code, 'not for you');

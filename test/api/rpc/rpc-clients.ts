@@ -7,7 +7,7 @@ import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { Health } from '../../../src/gen/grpc/health/v1/health_pb.js';
 import { ContentAddressableStorage } from '../../../src/gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
-import { faces } from '../../conformance/wire-faces.js';
+import { allProtocols } from '../../conformance/wire-faces.js';
 import { type GivenDeps, startRpcServer } from './rpc-server.js';
 
 /** Call once at the top of a test file. Returns the setup function for one test. */
@@ -20,7 +20,7 @@ export function useRpcServer(common: GivenDeps = {}) {
   async function setUp(given: GivenDeps = {}, protocolName = 'gRPC, binary, HTTP/2') {
     const server = await startRpcServer({ ...common, ...given });
     cleanUps.push(() => server.stop());
-    const connection = faces.find(({ name }) => name === protocolName)!.connect(server.baseUrl);
+    const connection = allProtocols.find(({ name }) => name === protocolName)!.connect(server.baseUrl);
     cleanUps.push(() => connection.close());
     const of = connection.transport;
     return {

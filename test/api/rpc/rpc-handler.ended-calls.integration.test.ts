@@ -11,12 +11,14 @@ import { limits } from '../../../src/base/limits.js';
 import { DownloadRequestSchema, UploadRequestSchema } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { chunkMessage, freshBlob, metadataMessage, sequence, uploadMessages } from '../../conformance/wire-blobs.js';
-import { faces } from '../../conformance/wire-faces.js';
+import { allProtocols } from '../../conformance/wire-faces.js';
 import { useRpcServer } from './rpc-clients.js';
 import type { GivenDeps } from './rpc-server.js';
 import { WatchedStore } from './watched-store.js';
 
-const everyWay = faces.filter(({ isJson, name }) => !isJson && !name.includes('gzip')).map(({ name }) => ({ name }));
+const everyWay = allProtocols
+  .filter(({ isJson, name }) => !isJson && !name.includes('gzip'))
+  .map(({ name }) => ({ name }));
 
 describe.each([{ withFastPath: true }, { withFastPath: false }])(
   'with the fast path: $withFastPath',

@@ -1,7 +1,7 @@
 // A minimal RPC server with one listener and dependencies of the test's choosing.
 
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
-import { openGate } from '../../../src/api/auth/authorizer.js';
+import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { CallRecord } from '../../../src/api/common/call-log.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import { ServingState } from '../../../src/api/common/serving-state.js';
@@ -37,8 +37,8 @@ export interface GivenDeps extends Partial<RpcDeps & ServiceDeps & AdmissionDeps
   readonly http2?: Http2Kind;
 }
 
-export function testParts({
-  authorizer = openGate,
+export function testDeps({
+  authorizer = openAuthorizer,
   tokens = new TransportTokens({ clock: systemClock, random: systemRandom, nodeId: 7 }),
   tokenHolders = new TokenHolders(),
   transportTokens = 'optional',
@@ -77,7 +77,7 @@ export function testParts({
 
 /** The fast path is enabled by default. */
 export async function startRpcServer({ withFastPath = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
-  const { deps, calls, errors } = testParts(given);
+  const { deps, calls, errors } = testDeps(given);
   const fastPath = withFastPath ? new FastPath(deps, ownMethods(deps)) : undefined;
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);

@@ -130,7 +130,7 @@ describe.each([true, false])('with accounts, fast path: %s', (withFastPath) => {
     await expect(download(over, { ...headers, authorization: basic('rob', 'wrong horse') })).rejects.toMatchObject(
       refused,
     );
-    await test.accounts.book.remove('rob');
+    await test.accounts.accountStore.remove('rob');
     await expect(download(over, headers)).rejects.toMatchObject(refused);
   });
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { anonymousConnection } from '../../../src/cli/command/connection.js';
 import { readPem } from '../../../src/server/config/read-pem.js';
-import { surroundings } from '../../../src/server/open/open-bucket.js';
+import { objectStoreEnvironment } from '../../../src/server/open/open-bucket.js';
 import { withDirectory } from '../../support/local-store.js';
 
 const text = '-----BEGIN CERTIFICATE-----\r\n';
@@ -17,6 +17,6 @@ it.each([
     await writeFile(ca, bytes);
     expect((await anonymousConnection({ ca })).options.ca).toBe(text);
     expect(readPem(ca)).toBe(text);
-    expect(await surroundings.readTextFile(ca)).toBe(text);
+    expect(await objectStoreEnvironment.readTextFile(ca)).toBe(text);
   }),
 );

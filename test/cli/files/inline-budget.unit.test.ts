@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { InlineBudget, sizeOf } from '../../../src/cli/files/inline-budget.js';
 
-const { entriesHereCountMax: countMax, hashHereBytesMax: bytesMax } = limits;
+const { mainThreadEntriesCountMax: countMax, mainThreadHashBytesMax: bytesMax } = limits;
 
 const same = (size: number) => size;
 

@@ -70,7 +70,7 @@ it('is overridden by the command line', async () => {
   const text = 'no-lane = true\nworkers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\n';
   const said = await settings(text, ['--listen', '127.0.0.1:2', '--insecure']);
   expect(said).toEqual({
-    listen: [{ face: 'all', host: '127.0.0.1', port: 2 }],
+    listen: [{ protocol: 'all', host: '127.0.0.1', port: 2 }],
     workers: 3,
     insecure: true,
     fastPath: false,

@@ -26,14 +26,14 @@ it('skips a constantly written file until a timeout, or until the writing stops'
   files.add('log');
   expect([files.isResting('log', log), files.takeResting(), files.takeResting()]).toEqual([true, true, false]);
 
-  clock.advance(limits.fileRestMilliseconds);
+  clock.advance(limits.fileStableMilliseconds);
   expect(files.isResting('log', log)).toBe(false);
   // The file is not tracked again until it changes during a read.
   write();
   expect(files.isResting('log', log)).toBe(false);
 
   files.add('log');
-  clock.advance(limits.restlessFileMilliseconds);
+  clock.advance(limits.changingFileMilliseconds);
   write();
   expect(files.isResting('log', log)).toBe(false);
   files.add('log');

@@ -45,15 +45,15 @@ describe('selectBlobs', () => {
 describe('BlobPacker', () => {
   it('refuses a blob that does not fit, and discards one that was not added', () => {
     const packer = new BlobPacker(2, 100);
-    packer.room(90)!.fill(7);
+    packer.reserve(90)!.fill(7);
     const blob = { bytes: Uint8Array.of(1, 2, 3), digest: digestBlob(Uint8Array.of(1, 2, 3)) };
-    const space = packer.room(3)!;
+    const space = packer.reserve(3)!;
     expect(space).toHaveLength(4);
     space.set(blob.bytes);
     // One byte more than the blob.
     space[3] = 9;
     packer.add(blob.digest);
-    expect(packer.room(10_000)).toBeUndefined();
+    expect(packer.reserve(10_000)).toBeUndefined();
     expect(itemsIn(packer.finish())).toMatchObject(itemsOf([blob]));
   });
 });

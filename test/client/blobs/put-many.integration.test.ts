@@ -261,6 +261,6 @@ describe('putMany', () => {
       }
     }
     await run(source());
-    expect(most).toBeLessThanOrEqual((limits.putGroupsInFlightCountMax + 4) * limits.putGroupCountMax);
+    expect(most).toBeLessThanOrEqual((limits.putBatchesInFlightCountMax + 4) * limits.putBatchCountMax);
   });
 });

@@ -80,7 +80,7 @@ describe('a session', () => {
       stream.write(envelope);
     };
     const long = await connection.open({ method: '/Download', envelopes: envelope });
-    for (let i = 0; i <= limits.clientGivenUpStreamsCountMax; i++) {
+    for (let i = 0; i <= limits.clientCanceledStreamsCountMax; i++) {
       (await connection.open({ method: '/Download', envelopes: envelope })).giveUp();
     }
     expect(sessions).toHaveLength(2);

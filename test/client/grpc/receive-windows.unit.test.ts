@@ -29,7 +29,7 @@ function open(count: number): EventEmitter[] {
 }
 
 function readMuch(): void {
-  for (let i = 0; i < limits.clientEarnedReadsCountMin; i++) windows.read();
+  for (let i = 0; i < limits.clientWindowGrowthReadsCount; i++) windows.read();
 }
 
 describe('ReceiveWindows', () => {

@@ -5,16 +5,16 @@
 import { readFileSync, readSync, writeSync } from 'node:fs';
 import { create, createFileRegistry, fromBinary, type Message, toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import { everybody } from '../../../src/api/auth/principal.js';
+import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { NodeRequest, NodeResponse } from '../../../src/api/common/request-listener.js';
 import { createCors } from '../../../src/api/listener/cors.js';
 import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
 import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
-import { createTlsEnd } from '../../../src/api/listener/tls-server.js';
+import { createTlsServer } from '../../../src/api/listener/tls-server.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
 import { limits } from '../../../src/base/limits.js';
-import { testParts } from '../../api/rpc/rpc-server.js';
+import { testDeps } from '../../api/rpc/rpc-server.js';
 import { conformanceRoutes } from './conformance-service.js';
 
 interface ServerRequest extends Message {
@@ -31,7 +31,7 @@ const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4)
 // The suite's methods have the limit of ordinary ones, which the suite sets to what it tests.
 Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
 
-const { deps } = testParts({ admit: () => everybody });
+const { deps } = testDeps({ admit: () => unrestrictedPrincipal });
 const descriptor = registry.getService('connectrpc.conformance.v1.ConformanceService')!;
 const front = createDispatcher({
   originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
@@ -73,7 +73,7 @@ function refuse(_request: NodeRequest, response: NodeResponse): void {
 function tlsEnd({ serverCreds, clientTlsCert }: ServerRequest) {
   const { cert, key } = serverCreds!;
   const clientCa = clientTlsCert.length > 0 ? Buffer.from(clientTlsCert) : undefined;
-  return createTlsEnd({ cert: Buffer.from(cert), key: Buffer.from(key), clientCa });
+  return createTlsServer({ cert: Buffer.from(cert), key: Buffer.from(key), clientCa });
 }
 
 function readInput(byteCount: number): Buffer {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
-import { findPlace } from '../../../src/format/tree/find-place.js';
+import { resolvePath } from '../../../src/format/tree/find-place.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { emptyDirectory, file, link, NodeShelf, projectItems, sorted } from '../../support/trees.js';
@@ -55,22 +55,22 @@ describe('resolvePath', () => {
     { path: 'slash', want: undefined },
   ])('$path', async ({ path, want }) => {
     const { reader } = await readerOf(items);
-    const place = await findPlace(reader, path === '' ? [] : path.split('/'));
+    const place = await resolvePath(reader, path === '' ? [] : path.split('/'));
     if (want === undefined) expect(place).toBeUndefined();
     else expect(place).toMatchObject(want);
   });
 
   it.each(['self', 'ping'])('gives up on the link loop %s', async (path) => {
     const { reader } = await readerOf(items);
-    await expect(findPlace(reader, [path])).rejects.toMatchObject({ code: 'not_found' });
+    await expect(resolvePath(reader, [path])).rejects.toMatchObject({ code: 'not_found' });
   });
 
   it('follows long chains, within bounds', async () => {
     const count = limits.treePathStepsCountMax;
     const chain = Array.from({ length: count }, (_, i) => link(`l${i}`, i === count - 1 ? 'end' : `l${i + 1}`));
     const { reader } = await readerOf([...chain, file('end')]);
-    expect(await findPlace(reader, ['l1'])).toMatchObject(fileAt('end'));
-    await expect(findPlace(reader, ['l0'])).rejects.toMatchObject({ code: 'not_found' });
+    expect(await resolvePath(reader, ['l1'])).toMatchObject(fileAt('end'));
+    await expect(resolvePath(reader, ['l0'])).rejects.toMatchObject({ code: 'not_found' });
   });
 
   it('reads a single root-to-leaf path for a file', async () => {
@@ -84,6 +84,6 @@ describe('resolvePath', () => {
     };
     const direct = await reads((reader) => reader.find(path));
     expect(direct.length).toBeGreaterThan(1);
-    expect(await reads((reader) => findPlace(reader, path.split('/')))).toEqual(direct);
+    expect(await reads((reader) => resolvePath(reader, path.split('/')))).toEqual(direct);
   });
 });

@@ -15,7 +15,7 @@ import { withinAMinute } from '../../support/hang.js';
 import { itRandom } from '../../support/it-random.js';
 import { randomSplit, type SeededRandom } from '../../support/random.js';
 import { data, frame, numbers, ordinary, preface, RawHttp2, setting } from '../../support/raw-http2.js';
-import { portParts } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/stream-memory.js';
 
 /** Echoes a summary of the request. */
 const echo: RequestListener = async (request, response) => {
@@ -46,7 +46,7 @@ let sides: Side[];
 beforeAll(async () => {
   sides = await Promise.all(
     (['own', 'node'] satisfies Http2Kind[]).map(async (http2) => {
-      const port = createProtocolListener({ handler: echo, http2, ...portParts() });
+      const port = createProtocolListener({ handler: echo, http2, ...listenerDeps() });
       const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
       return { port, number };
     }),

@@ -403,7 +403,7 @@ describe('draining', () => {
     const { socket } = streams[0]!;
     respond(streams[0]!, 'last');
     await expect.poll(() => socket.writableFinished).toBe(true);
-    clock.advance(limits.lastWordsMillisecondsMax);
+    clock.advance(limits.abortGraceMillisecondsMax);
     expect(socket.destroyed).toBe(false);
     const before = socket.bytesRead;
     client.send(frame(windowUpdate, 0, 0, numbers(1000)));

@@ -235,7 +235,7 @@ describe('a failed sync', () => {
     fs.inject = () => undefined;
     await expect(append(log, numbered(4))).rejects.toMatchObject({ code: 'storage' });
     await expect(log.remove(1)).rejects.toMatchObject({ code: 'storage' });
-    await log.waitForRoom();
+    await log.waitForSpace();
     expect(log.end).toEqual(end);
     expect(events.map(({ code }) => code)).toEqual(['storage']);
     expect(await readPayload(log, place)).toEqual(payloadOf(1, 100));

@@ -95,7 +95,7 @@ describe('appending', () => {
     const record = { type: 1, version: 1, meta: new Uint8Array(0), payload };
     const appends = [append(log, record), append(log, record)];
     let available = false;
-    const waiting = log.waitForRoom().then(() => {
+    const waiting = log.waitForSpace().then(() => {
       available = true;
     });
     await Promise.resolve();
@@ -106,7 +106,7 @@ describe('appending', () => {
     const refused = results.filter((result) => result.status === 'rejected');
     expect(refused.length).toBeGreaterThan(0);
     for (const { reason } of refused) expect(reason).toEqual(code('overloaded'));
-    await log.waitForRoom();
+    await log.waitForSpace();
     await append(log, numbered(1));
   });
 
@@ -124,7 +124,7 @@ describe('appending', () => {
     const first = Array.from({ length: 80 }, () => append(log, record));
     await setImmediate();
     const waiting = Array.from({ length: 500 }, async () => {
-      await log.waitForRoom();
+      await log.waitForSpace();
       await append(log, record);
     });
     await setImmediate();

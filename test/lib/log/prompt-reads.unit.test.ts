@@ -4,7 +4,7 @@ import { PromptReads } from '../../../src/lib/log/prompt-reads.js';
 
 const { promptReadBytesMax, promptReadCreditMillisecondsMax: credit } = limits;
 /** The credit for a read of zero bytes. */
-const worth = limits.promptReadWorthMicroseconds / 1000;
+const worth = limits.promptReadCreditMicrosecondsMin / 1000;
 const copying = promptReadBytesMax / limits.promptReadCopiedBytesPerMicrosecond / 1000;
 const {
   promptReadChargeMillisecondsMax: charge,

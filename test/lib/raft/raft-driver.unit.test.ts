@@ -5,7 +5,7 @@ import type { Message, SnapshotOffer } from '../../../src/lib/raft/message.js';
 import type { ApplyBatch, LogBase, WriteBatch } from '../../../src/lib/raft/raft-core.js';
 import { RaftDriver } from '../../../src/lib/raft/raft-driver.js';
 import { raftLimits } from '../../../src/lib/raft/raft-options.js';
-import { emptyLog, foundingGroup, recoverRaft } from '../../../src/lib/raft/recovery.js';
+import { emptyLog, initialGroup, recoverRaft } from '../../../src/lib/raft/recovery.js';
 
 type Done<T extends unknown[]> = (error?: CairnError, ...rest: T) => void;
 
@@ -38,7 +38,7 @@ function driverOf(voters: readonly number[]) {
     soon: (run) => run(),
     onFailed: (error) => failures.push(error),
   };
-  const group = foundingGroup(voters, 0);
+  const group = initialGroup(voters, 0);
   const driver = new RaftDriver(deps, recoverRaft(emptyLog(group), group));
   const tick = (count: number) => {
     for (let at = 0; at < count; at++) driver.tick();
@@ -152,7 +152,7 @@ describe('a driver', () => {
 
 describe('a snapshot that is offered', () => {
   const offer = (index: number): SnapshotOffer => {
-    const snapshot = { ...foundingGroup([1, 2, 3], 0), index, term: 5 };
+    const snapshot = { ...initialGroup([1, 2, 3], 0), index, term: 5 };
     return { type: 'snapshot', from: 2, to: 1, term: 5, snapshot };
   };
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../../src/lib/raft/message.js';
-import { emptyLog, foundingGroup, recoverRaft } from '../../../src/lib/raft/recovery.js';
+import { emptyLog, initialGroup, recoverRaft } from '../../../src/lib/raft/recovery.js';
 import { RaftGroup } from '../../support/raft-group.js';
 
 const three = { voters: [1, 2, 3] };
@@ -140,11 +140,11 @@ describe('a snapshot', () => {
   });
 
   it('replaces such a log after a restart too, if the log had not recorded it', () => {
-    const log = emptyLog(foundingGroup([1, 2, 3], 0));
+    const log = emptyLog(initialGroup([1, 2, 3], 0));
     const entry = (index: number, term: number) =>
       ({ index, term, kind: 'command', version: 0, data: new Uint8Array(0) }) as const;
     const stored = { ...log, hardState: { term: 2, vote: 1, commit: 1 }, entries: [2, 3, 4].map((at) => entry(at, 2)) };
-    const installed = { ...foundingGroup([1, 2, 3], 0), index: 3, term: 3 };
+    const installed = { ...initialGroup([1, 2, 3], 0), index: 3, term: 3 };
     const { start, replacedBy } = recoverRaft(stored, installed);
     expect(replacedBy).toBe(installed);
     expect(start.log).toEqual({ baseIndex: 3, baseTerm: 3, entries: [], commit: 3, applied: 3 });
@@ -274,13 +274,13 @@ describe('a disk', () => {
   }); // biome-ignore format: messages
 
   it('that has lost acknowledged entries is refused: the node needs a new id', () => {
-    const log = emptyLog(foundingGroup([1, 2, 3], 0));
+    const log = emptyLog(initialGroup([1, 2, 3], 0));
     const lost = { ...log, hardState: { term: 2, vote: 1, commit: 5 } };
-    expect(() => recoverRaft(lost, foundingGroup([1, 2, 3], 0))).toThrowError(
+    expect(() => recoverRaft(lost, initialGroup([1, 2, 3], 0))).toThrowError(
       expect.objectContaining({ code: 'corrupt' }),
     );
     const compacted = { ...log, base: { index: 9, term: 2 }, hardState: { term: 2, vote: 1, commit: 9 } };
-    expect(() => recoverRaft(compacted, foundingGroup([1, 2, 3], 0))).toThrowError(
+    expect(() => recoverRaft(compacted, initialGroup([1, 2, 3], 0))).toThrowError(
       expect.objectContaining({ code: 'corrupt' }),
     );
   });

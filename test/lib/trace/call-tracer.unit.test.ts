@@ -27,7 +27,7 @@ function tracing(sampling: Sampling = { followsCaller: true, share: 1 }) {
       await work();
       return name;
     });
-    tracer.answered({ ...about, id, method: 'Service/Method', code });
+    tracer.callFinished({ ...about, id, method: 'Service/Method', code });
     return id;
   };
   return { tracer, spans, serve };

@@ -8,7 +8,7 @@ import { frameTypes } from '../../../src/lib/http2/protocol.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { withDirectory } from '../../support/local-store.js';
 import { withPeerClient } from '../../support/peer-client.js';
-import { foundGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
 import { RawHttp2, request } from '../../support/raw-http2.js';
 
 const account = textKey('auth/account/root');
@@ -19,7 +19,7 @@ const soon = { timeout: 30_000 };
 
 function withGroup(count: number, work: (nodes: StartedNode[], directory: string) => Promise<void>) {
   return withDirectory(async (directory) => {
-    const nodes = await foundGroup(directory, count);
+    const nodes = await bootstrapGroup(directory, count);
     try {
       await expect.poll(() => nodes[0]!.node.readable().then(() => true), soon).toBe(true);
       await work(nodes, directory);

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
-import { foundingGroup } from '../../../src/lib/raft/recovery.js';
+import { initialGroup } from '../../../src/lib/raft/recovery.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { encodeCommand } from '../../../src/meta/raft/command-codec.js';
 import { groupAfter } from '../../../src/meta/raft/group.js';
@@ -15,7 +15,7 @@ import { ManualClock } from '../../support/manual-clock.js';
 it('holds committed entries until the disk has space for their changes', () =>
   withDirectory(async (directory) => {
     const clock = new ManualClock();
-    const group = { ...foundingGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };
+    const group = { ...initialGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };
     const machine = await KvStateMachine.open(
       {
         ...{ fs: nodeFileSystem, directory: join(directory, 'state'), clock },

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { textKey } from '../../../src/meta/keys.js';
 import { freePorts } from '../../support/free-ports.js';
-import { foundGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
 
 let directory: string;
 let nodes: StartedNode[] = [];
@@ -35,7 +35,7 @@ async function expectSettled(): Promise<void> {
 }
 
 it('lets a voter and a learner move without flags that name the others', async () => {
-  nodes = await foundGroup(directory, 2);
+  nodes = await bootstrapGroup(directory, 2);
   nodes.push(
     await startNode(directory, { name: 'data', listen: anyPort, votes: false, join: [nodes[0]!.node.self.address] }),
   );
@@ -50,14 +50,14 @@ it('lets a voter and a learner move without flags that name the others', async (
 });
 
 it("lets all members move simultaneously, even to each other's addresses", async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   await expectSettled();
   const ports = [...nodes.slice(1).map(({ options }) => options.listen.port), ...(await freePorts(1))];
-  const founders = nodes.map(({ name }, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
+  const initialMembers = nodes.map(({ name }, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
   await Promise.all(nodes.map(({ kv }) => kv.close()));
   nodes = await Promise.all(
-    founders.map(({ name, address }, i) =>
-      startNode(directory, { name, listen: listenOn(ports[i]!), advertise: address, founders }),
+    initialMembers.map(({ name, address }, i) =>
+      startNode(directory, { name, listen: listenOn(ports[i]!), advertise: address, initialMembers }),
     ),
   );
   await expectSettled();
@@ -66,14 +66,14 @@ it("lets all members move simultaneously, even to each other's addresses", async
 it('keeps a recorded host name that still leads to the node', async () => {
   const [port] = await freePorts(1);
   const [name, listen, address] = ['one', listenOn(port!), `localhost:${port}`];
-  const first = await startNode(directory, { name, listen, advertise: address, founders: [{ name, address }] });
+  const first = await startNode(directory, { name, listen, advertise: address, initialMembers: [{ name, address }] });
   await first.kv.close();
   nodes = [await startNode(directory, { name, listen })];
   expect(nodes[0]!.node.self.address).toBe(address);
 });
 
 it('refuses a copy of the directory of a running member, and an empty directory under its name', async () => {
-  nodes = await foundGroup(directory, 2);
+  nodes = await bootstrapGroup(directory, 2);
   const { name, options, kv } = nodes[1]!;
   await kv.close();
   await cp(join(directory, name), join(directory, 'copy', name), { recursive: true });
@@ -84,15 +84,15 @@ it('refuses a copy of the directory of a running member, and an empty directory 
     code: 'failed_precondition',
     message: expect.stringContaining(`${name} is already running at ${nodes[1].node.self.address}`),
   });
-  const founders = options.founders!.map((one) => (one.name === name ? nodes[1]!.node.self : one));
-  await expect(startNode(join(directory, 'empty'), { name: 'node-1', listen: anyPort, founders })).rejects.toThrow(
-    'cairn cluster replace node-1',
-  );
+  const initialMembers = options.initialMembers!.map((one) => (one.name === name ? nodes[1]!.node.self : one));
+  await expect(
+    startNode(join(directory, 'empty'), { name: 'node-1', listen: anyPort, initialMembers }),
+  ).rejects.toThrow('cairn cluster replace node-1');
   await expectSettled();
 });
 
 it('logs a dead member once, by its name', async () => {
-  nodes = await foundGroup(directory, 2);
+  nodes = await bootstrapGroup(directory, 2);
   await Promise.all(nodes.map(({ kv }) => kv.close()));
   const warnings: string[] = [];
   const logger = { info() {}, warn: (_fields: object, message: string) => void warnings.push(message) };

@@ -11,7 +11,7 @@ import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { PeerTls } from '../../../src/meta/raft/peer-links.js';
 import { type CertificateFile, useAuthority } from '../../support/certificates.js';
-import { foundGroup, type StartedNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode } from '../../support/raft-nodes.js';
 
 let directory: string;
 const authority = useAuthority();
@@ -23,7 +23,7 @@ const pems = ({ cert, key }: CertificateFile) => ({ cert: readFileSync(cert, 'ut
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-raft-'));
   const tls: PeerTls = { ...pems(authority.issue('node/OU=node')), ca: `${authority.trusted}` };
-  nodes = await foundGroup(directory, 3, { tls });
+  nodes = await bootstrapGroup(directory, 3, { tls });
 });
 
 afterAll(async () => {

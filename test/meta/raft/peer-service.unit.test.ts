@@ -5,14 +5,14 @@ import { beforeEach, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import type { Message } from '../../../src/lib/raft/message.js';
-import { foundingGroup } from '../../../src/lib/raft/recovery.js';
+import { initialGroup } from '../../../src/lib/raft/recovery.js';
 import type { Group } from '../../../src/meta/raft/group.js';
 import { type PeerHost, peerService } from '../../../src/meta/raft/peer-service.js';
 import { raftMessage } from '../../../src/meta/raft/raft-messages.js';
 
 const self = { id: 1, name: 'one', address: '127.0.0.1:1' };
 const other = { id: 2, name: 'two', address: '127.0.0.1:2' };
-const group: Group = { ...foundingGroup([1, 2], 1), members: [self, other], groupId: 'ours' };
+const group: Group = { ...initialGroup([1, 2], 1), members: [self, other], groupId: 'ours' };
 
 let host: { group: Group; received: Message[] } & Pick<PeerHost, 'self' | 'proposeHere' | 'progressHere'>;
 let now = 0;

@@ -12,7 +12,7 @@ import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import { RaftKv } from '../../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../../src/meta/raft/raft-node.js';
 import { freePorts } from '../../support/free-ports.js';
-import { foundGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
 
 let directory: string;
 let nodes: StartedNode[];
@@ -42,7 +42,7 @@ async function leader(): Promise<StartedNode> {
 const others = (one: StartedNode) => nodes.filter((node) => node !== one);
 
 it('bootstraps a group of three, in which every node serves every call', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   for (const [i, { kv }] of nodes.entries()) {
     const { revision } = await write(kv, 'key', `${i}`);
     for (const other of nodes) {
@@ -60,7 +60,7 @@ it('bootstraps a group of three, in which every node serves every call', async (
 });
 
 it('does not leak a watch on a long-lived signal', async () => {
-  nodes = await foundGroup(directory, 1);
+  nodes = await bootstrapGroup(directory, 1);
   const { kv } = nodes[0]!;
   const { revision } = await write(kv, 'key');
   const { signal } = new AbortController();
@@ -74,7 +74,7 @@ it('does not leak a watch on a long-lived signal', async () => {
 });
 
 it('survives the loss of its leader, which catches up when it returns', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   const first = await leader();
   await write(first.kv, 'before', 'yes');
   await first.kv.close();
@@ -94,7 +94,7 @@ it('survives the loss of its leader, which catches up when it returns', async ()
 });
 
 it('does not wait for a hung leader once there is a new one', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   const first = await leader();
   const [second, third] = others(first);
   const hanging = vi.spyOn(first.node, 'proposeHere').mockReturnValue(new Promise(() => {}));
@@ -108,7 +108,7 @@ it('does not wait for a hung leader once there is a new one', async () => {
 });
 
 it('fails an endsWhenCutOff watch when the node is partitioned', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   const [isolated, ...rest] = nodes as [StartedNode, ...StartedNode[]];
   const { revision } = await write(isolated.kv, 'key');
   const watch = (endsWhenCutOff: boolean) =>
@@ -150,7 +150,7 @@ it('continues a watch of a quiet range across a snapshot that lacks its history'
 });
 
 it('keeps all data when all nodes stop together', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   await Promise.all(Array.from({ length: 200 }, (_, i) => write(nodes[i % 3]!.kv, `key ${i}`, `${i}`)));
   await Promise.all(nodes.map(({ kv }) => kv.close()));
   nodes = await Promise.all(nodes.map((node) => restartNode(directory, node)));
@@ -159,7 +159,7 @@ it('keeps all data when all nodes stop together', async () => {
 });
 
 it('catches a node up by snapshot after log compaction', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   const late = others(await leader())[0]!;
   const watch = late.kv.watch(prefixRange(textKey('big')), { from: 1 })[Symbol.asyncIterator]();
   await late.kv.close();
@@ -181,7 +181,7 @@ it('catches a node up by snapshot after log compaction', async () => {
 });
 
 it('rejects a node that does not support the cluster version', async () => {
-  nodes = await foundGroup(directory, 3, { versionMax: 2 });
+  nodes = await bootstrapGroup(directory, 3, { versionMax: 2 });
   const first = await leader();
   await expect.poll(() => first.node.raiseVersion(2).catch(errorCode)).toBeUndefined();
   const [port] = await freePorts(1);
@@ -208,7 +208,7 @@ it('rejects a node that does not support the cluster version', async () => {
 });
 
 it('supports learners, which replicate everything and never vote', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   const [port] = await freePorts(1);
   const options = { name: 'data-1', listen: { host: '127.0.0.1', port: port! }, votes: false };
   await expect(startNode(directory, options)).rejects.toMatchObject({ code: 'failed_precondition' });
@@ -230,7 +230,7 @@ it('supports learners, which replicate everything and never vote', async () => {
 });
 
 it('adds and removes members, and refuses non-members', async () => {
-  nodes = await foundGroup(directory, 3);
+  nodes = await bootstrapGroup(directory, 3);
   const [port] = await freePorts(1);
   const listen = { host: '127.0.0.1', port: port! };
   const join = [nodes[0]!.node.self.address];

@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import type { FileSystem } from '../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
-import { foundingGroup } from '../../../src/lib/raft/recovery.js';
+import { initialGroup } from '../../../src/lib/raft/recovery.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
@@ -62,7 +62,7 @@ function dyingFileSystem(steps: number): FileSystem {
 }
 
 async function openMachine(fs: FileSystem, from: string): Promise<KvStateMachine> {
-  const group = { ...foundingGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };
+  const group = { ...initialGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };
   const hasMetadata = (await readdir(directory)).includes('alone');
   return KvStateMachine.open(
     {
@@ -103,15 +103,15 @@ it('leaves the metadata usable by a single node if the bootstrap did not happen'
   await machine.close();
 });
 
-async function founders(count: number): Promise<(Parameters<typeof startNode>[1] & { name: string })[]> {
+async function initialMembers(count: number): Promise<(Parameters<typeof startNode>[1] & { name: string })[]> {
   const ports = await freePorts(count);
   const all = ports.map((port, i) => ({ name: `node-${i + 1}`, address: `127.0.0.1:${port}` }));
-  return all.map(({ name }, i) => ({ name, listen: { host: '127.0.0.1', port: ports[i]! }, founders: all }));
+  return all.map(({ name }, i) => ({ name, listen: { host: '127.0.0.1', port: ports[i]! }, initialMembers: all }));
 }
 
 it('bootstraps a group from the metadata of one initial member', async () => {
   const from = await keepAlone('alone');
-  const options = await founders(3);
+  const options = await initialMembers(3);
   nodes = await Promise.all(options.map((each, i) => startNode(directory, each, i === 1 ? from : undefined)));
   for (const { kv } of nodes) expect(await all(kv)).toEqual(now);
   for (const { node } of nodes) await expect.poll(() => node.group?.configuration.voters.length).toBe(3);
@@ -126,7 +126,7 @@ it('bootstraps a group from the metadata of one initial member', async () => {
 });
 
 it('refuses metadata that the group would not adopt', async () => {
-  const options = await founders(2);
+  const options = await initialMembers(2);
   const places = [await keepAlone('one'), await keepAlone('another')];
   const outcomes = await Promise.all(options.map((each, i) => startNode(directory, each, places[i]).catch(errorCode)));
   expect(outcomes).toEqual(['failed_precondition', 'failed_precondition']);

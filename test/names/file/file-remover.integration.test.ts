@@ -18,7 +18,7 @@ import {
   fileKeys,
 } from '../../../src/names/file/file-rows.js';
 import { FileService } from '../../../src/names/file/file-service.js';
-import { PassedMarks } from '../../../src/store/gc/marks.js';
+import { CallbackMarks } from '../../../src/store/gc/marks.js';
 import type { Referrer } from '../../../src/store/gc/root.js';
 import { type ServedFiles, withFiles } from '../../support/file-service.js';
 import { seededRandom } from '../../support/random.js';
@@ -59,7 +59,7 @@ it('deletes many files in few transactions, and releases all their versions', ()
     expect(await files.counts()).toEqual(nothing);
     expect(await rowsLeft(deps.kv)).toBe(0);
     const marked = new Set<string>();
-    for (const need of needs) await need.mark(new PassedMarks((hash) => void marked.add(hashHex(hash))));
+    for (const need of needs) await need.mark(new CallbackMarks((hash) => void marked.add(hashHex(hash))));
     const versions = [...stored.filter(({ name }) => name !== pruned.name), second, pruned];
     expect(versions.filter(({ manifest }) => !marked.has(hashHex(manifest)))).toEqual([]);
   }));

@@ -87,13 +87,13 @@ it('leases a blob that is found by its alias', async () => {
   const digest = sha256Digest(bytes);
   await named.write(bytes, { expect: digest });
   const leases = new Leases(shareLeases(60, 64));
-  for (let second = 0; second < 100; second++) leases.passSecond();
+  for (let second = 0; second < 100; second++) leases.advanceClock();
   const leasing = new LeasingStore({ store, leases, holds: shareHolds(64) });
   const asked = new Sha256Store({ store: leasing, keyRecords: store.keyRecords, durability: 'disk' });
   const { hash } = digestBlob(bytes);
-  expect(leases.isRunning(hash)).toBe(false);
+  expect(leases.isActive(hash)).toBe(false);
   await asked.stat([digest.hash], { intent: 'keep' });
-  expect(leases.isRunning(hash)).toBe(true);
+  expect(leases.isActive(hash)).toBe(true);
 });
 
 it('always has the empty blob', async () => {

@@ -5,7 +5,7 @@ import { encodeReference } from '../../../src/names/reference/reference.js';
 import { StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/reference/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryNotes } from '../../support/memory-notes.js';
+import { MemoryKeyRecords } from '../../support/memory-notes.js';
 import { seededRandom } from '../../support/random.js';
 
 const random = seededRandom(1);
@@ -19,7 +19,7 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
   const blob = toDigest(randomHash(), 1);
   const clock = new ManualClock();
   const deletion = { blob: undefined, namespace: 'a', key: 'b', details: {}, writtenAt: clock.now() };
-  const keyRecords = new MemoryNotes();
+  const keyRecords = new MemoryKeyRecords();
   await keyRecords.write([
     { key: name, bytes: encodeTarget(blob) },
     { key: forgotten, bytes: encodeReference(deletion) },

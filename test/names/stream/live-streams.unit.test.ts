@@ -25,7 +25,7 @@ it('stays in pieces and reports it while the disk lacks space for the merged blo
   for await (const bytes of streams.bytes(stopped, { start: 0 }, never)) pieces.push(bytes);
   expect(Buffer.concat(pieces).toString()).toBe('1234');
   freeBytes = 100;
-  clock.advance(limits.streamBackpressureMilliseconds);
+  clock.advance(limits.streamNoSpaceRetryMilliseconds);
   await expect.poll(async () => (await streams.find('cam')).blob).toBeDefined();
   await streams.close();
 });
@@ -37,7 +37,7 @@ it('reports its size to a caller that looked it up before it ended', async () =>
   const live = await streams.find('cam');
   await streams.settled(await streams.stop('cam'), never);
   await streams.close();
-  expect(await streams.partsFromNow(live)).toEqual([{ start: 4 }]);
+  expect(await streams.rangesFromNow(live)).toEqual([{ start: 4 }]);
   expect((await streams.status(live)).size).toBe(4);
 });
 

@@ -63,12 +63,12 @@ it('promptly deletes the blobs that only a removed name referenced', async () =>
   const before = await plain.usage();
   const second = await sync(machine, 'second', many.slice(10));
   await names.remove('first');
-  clock.advance(limits.collectionDelayMilliseconds);
+  clock.advance(limits.gcDelayMilliseconds);
   // Ten files, one of which is also a standalone blob, and the root.
   await expect.poll(async () => (await plain.usage()).blobs).toBe(before.blobs + 11 - 10);
   await expectAll(store, [...second, itself.digest.hash]);
   await names.remove('second');
-  clock.advance(limits.collectionDelayMilliseconds);
+  clock.advance(limits.gcDelayMilliseconds);
   await expect.poll(() => plain.list({ limit: 100 })).toEqual([itself.digest]);
 });
 
@@ -81,7 +81,7 @@ it.each<[string, (names: Machine['names']) => Promise<unknown>]>([
   await sync(machine, 'docs', many.slice(0, 20));
   const latest = await sync(machine, 'docs', many.slice(10));
   await remove(names);
-  clock.advance(limits.collectionDelayMilliseconds);
+  clock.advance(limits.gcDelayMilliseconds);
   await expect.poll(async () => (await plain.usage()).blobs).toBe(latest.length);
 });
 
@@ -95,7 +95,7 @@ it('later deletes the blobs that a sync held but did not reference', async () =>
   await collector.collectAll();
   await expectAll(store, hashes);
   release();
-  clock.advance(limits.collectionDelayMilliseconds);
+  clock.advance(limits.gcDelayMilliseconds);
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 

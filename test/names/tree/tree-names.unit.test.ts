@@ -196,7 +196,7 @@ it('prunes versions by rule without changing lookups by date', async () => {
   const found = () => Promise.all(days.map((each) => names.find(`docs@${each}`)));
   const before = await found();
   const rule = { last: 1, daily: 3 };
-  const pruned = await names.prune('docs', rule, { isQuestion: true });
+  const pruned = await names.prune('docs', rule, { isDryRun: true });
   expect(await names.countVersions('docs')).toBe(12);
   expect(await names.prune('docs', rule)).toEqual(pruned);
   const left = (await names.versions('docs', { limit: 100 })).map(({ version }) => version);

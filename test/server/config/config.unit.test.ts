@@ -18,7 +18,7 @@ describe('defaultWorkers', () => {
 
 it('has safe defaults, which settings override', () => {
   expect(serverConfig()).toMatchObject({
-    listen: [{ face: 'all', host: '127.0.0.1', port: 9000 }],
+    listen: [{ protocol: 'all', host: '127.0.0.1', port: 9000 }],
     durability: 'disk',
     transportTokens: 'optional',
     corsOrigins: [],

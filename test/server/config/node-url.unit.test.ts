@@ -23,8 +23,8 @@ it.each([
   },
 ])('peers reach a node at $want: $name', ({ urls, want, advertise, ...given }) => {
   const listeners = urls.map((text) => {
-    const [, face = 'all', url = ''] = /^(?:(http|grpc)=)?(.*)$/.exec(text) ?? [];
-    return { face: face as 'all' | 'http' | 'grpc', url };
+    const [, protocol = 'all', url = ''] = /^(?:(http|grpc)=)?(.*)$/.exec(text) ?? [];
+    return { protocol: protocol as 'all' | 'http' | 'grpc', url };
   });
   expect(nodeUrl({ advertise, raft, ...given }, listeners)).toBe(want);
 });

@@ -9,14 +9,14 @@ import {
 
 describe('parseListenAddress', () => {
   it.each([
-    ['127.0.0.1:9000', { face: 'all', host: '127.0.0.1', port: 9000 }],
-    ['localhost:0', { face: 'all', host: 'localhost', port: 0 }],
-    ['0.0.0.0:65535', { face: 'all', host: '0.0.0.0', port: 65_535 }],
-    ['[::1]:9000', { face: 'all', host: '::1', port: 9000 }],
-    ['[::ffff:127.0.0.1]:1', { face: 'all', host: '::ffff:127.0.0.1', port: 1 }],
-    ['grpc=127.0.0.1:50051', { face: 'grpc', host: '127.0.0.1', port: 50_051 }],
-    ['http=[::]:8080', { face: 'http', host: '::', port: 8080 }],
-    ['my-host.example:80', { face: 'all', host: 'my-host.example', port: 80 }],
+    ['127.0.0.1:9000', { protocol: 'all', host: '127.0.0.1', port: 9000 }],
+    ['localhost:0', { protocol: 'all', host: 'localhost', port: 0 }],
+    ['0.0.0.0:65535', { protocol: 'all', host: '0.0.0.0', port: 65_535 }],
+    ['[::1]:9000', { protocol: 'all', host: '::1', port: 9000 }],
+    ['[::ffff:127.0.0.1]:1', { protocol: 'all', host: '::ffff:127.0.0.1', port: 1 }],
+    ['grpc=127.0.0.1:50051', { protocol: 'grpc', host: '127.0.0.1', port: 50_051 }],
+    ['http=[::]:8080', { protocol: 'http', host: '::', port: 8080 }],
+    ['my-host.example:80', { protocol: 'all', host: 'my-host.example', port: 80 }],
   ])('%s', (text, want) => {
     expect(parseListenAddress(text)).toEqual(want);
   });

@@ -26,10 +26,10 @@ function viewOf(situation: Situation): StopView {
       isOnline: states[nodeId] !== 'offline',
     })),
     map: {
-      placement: { bits: 0, groups: [{ replicas: [...replicas], joining: [...joining], leaving: [] }] },
+      placement: { bits: 0, partitions: [{ replicas: [...replicas], joining: [...joining], leaving: [] }] },
       placementRevision: 1,
-      withOldBlobs: [],
-      isBehind: (name) => stale.includes(name),
+      withPreexistingBlobs: [],
+      isStale: (name) => stale.includes(name),
       onChange: () => () => {},
     },
     replicationFactor: 3,

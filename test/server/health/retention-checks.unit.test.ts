@@ -17,7 +17,7 @@ function openCollector() {
   const state = { code: undefined as ErrorCode | undefined, isSuspended: false, loggedCount: 0 };
   const collector = new Collector({
     ...{ clock, background: new BackgroundTime(clock), store: new MemoryStore(), retaining: { sweep: async () => [] } },
-    witness: {
+    rollbackGuard: {
       async trust() {},
       async check() {
         if (state.code !== undefined) throw new CairnError(state.code, 'the cause');
@@ -30,7 +30,7 @@ function openCollector() {
   });
   collector.release({ mark: async () => true });
   /** Makes the next background collection fail with this code, or succeed. Returns the check's findings afterwards. */
-  const attempt = async (code: ErrorCode | undefined, after: number = limits.collectionRetryMilliseconds) => {
+  const attempt = async (code: ErrorCode | undefined, after: number = limits.gcRetryMilliseconds) => {
     state.code = code;
     clock.advance(after);
     for (let turns = 0; turns < 10; turns++) await nextTurn();
@@ -68,7 +68,7 @@ it('does not report transient failures', async () => {
 it('reports a node that is unresponsive for a long time', async () => {
   const { attempt } = openCollector();
   await attempt('unavailable');
-  expect(await attempt('unavailable', limits.collectionOutageMilliseconds)).toMatchObject(reported);
+  expect(await attempt('unavailable', limits.gcOutageMilliseconds)).toMatchObject(reported);
   expect(await attempt(undefined)).toEqual([]);
 });
 

@@ -15,7 +15,7 @@ function openUse() {
     use,
     findUsed: () => use.findUsed(blobs, 0),
     passSeconds(count: number) {
-      for (let second = 0; second < count; second++) leases.passSecond();
+      for (let second = 0; second < count; second++) leases.advanceClock();
     },
   };
 }

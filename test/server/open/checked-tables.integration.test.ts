@@ -46,14 +46,14 @@ it('detects a damaged table once a day, and tolerates one that is being written'
   const written = tables.refuseDamaged(rest);
   await expect.poll(() => clock.waiting).toBe(1);
   await writeFile(path, sound);
-  clock.advance(limits.tableAgainMilliseconds);
+  clock.advance(limits.tableRecheckMilliseconds);
   await written;
 
   await damage(path);
   clock.advance(limits.tableCheckMilliseconds);
   const refused = expect(tables.refuseDamaged(rest)).rejects.toMatchObject({ code: 'corrupt' });
   await expect.poll(() => clock.waiting).toBe(1);
-  clock.advance(limits.tableAgainMilliseconds);
+  clock.advance(limits.tableRecheckMilliseconds);
   await refused;
 });
 

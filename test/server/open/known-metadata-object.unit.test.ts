@@ -12,7 +12,7 @@ it('stores the latest revision in a single object, and skips unnecessary writes'
   await place.write({ id: 'cairn-1', revision: 7 });
   await place.write({ id: 'cairn-1', revision: 8 }, true);
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 7 });
-  now += limits.bucketKnownMilliseconds;
+  now += limits.bucketRevisionMarkerMilliseconds;
   await place.write({ id: 'cairn-1', revision: 9 }, true);
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 9 });
   // One server distrusts the metadata, and another one trusts it again.

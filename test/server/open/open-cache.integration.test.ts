@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { emptyDigest } from '../../../src/base/digest.js';
 import { serverConfig } from '../../../src/server/config/config.js';
-import { restoreLeases, savePromises } from '../../../src/server/open/leases-file.js';
+import { restoreLeases, saveLeases } from '../../../src/server/open/leases-file.js';
 import { startServer } from '../../../src/server/server.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 
@@ -18,7 +18,7 @@ afterEach(() => rm(data, { recursive: true }));
 const start = () =>
   startServer(
     serverConfig({
-      ...{ data, logLevel: 'silent', listen: [{ face: 'all', host: '127.0.0.1', port: 0 }] },
+      ...{ data, logLevel: 'silent', listen: [{ protocol: 'all', host: '127.0.0.1', port: 0 }] },
       cache: { bytesMax: 2 ** 30, keepSeconds: 60 },
     }),
   );
@@ -41,16 +41,16 @@ it('saves its leases when it stops, and loads them when it starts', async () => 
 it('preserves the expiry of leases, and discards them if the file is damaged', async () => {
   const before = shareLeases(60);
   const leases = new Leases(before);
-  for (let second = 0; second < 100; second++) leases.passSecond();
-  leases.give([emptyDigest.hash]);
+  for (let second = 0; second < 100; second++) leases.advanceClock();
+  leases.grant([emptyDigest.hash]);
   const endAfter = async () => {
     const after = shareLeases(60);
     await restoreLeases(data, after);
-    return [new Leases(after).now, new Leases(after).endOf(emptyDigest.hash)];
+    return [new Leases(after).now, new Leases(after).expiryOf(emptyDigest.hash)];
   };
-  await savePromises(data, before);
+  await saveLeases(data, before);
   expect(await endAfter()).toEqual([100, 161]);
-  await savePromises(data, before);
+  await saveLeases(data, before);
   await writeFile(join(data, 'promises'), 'x', { flag: 'r+' });
   expect(await endAfter()).toEqual([0, 60]);
 });

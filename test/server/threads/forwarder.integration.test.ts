@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { Forwarder } from '../../../src/server/threads/forwarder.js';
 import { openForwardingSockets } from '../../../src/server/threads/forwarding-sockets.js';
-import { portParts } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/stream-memory.js';
 
 interface Worker {
   /** Sends a request to the worker, and resolves when the response headers arrive. */
@@ -20,7 +20,7 @@ interface Worker {
 async function throughWorker(owner: Server, work: (worker: Worker) => Promise<void>): Promise<void> {
   const data = await mkdtemp(join(tmpdir(), 'cairn-forwarder-'));
   const tunnels = await openForwardingSockets(data, [(socket) => owner.emit('connection', socket)]);
-  const forwarder = new Forwarder({ ...portParts(), path: tunnels.paths[0]!, idleMilliseconds: 100 });
+  const forwarder = new Forwarder({ ...listenerDeps(), path: tunnels.paths[0]!, idleMilliseconds: 100 });
   const worker = createServer((request, response) => forwarder.request(request, response)).listen(0, '127.0.0.1');
   await once(worker, 'listening');
   const { port } = worker.address() as AddressInfo;

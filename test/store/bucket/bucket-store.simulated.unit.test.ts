@@ -12,7 +12,7 @@ async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
   try {
     await bucket.open(3);
     // Nodes delete few objects while others are killed or frozen.
-    const time = bug === 'objects are deleted at once' ? bucket.peace(90_000) : bucket.nemesis(90_000);
+    const time = bug === 'objects are deleted immediately' ? bucket.peace(90_000) : bucket.nemesis(90_000);
     await Promise.all([time, ...Array.from({ length: 4 }, () => bucket.client())]);
     await bucket.check();
   } finally {
@@ -24,11 +24,11 @@ itRandom('stays consistent across nodes, and loses nothing', 5, (random) => live
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
-    { bug: 'nobody looks at the end of the order', seed: 50 },
-    { bug: 'a node takes itself for alive for ever', seed: 33 },
+    { bug: 'the head of the commit log is never read', seed: 50 },
+    { bug: 'a node never sees its session expire', seed: 33 },
     { bug: 'changes are made twice', seed: 75 },
-    { bug: 'deletions wait for nobody', seed: 20 },
-    { bug: 'objects are deleted at once', seed: 9 },
+    { bug: 'deletes do not wait for votes', seed: 20 },
+    { bug: 'objects are deleted immediately', seed: 9 },
     { bug: 'all deletions are forgotten', seed: 5 },
   ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();

@@ -9,7 +9,7 @@ import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;
-const note = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
+const keyRecord = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
 const read = async ({ keyRecords }: BucketStore, ...names: string[]) =>
   (await keyRecords.read(names.map(keyOf))).map(text);
 
@@ -23,12 +23,12 @@ it('have their last written value on every server, even after packing', async ()
   const [one, two] = [await nodes.start({ maintenanceIntervalMilliseconds: 10 }), await nodes.start()];
   const events: number[] = [];
   two.keyRecords.onWritten = ({ size }) => events.push(size);
-  await one.keyRecords.write([note('a', 'first'), note('b', 'b')]);
+  await one.keyRecords.write([keyRecord('a', 'first'), keyRecord('b', 'b')]);
   expect(await read(two, 'a', 'b', 'c')).toEqual(['first', 'b', undefined]);
-  await two.keyRecords.write([note('a', 'second')]);
-  await one.keyRecords.keep([note('a', 'third'), note('c', 'c')]);
+  await two.keyRecords.write([keyRecord('a', 'second')]);
+  await one.keyRecords.keep([keyRecord('a', 'third'), keyRecord('c', 'c')]);
   await expect.poll(() => events).toEqual([5, 1, 6, 1]);
-  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.keyRecords.write([note('often', `${i}`)]);
+  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.keyRecords.write([keyRecord('often', `${i}`)]);
   await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
   const last = `${limits.bucketPackObjectsCountMin - 1}`;
   for (const store of [one, two, await nodes.start()]) {
@@ -43,7 +43,7 @@ it('have their last written value on every server, even after packing', async ()
 it('are fetched from the bucket together', async () => {
   const apart = await BucketNodes.open();
   const writer = await apart.start();
-  for (const name of ['a', 'b']) await writer.keyRecords.write([note(name, name)]);
+  for (const name of ['a', 'b']) await writer.keyRecords.write([keyRecord(name, name)]);
   const objects = new MemoryObjectStore(apart.objects);
   const reader = await apart.start({ objects });
   const get = objects.get.bind(objects);
@@ -63,7 +63,7 @@ it('are fetched from the bucket together', async () => {
 
 it('are invisible to blob operations', async () => {
   const store = await nodes.start();
-  await store.keyRecords.write([note('no blob', 'a value')]);
+  await store.keyRecords.write([keyRecord('no blob', 'a value')]);
   const key = keyOf('no blob');
   expect(await store.stat([key])).toEqual([undefined]);
   expect(await store.open(key)).toBeUndefined();

@@ -49,7 +49,7 @@ it('detects bytes that were corrupted before they were checksummed', async () =>
   const wrong = small.slice();
   wrong[7]! ^= 1;
   // The main thread trusts the digests that workers send.
-  await store.share(() => {}).owner.commitMany([{ digest, bytes: wrong }]);
+  await store.share(() => {}).mainThread.commitMany([{ digest, bytes: wrong }]);
   expect(await store.stat([digest.hash])).toEqual([{ size: small.length }]);
   expect(await store.verify(digest.hash, () => {})).toBe('damaged');
   expect(await store.stat([digest.hash])).toEqual([undefined]);

@@ -21,7 +21,7 @@ import { ForgetfulRowDb } from '../../support/forgetful-row-db.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
-import { memoryPlace, openRetainedOver } from '../../support/retained.js';
+import { memoryStorage, openRetainedOver } from '../../support/retained.js';
 import { file, sorted } from '../../support/trees.js';
 
 const keepSeconds = 4;
@@ -64,7 +64,7 @@ export class CacheLife {
   readonly #random: SeededRandom;
   readonly #bug: PlantedBug | undefined;
   readonly #contents: readonly Content[];
-  readonly #place = memoryPlace();
+  readonly #place = memoryStorage();
   /** The lease expiry of each blob, by `hashKey`. */
   readonly #leased = new Map<string, { readonly hash: BlobHash; readonly until: number }>();
   /** What the roots reference: the bytes of file versions, and the blobs of trees and pins. */
@@ -100,7 +100,7 @@ export class CacheLife {
     this.#savedPromises = undefined;
     const leases = new Leases(shared);
     const evictor = new Evictor({ clock, random, bytesMax, leases, onEvicted: () => {}, onFailed: () => {} });
-    if (this.#bug === 'leases end early') leases.endOf = () => 0;
+    if (this.#bug === 'leases end early') leases.expiryOf = () => 0;
     const local = await openStoreIn('/data', {
       ...{ fs: this.#disk.fs, index: this.#disk.index.home(), clock, random, quota: evictor, segmentBytesTarget },
       maintenanceIntervalMilliseconds: 1000,
@@ -110,7 +110,7 @@ export class CacheLife {
       ...{ clock, random, plain: local, rows: this.#rows, place: this.#place },
       adapt: (store, holds) => new LeasingStore({ store, leases: new Leases(shared), holds }),
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
-      adaptNeeded: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,
+      adaptReachability: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,
     });
     evictor.start({ store: local, retaining: retained.store });
     return { ...retained, evictor, shared };
@@ -438,13 +438,13 @@ const isOdd = (count = 0) => count % 2 === 1;
  * Reads the roots only once for each blob, and caches an "unreachable" result. Later checks therefore mix the states of
  * different revisions.
  */
-function readOnce(needed: Reachability): RetainingStoreDeps['needed'] {
+function readOnce(reachability: Reachability): RetainingStoreDeps['reachability'] {
   const unreachable = new Set<string>();
   return {
-    find: (blobs) => needed.find(blobs),
+    find: (blobs) => reachability.find(blobs),
     async findUnreachable(blobs, pause) {
       const unknown = blobs.filter((hash) => !unreachable.has(hashKey(hash)));
-      for (const hash of await needed.findUnreachable(unknown, pause)) unreachable.add(hashKey(hash));
+      for (const hash of await reachability.findUnreachable(unknown, pause)) unreachable.add(hashKey(hash));
       return blobs.filter((hash) => unreachable.has(hashKey(hash)));
     },
   };

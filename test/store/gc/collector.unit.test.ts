@@ -25,7 +25,7 @@ it('soon frees the blobs that only a deleted file referenced', async () => {
   const both = await plain.usage();
   await files.delete(fileId);
   expect(await plain.usage()).toEqual(both);
-  clock.advance(limits.collectionDelayMilliseconds);
+  clock.advance(limits.gcDelayMilliseconds);
   await expect.poll(() => plain.usage()).toEqual(left);
   // The pauses of a background run also use this clock.
   const pausing = () => clock.advance(0) ?? collected;
@@ -38,28 +38,28 @@ it('interrupts a full scan to free a file that was just deleted', async () => {
   let fileId = '';
   const { plain, files, collector } = await openRetained({
     clock,
-    adaptNeeded: (needed) => ({
-      find: (blobs) => needed.find(blobs),
+    adaptReachability: (reachability) => ({
+      find: (blobs) => reachability.find(blobs),
       async findUnreachable(blobs, ...rest) {
         if (asked.push(blobs.length) === 1) {
           await files.delete(fileId);
-          clock.advance(limits.collectionDelayMilliseconds);
+          clock.advance(limits.gcDelayMilliseconds);
         }
-        return needed.findUnreachable(blobs, ...rest);
+        return reachability.findUnreachable(blobs, ...rest);
       },
     }),
   });
   const file = await files.upload('goes', first);
   fileId = file.fileId;
-  const needed = (await plain.usage()).blobs;
+  const reachability = (await plain.usage()).blobs;
   const parts = Array.from({ length: limits.gcBatchCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
   for (const collectable of parts) await plain.write(collectable, { collectable: true });
   const collected = await collector.collectAll();
   // Each batch is checked again just before it is deleted.
   const steps = asked.filter((_, index) => index % 2 === 0);
   expect(steps).toEqual([limits.gcBatchCountMax, expect.any(Number), expect.any(Number)]);
-  expect(steps[1]).toBeLessThanOrEqual(needed);
-  expect(collected.blobs).toBe(parts.length + needed);
+  expect(steps[1]).toBeLessThanOrEqual(reachability);
+  expect(collected.blobs).toBe(parts.length + reachability);
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
@@ -70,12 +70,12 @@ it('frees all of a file that is deleted just as the full scan reaches its manife
   let fileId = '';
   const { plain, files, collector } = await openRetained({
     clock,
-    adaptNeeded: (needed) => ({
-      find: (blobs) => needed.find(blobs),
+    adaptReachability: (reachability) => ({
+      find: (blobs) => reachability.find(blobs),
       async findUnreachable(...args) {
         // Each batch makes two queries. The file is deleted when the second batch has begun.
         if (--left === 0) await files.delete(fileId);
-        return needed.findUnreachable(...args);
+        return reachability.findUnreachable(...args);
       },
     }),
   });
@@ -89,7 +89,7 @@ it('frees all of a file that is deleted just as the full scan reaches its manife
   }
   await collector.collectAll();
   expect((await plain.usage()).blobs).toBeGreaterThan(0);
-  const pausing = () => clock.advance(limits.collectionDelayMilliseconds) ?? plain.usage();
+  const pausing = () => clock.advance(limits.gcDelayMilliseconds) ?? plain.usage();
   await expect.poll(pausing).toEqual({ blobs: 0, bytes: 0 });
 });
 
@@ -102,8 +102,8 @@ function busyClock(milliseconds: number) {
     now: () => time,
     monotonic: () => (time += milliseconds),
     after(pause, callback) {
-      if (pause === limits.firstCollectionMilliseconds) beginLook = callback;
-      if (pause > limits.backgroundRestMillisecondsMax) return () => {};
+      if (pause === limits.firstFullGcMilliseconds) beginLook = callback;
+      if (pause > limits.backgroundPauseMillisecondsMax) return () => {};
       rests.push(pause);
       setImmediate(callback);
       return () => {};
@@ -114,15 +114,15 @@ function busyClock(milliseconds: number) {
 
 it('shortens its background pauses after a delete', async () => {
   let looksCount = 0;
-  const { clock, rests, beginLook } = busyClock(limits.backgroundRestMillisecondsMax);
+  const { clock, rests, beginLook } = busyClock(limits.backgroundPauseMillisecondsMax);
   const { plain, collector } = await openRetained({
     clock,
-    adaptNeeded: (needed) => ({
-      find: (blobs) => needed.find(blobs),
+    adaptReachability: (reachability) => ({
+      find: (blobs) => reachability.find(blobs),
       findUnreachable(...args) {
         // Each batch makes two queries.
         if (++looksCount === 3) collector.release({ mark: async () => true });
-        return needed.findUnreachable(...args);
+        return reachability.findUnreachable(...args);
       },
     }),
   });
@@ -133,12 +133,12 @@ it('shortens its background pauses after a delete', async () => {
   beginLook();
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
   // The last scan finds nothing, and may already have begun.
-  expect(rests.slice(0, 2)).toEqual([limits.backgroundRestMillisecondsMax, limits.collectionRestMillisecondsMax]);
+  expect(rests.slice(0, 2)).toEqual([limits.backgroundPauseMillisecondsMax, limits.gcPauseMillisecondsMax]);
   await collector.close();
 });
 
 it('does not pause while a caller waits for a collection', async () => {
-  const { clock, rests, beginLook } = busyClock(limits.backgroundStretchMilliseconds);
+  const { clock, rests, beginLook } = busyClock(limits.backgroundSliceMilliseconds);
   const { plain, collector } = await openRetained({ clock });
   const count = 3 * limits.gcBatchCountMax;
   for (let i = 0; i < count; i++) await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
@@ -156,20 +156,20 @@ it('retries soon when another server does not respond', async () => {
   const { plain, files } = await openRetained({
     clock,
     onFailed: (error) => failures.push(error),
-    adaptNeeded: (needed) => ({
-      find: (blobs) => needed.find(blobs),
+    adaptReachability: (reachability) => ({
+      find: (blobs) => reachability.find(blobs),
       async findUnreachable(...args) {
         if (failures.length === 0) throw new CairnError('unavailable', 'another server is away');
-        return needed.findUnreachable(...args);
+        return reachability.findUnreachable(...args);
       },
     }),
   });
   const { fileId } = await files.upload('goes', first);
   await files.delete(fileId);
-  clock.advance(limits.collectionDelayMilliseconds);
+  clock.advance(limits.gcDelayMilliseconds);
   await expect.poll(() => failures.length).toBe(1);
   expect((await plain.usage()).blobs).toBeGreaterThan(0);
-  clock.advance(limits.collectionRetryMilliseconds);
+  clock.advance(limits.gcRetryMilliseconds);
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
@@ -267,7 +267,7 @@ it('keeps the chunks of an upload session until it is aborted', async () => {
 });
 
 it('collects nothing with foreign metadata until it is trusted', async () => {
-  const { files, collector, plain, place } = await openRetained();
+  const { files, collector, plain, storage } = await openRetained();
   const { fileId } = await files.upload('film', first);
   await files.delete(fileId);
   const before = await plain.usage();
@@ -275,7 +275,7 @@ it('collects nothing with foreign metadata until it is trusted', async () => {
     { id: 'another', revision: 1 },
     { id: 'test', revision: 1_000_000 },
   ]) {
-    await place.write(known);
+    await storage.write(known);
     await expect(collector.collectAll()).rejects.toMatchObject({ code: 'failed_precondition' });
     expect(await plain.usage()).toEqual(before);
   }
@@ -284,10 +284,10 @@ it('collects nothing with foreign metadata until it is trusted', async () => {
 });
 
 it('distrusts rolled-back metadata even after its revision has caught up', async () => {
-  const { files, collector, plain, place } = await openRetained();
+  const { files, collector, plain, storage } = await openRetained();
   await collector.collectAll();
-  const { id, revision } = (await place.read())!;
-  await place.write({ id, revision: revision + 1 });
+  const { id, revision } = (await storage.read())!;
+  await storage.write({ id, revision: revision + 1 });
   const refused = () => expect(collector.collectAll()).rejects.toThrow('is older than the last one used');
   await refused();
   const { fileId } = await files.upload('film', first);

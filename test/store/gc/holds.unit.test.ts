@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { Holds, holdBlobs, shareHolds } from '../../../src/store/gc/holds.js';
-import { PassedMarks } from '../../../src/store/gc/marks.js';
+import { CallbackMarks } from '../../../src/store/gc/marks.js';
 import type { Referrer } from '../../../src/store/gc/root.js';
 
 const collectable = (name: string) => hashBytes(Buffer.from(name));
@@ -14,7 +14,8 @@ function begin() {
   const holds = new Holds(shared, (referrer) => release.push(referrer));
   const released = async () => {
     const found: string[] = [];
-    for (const referrer of release.splice(0)) await referrer.mark(new PassedMarks((hash) => found.push(hashKey(hash))));
+    for (const referrer of release.splice(0))
+      await referrer.mark(new CallbackMarks((hash) => found.push(hashKey(hash))));
     return found;
   };
   return { shared, holds, released, find: (...parts: BlobHash[]) => holdBlobs(shared, parts) };

@@ -9,11 +9,11 @@ it('a thread that stalls while granting a lease never shortens it', () => {
   const leases = new Leases(shareLeases(10));
   const slow = {
     *[Symbol.iterator]() {
-      for (let second = 0; second < 5; second++) leases.passSecond();
-      leases.give([blob]);
+      for (let second = 0; second < 5; second++) leases.advanceClock();
+      leases.grant([blob]);
       yield blob;
     },
   };
-  leases.give(slow as unknown as BlobHash[]);
-  expect(leases.endOf(blob)).toBe(5 + 10 + 1);
+  leases.grant(slow as unknown as BlobHash[]);
+  expect(leases.expiryOf(blob)).toBe(5 + 10 + 1);
 });

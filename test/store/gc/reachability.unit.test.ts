@@ -40,9 +40,9 @@ class TestRoots implements RootKind {
         const { meanwhile } = this;
         this.meanwhile = async () => {};
         await meanwhile();
-        const needed = hashesIn(value);
-        for (const blob of needed) marks.add(blob);
-        return !needed.some((blob) => this.missing !== undefined && hashKey(blob) === hashKey(this.missing));
+        const reachability = hashesIn(value);
+        for (const blob of reachability) marks.add(blob);
+        return !reachability.some((blob) => this.missing !== undefined && hashKey(blob) === hashKey(this.missing));
       },
       describe: async () => name,
     };
@@ -52,22 +52,22 @@ class TestRoots implements RootKind {
 async function begin() {
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
   const kinds = [new TestRoots('file/'), new TestRoots('tree/')] as const;
-  const put = (key: string, ...needed: number[]) =>
+  const put = (key: string, ...reachability: number[]) =>
     kv.txn({
-      success: [{ kind: 'put', key: textKey(key), value: Buffer.concat(needed.map((blob) => blobs[blob]!)) }],
+      success: [{ kind: 'put', key: textKey(key), value: Buffer.concat(reachability.map((blob) => blobs[blob]!)) }],
     });
   const remove = (key: string) => kv.txn({ success: [{ kind: 'delete', range: { start: textKey(key) } }] });
-  return { kv, kinds, put, remove, needed: new Reachability({ kv, clock: systemClock, kinds }) };
+  return { kv, kinds, put, remove, reachability: new Reachability({ kv, clock: systemClock, kinds }) };
 }
 
 /** The root that references each blob, in order. */
-async function namesOf(needed: Reachability, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
-  const found = await needed.find(wanted);
+async function namesOf(reachability: Reachability, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
+  const found = await reachability.find(wanted);
   return Promise.all(wanted.map((blob) => found.get(hashKey(blob))?.describe(blob)));
 }
 
 itRandom('finds exactly the reachable blobs after random changes', 2, async (random) => {
-  const { kv, kinds, put, remove, needed } = await begin();
+  const { kv, kinds, put, remove, reachability } = await begin();
   const keys = ['file', 'tree', 'other'].flatMap((kind) => ['a/1', 'a/2', 'b/1'].map((name) => `${kind}/${name}`));
   for (let step = 0; step < 60; step++) {
     const key = random.pick(keys);
@@ -75,8 +75,8 @@ itRandom('finds exactly the reachable blobs after random changes', 2, async (ran
     else await put(key, ...Array.from({ length: random.below(5) }, () => random.below(blobs.length)));
     if (random.chance(0.1)) await kv.compact((await kv.status()).revision);
     if (random.chance(0.5)) continue;
-    const unreachable = random.chance(0.5) ? await needed.findUnreachable(blobs) : undefined;
-    const names = await namesOf(needed, blobs);
+    const unreachable = random.chance(0.5) ? await reachability.findUnreachable(blobs) : undefined;
+    const names = await namesOf(reachability, blobs);
     if (unreachable !== undefined) expect(unreachable).toEqual(blobs.filter((_, i) => names[i] === undefined));
     const rows = (await Promise.all(kinds.map(({ prefix }) => kv.range(prefixRange(textKey(prefix)))))).flatMap(
       ({ items }) => items,
@@ -92,12 +92,12 @@ itRandom('finds exactly the reachable blobs after random changes', 2, async (ran
 });
 
 it('reads all roots once, and then only the changes and the groups that may reference a blob', async () => {
-  const { kinds, put, remove, needed } = await begin();
+  const { kinds, put, remove, reachability } = await begin();
   const [files] = kinds;
   const read = async (...wanted: number[]) => {
     files.read = [];
     const names = await namesOf(
-      needed,
+      reachability,
       wanted.map((blob) => blobs[blob]!),
     );
     return { names, read: files.read };
@@ -118,7 +118,7 @@ it('reads all roots once, and then only the changes and the groups that may refe
 });
 
 it('sees changes made during the initial scan', async () => {
-  const { kinds, put, remove, needed } = await begin();
+  const { kinds, put, remove, reachability } = await begin();
   await put('file/b/1', 1);
   await put('file/b/2', 2);
   kinds[0].meanwhile = async () => {
@@ -126,35 +126,35 @@ it('sees changes made during the initial scan', async () => {
     await remove('file/b/2');
   };
   const wanted = [1, 2, 3].map((blob) => blobs[blob]!);
-  expect(await needed.findUnreachable(wanted)).toEqual([blobs[2]]);
-  expect(await namesOf(needed, wanted)).toEqual(['file/b/1', undefined, 'file/a/1']);
+  expect(await reachability.findUnreachable(wanted)).toEqual([blobs[2]]);
+  expect(await namesOf(reachability, wanted)).toEqual(['file/b/1', undefined, 'file/a/1']);
 });
 
 it('finds unreachable blobs by rereading only the groups that have lost a root', async () => {
-  const { kinds, put, remove, needed } = await begin();
+  const { kinds, put, remove, reachability } = await begin();
   const [files] = kinds;
   await put('file/a/1', 1);
   await put('file/b/1', 2);
   await put('file/b/2', 3);
   const all = [1, 2, 3].map((blob) => blobs[blob]!);
-  expect(await needed.findUnreachable(all)).toEqual([]);
+  expect(await reachability.findUnreachable(all)).toEqual([]);
   await remove('file/b/1');
   files.read = [];
-  expect(await needed.findUnreachable(all)).toEqual([blobs[2]]);
+  expect(await reachability.findUnreachable(all)).toEqual([blobs[2]]);
   await put('file/b/2', 4);
-  expect(await needed.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
-  expect(await needed.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
+  expect(await reachability.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
+  expect(await reachability.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
   expect(files.read).toEqual(['file/b/2', 'file/b/2', 'file/b/2']);
 });
 
 it('trusts no mark of a group with an unreadable root', async () => {
-  const { kinds, put, needed } = await begin();
+  const { kinds, put, reachability } = await begin();
   const [files] = kinds;
   await put('file/a/1', 1, 2);
   [, files.missing] = blobs;
-  await needed.find([blobs[9]!]);
+  await reachability.find([blobs[9]!]);
   files.read = [];
-  await needed.find([blobs[9]!]);
+  await reachability.find([blobs[9]!]);
   expect(files.read).toEqual(['file/a/1']);
 });
 
@@ -175,14 +175,14 @@ it('starts again after a failure below a tree node', async () => {
       describe: async () => 'the root',
     }),
   };
-  const needed = new Reachability({ kv, clock: systemClock, kinds: [kind] });
+  const reachability = new Reachability({ kv, clock: systemClock, kinds: [kind] });
   fails = false;
-  await needed.find([blobs[1]!]);
+  await reachability.find([blobs[1]!]);
   await put('file/a', 1, 2);
   fails = true;
-  await expect(needed.find([blobs[2]!])).rejects.toMatchObject({ code: 'storage' });
+  await expect(reachability.find([blobs[2]!])).rejects.toMatchObject({ code: 'storage' });
   fails = false;
-  expect(await namesOf(needed, [blobs[2]!])).toEqual(['the root']);
+  expect(await namesOf(reachability, [blobs[2]!])).toEqual(['the root']);
 });
 
 it.each([
@@ -196,9 +196,9 @@ it.each([
   };
   let current = await metadataWith(blobs[0]!, 3);
   const kv = new Proxy(current, { get: (_, name) => Reflect.get(current, name).bind(current) });
-  const needed = new Reachability({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
-  expect(await needed.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[1]]);
+  const reachability = new Reachability({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
+  expect(await reachability.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[1]]);
   current = await metadataWith(blobs[1]!, writesCount);
-  if (isNotified) needed.forget();
-  expect(await needed.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[0]]);
+  if (isNotified) reachability.forget();
+  expect(await reachability.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[0]]);
 });

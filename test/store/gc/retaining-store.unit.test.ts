@@ -37,17 +37,17 @@ async function planted({ plain }: { readonly plain: MemoryStore }, paths: readon
 it('keeps every blob of a file until the file is deleted', async () => {
   const { plain, store, files } = await openRetained();
   const stored = await files.upload('film', bytes);
-  const needed = await plain.list({ limit: 1000 });
-  expect(needed.length).toBe(stored.chunkCount + 1);
+  const reachability = await plain.list({ limit: 1000 });
+  expect(reachability.length).toBe(stored.chunkCount + 1);
   const loose = (await plain.write(Buffer.from('loose'))).digest.hash;
-  for (const { hash } of needed) {
+  for (const { hash } of reachability) {
     expect(await messageOf(store.delete([loose, hash]))).toBe(
       `failed_precondition: ${formatHash(hash)} is referenced by version 1 of the file "film": use force to delete it`,
     );
   }
-  const all = needed.map(({ hash }) => hash);
+  const all = reachability.map(({ hash }) => hash);
   expect(await messageOf(store.delete(all))).toContain(`, and ${all.length - 1} more of these blobs are referenced`);
-  expect((await plain.usage()).blobs).toBe(needed.length + 1);
+  expect((await plain.usage()).blobs).toBe(reachability.length + 1);
   expect(await store.delete([loose, hashOf('absent'), hashOf('')])).toEqual([true, false, false]);
   await files.delete(stored.fileId);
   expect(await store.delete(all)).toEqual(all.map(() => true));
@@ -167,7 +167,7 @@ it('checks reachability again behind the barrier', async () => {
     store: plain,
     clock: systemClock,
     kv: await openMemoryKv(),
-    needed: {
+    reachability: {
       async find() {
         const found = new Map(roots);
         // After the first check.
@@ -226,8 +226,8 @@ it('a sweep checks reachability again behind the barrier', async () => {
   const { digest } = await plain.write(bytes, { collectable: true });
   // A file that references the blob is committed between the two checks.
   const looks = [[digest.hash], []];
-  const needed = { find: async () => new Map(), findUnreachable: async () => looks.shift() ?? [] };
-  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  const reachability = { find: async () => new Map(), findUnreachable: async () => looks.shift() ?? [] };
+  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
   expect(await store.sweep([digest.hash])).toEqual([]);
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
 });
@@ -236,7 +236,7 @@ it('keeps the blobs of an upload that finishes during the root scan', async () =
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
   let looks = 0;
-  const needed = {
+  const reachability = {
     find: async () => new Map(),
     async findUnreachable(parts: readonly BlobHash[]) {
       looks += 1;
@@ -245,7 +245,7 @@ it('keeps the blobs of an upload that finishes during the root scan', async () =
       return [...parts];
     },
   };
-  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
   const release = store.hold({
     async mark(marks) {
       // The upload reaches the blob after the first check.
@@ -260,9 +260,12 @@ it("rechecks a root's blobs when another server deletes, and vetoes its deletes 
   const plain = new MemoryStore();
   const kv = await openMemoryKv();
   const release: string[] = [];
-  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
+  const reachability = {
+    find: async () => new Map(),
+    findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
+  };
   const store = new RetainingStore({
-    ...{ store: plain, needed, clock: new ManualClock(), kv },
+    ...{ store: plain, reachability, clock: new ManualClock(), kv },
     onReleased(referrer) {
       void referrer.mark({ enter: () => true, add: (blob) => void release.push(formatHash(blob)) });
     },
@@ -295,21 +298,24 @@ it('a refused delete does not affect the others in its batch', async () => {
     if (hashes.includes(silent!)) throw failure;
     return stat(hashes, options);
   };
-  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
+  const reachability = {
+    find: async () => new Map(),
+    findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
+  };
   const ended: (readonly BlobHash[])[] = [];
   const shared = {
-    takesOrders: true,
-    condemn: async (blobs: readonly BlobHash[]) => ({
+    preparesExplicitDeletes: true,
+    prepare: async (blobs: readonly BlobHash[]) => ({
       blobs: blobs.filter((blob) => blob !== refused),
       refused: new Map([[hashKey(refused!), new CairnError('too_few_replicas', 'one of three')]]),
-      async end(unreachable: readonly BlobHash[]) {
+      async commit(unreachable: readonly BlobHash[]) {
         ended.push(unreachable);
-        return { deleted: unreachable, spared: [] };
+        return { deleted: unreachable, aborted: [] };
       },
     }),
   };
   const kv = await openMemoryKv();
-  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv, shared: () => shared });
+  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv, shared: () => shared });
   // The first request runs alone, and the others form a batch.
   const deletions = [[hashOf('absent')], [silent!], [free!, refused!], [free!]].map((hashes) => store.delete(hashes));
   const outcomes = await Promise.all(deletions.map((deletion) => deletion.catch(({ code }) => code)));
@@ -320,17 +326,17 @@ it('a refused delete does not affect the others in its batch', async () => {
 it('retries the delete of a blob that is written again, up to a limit', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
-  const needed = { find: async () => new Map(), findUnreachable: async () => [] };
+  const reachability = { find: async () => new Map(), findUnreachable: async () => [] };
   let abortedCount = 1;
-  const condemn = async (blobs: readonly BlobHash[]) => ({
+  const prepare = async (blobs: readonly BlobHash[]) => ({
     blobs,
-    async end(unreachable: readonly BlobHash[]) {
-      return abortedCount-- > 0 ? { deleted: [], spared: unreachable } : { deleted: unreachable, spared: [] };
+    async commit(unreachable: readonly BlobHash[]) {
+      return abortedCount-- > 0 ? { deleted: [], aborted: unreachable } : { deleted: unreachable, aborted: [] };
     },
   });
-  const shared = () => ({ takesOrders: true, condemn });
+  const shared = () => ({ preparesExplicitDeletes: true, prepare });
   const store = new RetainingStore({
-    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared },
+    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared },
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
   abortedCount = limits.deletionTriesCountMax;
@@ -342,14 +348,14 @@ it('uses the two-phase delete if replication begins during the reachability chec
   const { digest } = await plain.write(bytes);
   const prepared: number[] = [];
   const theirs: SharedBlobs = {
-    takesOrders: true,
-    async condemn(blobs) {
+    preparesExplicitDeletes: true,
+    async prepare(blobs) {
       prepared.push(blobs.length);
-      return { blobs, end: async (unreachable) => ({ deleted: unreachable, spared: [] }) };
+      return { blobs, commit: async (unreachable) => ({ deleted: unreachable, aborted: [] }) };
     },
   };
   let shared: SharedBlobs | undefined;
-  const needed = {
+  const reachability = {
     async find() {
       shared = theirs;
       return new Map();
@@ -357,7 +363,7 @@ it('uses the two-phase delete if replication begins during the reachability chec
     findUnreachable: async () => [],
   };
   const store = new RetainingStore({
-    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
+    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
   expect(prepared).toEqual([1]);
@@ -366,16 +372,16 @@ it('uses the two-phase delete if replication begins during the reachability chec
 it('prepares no delete of blobs whose replicas are known to be unreachable', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
-  const needed = {
+  const reachability = {
     find: () => Promise.reject(new Error('the metadata was asked')),
     findUnreachable: async () => [],
   };
   const refusals = (blobs: readonly BlobHash[]) =>
     new Map(blobs.map((blob) => [hashKey(blob), new CairnError('too_few_replicas', 'one of three')]));
-  const condemn = () => Promise.reject(new Error('a deletion was begun'));
-  const shared = () => ({ takesOrders: true, refusals, condemn });
+  const prepare = () => Promise.reject(new Error('a deletion was begun'));
+  const shared = () => ({ preparesExplicitDeletes: true, refusals, prepare });
   const store = new RetainingStore({
-    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared },
+    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared },
   });
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'too_few_replicas' });
 });
@@ -384,16 +390,16 @@ it('a sweep deletes nothing if replication begins during the reachability check'
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
   let shared: SharedBlobs | undefined;
-  const condemn = () => Promise.reject(new Error('a deletion was begun'));
-  const needed = {
+  const prepare = () => Promise.reject(new Error('a deletion was begun'));
+  const reachability = {
     find: async () => new Map(),
     async findUnreachable(parts: readonly BlobHash[]) {
-      shared = { takesOrders: true, condemn };
+      shared = { preparesExplicitDeletes: true, prepare };
       return [...parts];
     },
   };
   const store = new RetainingStore({
-    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
+    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
   });
   expect(await store.sweep([digest.hash])).toEqual([]);
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
@@ -411,8 +417,11 @@ it('a lookup of a blob that is being swept waits for the outcome', async () => {
     return remove(...args);
   };
   const stats: Promise<unknown>[] = [];
-  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
-  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  const reachability = {
+    find: async () => new Map(),
+    findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
+  };
+  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
   expect(await store.sweep([digest.hash])).toEqual([digest.hash]);
   await Promise.all(stats);
   expect(order).toEqual(['deleted', 'absent']);
@@ -421,8 +430,11 @@ it('a lookup of a blob that is being swept waits for the outcome', async () => {
 it('a write of a blob that is being swept stores it again', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
-  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
-  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  const reachability = {
+    find: async () => new Map(),
+    findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
+  };
+  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
   for (const write of [
     () => store.write(bytes, { expect: digest, collectable: true }),
     () => store.writeMany([{ digest, bytes }], { collectable: true }),

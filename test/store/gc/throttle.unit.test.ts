@@ -4,7 +4,7 @@ import { limits } from '../../../src/base/limits.js';
 import { Throttle } from '../../../src/store/gc/throttle.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-const { backgroundStretchMilliseconds: stretch, backgroundTimeDivisor: divisor } = limits;
+const { backgroundSliceMilliseconds: stretch, backgroundTimeDivisor: divisor } = limits;
 
 const pauseMax = 200;
 

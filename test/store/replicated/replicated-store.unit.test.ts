@@ -33,10 +33,10 @@ async function* stream(...pieces: readonly Uint8Array[]) {
 
 /** Runs the event just before the next stale marks are written. */
 function beforeMarking(event: () => unknown): void {
-  const { behind } = cluster;
-  const mark = behind.note.bind(behind);
-  behind.note = async (missed) => {
-    behind.note = mark;
+  const { staleMarks } = cluster;
+  const mark = staleMarks.mark.bind(staleMarks);
+  staleMarks.mark = async (missed) => {
+    staleMarks.mark = mark;
     await event();
     await mark(missed);
   };
@@ -72,10 +72,10 @@ describe('a write', () => {
 
   it.each(ways)('of $name also reaches a node that became a replica meanwhile', async ({ write }) => {
     const store = await openCluster();
-    cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
+    cluster.placement = { bits: 0, partitions: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
     cluster.silent.add('b');
     beforeMarking(() => {
-      cluster.placement = { bits: 0, groups: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
+      cluster.placement = { bits: 0, partitions: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
       cluster.silent.clear();
     });
     expect(await write(store)).toMatchObject({ copies: 2 });
@@ -88,10 +88,10 @@ describe('a write', () => {
     'of $name reports a new blob even if a retry finds the replicas of the first attempt',
     async ({ write }) => {
       const store = await openCluster();
-      cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: [], leaving: [] }] };
+      cluster.placement = { bits: 0, partitions: [{ replicas: ['a'], joining: [], leaving: [] }] };
       beforeMarking(async () => {
         for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
-        cluster.placement = { bits: 0, groups: [{ replicas: names, joining: [], leaving: [] }] };
+        cluster.placement = { bits: 0, partitions: [{ replicas: names, joining: [], leaving: [] }] };
       });
       expect(await write(store)).toMatchObject({ existed: false, copies: 3 });
     },
@@ -174,16 +174,16 @@ describe('a write', () => {
 });
 
 /** A blob whose hash starts with this bit, which is its partition when there are two. */
-function blobOf(group: 0 | 1): Uint8Array {
+function blobOf(partition: 0 | 1): Uint8Array {
   for (let i = 0; ; i++) {
     const found = Buffer.from(`blob ${i}`);
-    if (digestBlob(found).hash[0]! >> 7 === group) return found;
+    if (digestBlob(found).hash[0]! >> 7 === partition) return found;
   }
 }
 
 it('acknowledges a write without waiting for other writes to stalled nodes', async () => {
-  const groups = ['bcd', 'abc'].map((nodes) => ({ replicas: [...nodes], joining: [], leaving: [] }));
-  cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 1, groups } });
+  const partitions = ['bcd', 'abc'].map((nodes) => ({ replicas: [...nodes], joining: [], leaving: [] }));
+  cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 1, partitions } });
   const store = cluster.storeAt('a');
   for (const name of ['c', 'd']) cluster.hanging.add(name);
   let isAcknowledged = false;
@@ -214,12 +214,12 @@ describe('a lookup', () => {
 
   it('does not confirm a blob that a majority of its new replicas lacks', async () => {
     const store = await openCluster();
-    cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
+    cluster.placement = { bits: 0, partitions: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
     cluster.silent.add('b');
     await store.write(bytes);
     expect(await store.stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
     beforeMarking(() => {
-      cluster.placement = { bits: 0, groups: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
+      cluster.placement = { bits: 0, partitions: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
     });
     expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
   });
@@ -247,7 +247,7 @@ describe('a lookup', () => {
     expect(await store.open(hash)).toBeUndefined();
     expect(await store.stat([hash])).toEqual([undefined]);
     cluster.down.add('c');
-    clock.advance(limits.nodeRestMilliseconds.most);
+    clock.advance(limits.nodeBackoffMilliseconds.most);
     expect(await store.open(hash)).toBeUndefined();
     expect(await store.delete([hash])).toEqual([false]);
   });
@@ -315,39 +315,39 @@ describe('a deletion', () => {
   it('requires every node with pre-existing blobs', async () => {
     const store = await openCluster();
     await store.write(bytes);
-    cluster.withOldBlobs.add('c');
+    cluster.withPreexistingBlobs.add('c');
     cluster.down.add('c');
     expect(await codeOf(store.delete([hash], { force: true }))).toBe('unavailable');
     expect(await holders()).toEqual(names);
-    cluster.withOldBlobs.delete('c');
+    cluster.withPreexistingBlobs.delete('c');
     expect(await store.delete([hash], { force: true })).toEqual([true]);
   });
 });
 
 it('lists blobs without a lost and replaced node, unless it had pre-existing blobs', async () => {
-  const groups = [{ replicas: names, joining: [], leaving: ['d'] }];
-  cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups } });
+  const partitions = [{ replicas: names, joining: [], leaving: ['d'] }];
+  cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, partitions } });
   const store = cluster.storeAt('a');
   await store.write(bytes);
   for (const nodes of [cluster.down, cluster.silent]) nodes.add('d');
   expect(await store.list({ limit: 10 })).toEqual([digestBlob(bytes)]);
-  cluster.withOldBlobs.add('d');
+  cluster.withPreexistingBlobs.add('d');
   expect(await codeOf(store.list({ limit: 10 }))).toBe('unavailable');
 });
 
 it('reports a blob absent without lost nodes, once their data is on other nodes', async () => {
   const lost = ['d', 'e'];
-  const groups = [{ replicas: names, joining: [], leaving: lost }];
-  cluster = await MemoryCluster.open({ names: [...names, ...lost], placement: { bits: 0, groups } });
+  const partitions = [{ replicas: names, joining: [], leaving: lost }];
+  cluster = await MemoryCluster.open({ names: [...names, ...lost], placement: { bits: 0, partitions } });
   const store = cluster.storeAt('a');
   for (const nodeId of lost) for (const nodes of [cluster.down, cluster.silent]) nodes.add(nodeId);
   const outcomes = () =>
     Promise.all([store.stat([hash]), store.open(hash), store.list({ limit: 1 })].map((each) => codeOf(each)));
   expect(await outcomes()).toEqual(['unavailable', 'unavailable', 'unavailable']);
-  await cluster.behind.note(() => lost.map((nodeId) => ({ nodeId, group: 0 })));
+  await cluster.staleMarks.mark(() => lost.map((nodeId) => ({ nodeId, partition: 0 })));
   await cluster.readBehind();
   expect(await outcomes()).toEqual(['ok', 'ok', 'ok']);
-  for (const nodeId of lost) cluster.withOldBlobs.add(nodeId);
+  for (const nodeId of lost) cluster.withPreexistingBlobs.add(nodeId);
   expect(await outcomes()).toEqual(['unavailable', 'unavailable', 'unavailable']);
 });
 

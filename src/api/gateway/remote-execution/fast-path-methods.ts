@@ -23,7 +23,7 @@ import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import type { MessageCost } from '../../rpc/call/message-limits.js';
 import { messagesOf, sendRange } from '../../rpc/fast-path/download.js';
 import { lookupsPerStep } from '../../rpc/fast-path/field-list.js';
-import type { LaneMethod, Serve } from '../../rpc/fast-path/method.js';
+import type { FastPathMethod, Serve } from '../../rpc/fast-path/method.js';
 import { fastPathMethod, unaryMethod } from '../../rpc/fast-path/method.js';
 import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload.js';
@@ -63,7 +63,7 @@ function encodeWriteResponse(response: MessageInitShape<typeof WriteResponseSche
   return [envelopeOf(toBinary(WriteResponseSchema, create(WriteResponseSchema, response)))];
 }
 
-export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMethod[] {
+export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathMethod[] {
   const read: Serve = async (call, messages) => {
     const request = await messages.only('server-streaming', readReadRequest);
     const opened = await openResource(deps, request);

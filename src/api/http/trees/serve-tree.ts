@@ -8,7 +8,7 @@ import { extname } from 'node:path/posix';
 import { contentType } from 'mime-types';
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { findPlace } from '../../../format/tree/find-place.js';
+import { resolvePath } from '../../../format/tree/find-place.js';
 import type { FileItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
@@ -61,7 +61,7 @@ export async function serveTree(
   const { root } = tree;
   const { names, endsInSlash } = parseTreePath(path);
   const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), root);
-  const entry = await findPlace(reader, names);
+  const entry = await resolvePath(reader, names);
   if (entry === undefined) throw notInTree(names);
   if (entry.kind === 'file') {
     if (endsInSlash) throw notInTree(names);
@@ -73,7 +73,7 @@ export async function serveTree(
     const location = `./${names.length === 0 ? tree.segment : encodeURIComponent(names.at(-1)!)}/`;
     return { status: 308, headers: { ...tree.headers, location } };
   }
-  const index = await findPlace(reader, [...entry.names, 'index.html']);
+  const index = await resolvePath(reader, [...entry.names, 'index.html']);
   if (index?.kind === 'file') return serveFile(deps, exchange, tree, index, 'index.html');
   const tag = `"listing-${listingVersion}-${hashHex(root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
@@ -131,7 +131,7 @@ export async function serveTreeArchive(
     throw new CairnError('not_found', `the tree is incomplete: blob ${hashHex(hash)} is missing`);
   }
   // Without chunked encoding, a client needs the length to detect truncation. Other clients skip this second walk.
-  const length = exchange.knowsChunks ? {} : { 'content-length': await archiveBytes(reader.items()) };
+  const length = exchange.supportsChunked ? {} : { 'content-length': await archiveBytes(reader.items()) };
   const body = piecesOf(archiveItems(store, reader.items(), signal, exchange.memory));
   return { status: 200, headers: { ...headers, ...length }, body };
 }

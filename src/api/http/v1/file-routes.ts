@@ -25,7 +25,7 @@ import { whenFile } from './when-file.js';
 
 export interface FileRoutesDeps {
   readonly files: FileService;
-  readonly cluster: Pick<Cluster, 'refuseWrites' | 'copyCount'>;
+  readonly cluster: Pick<Cluster, 'refuseWrites' | 'replicasMin'>;
   /** Generates multipart boundaries. */
   readonly random: Random;
 }
@@ -96,7 +96,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         cluster.refuseWrites();
         const options = { ifExists: body.if_exists, when: whenFile(checkTag), contentType: body.content_type, signal };
         const info = await files.addStored(body.file_name, parseHash(body.manifest), options);
-        return fileDetailsData(info, cluster.copyCount());
+        return fileDetailsData(info, cluster.replicasMin());
       },
     }),
   ];
@@ -122,7 +122,8 @@ function contentRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
       summary: "Get a file's metadata",
       query: versionQuery,
       data: fileDetails,
-      handle: async ({ path, query }) => fileDetailsData(await files.info(path('file_id'), query), cluster.copyCount()),
+      handle: async ({ path, query }) =>
+        fileDetailsData(await files.info(path('file_id'), query), cluster.replicasMin()),
     }),
     apiRoute({
       method: 'GET',
@@ -150,7 +151,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       data: Type.Object({ ...pageData, versions: Type.Array(fileDetails) }),
       async handle({ path, query: { page, page_size: pageSize } }) {
         const found = await files.versions(path('file_id'), { page, pageSize });
-        return { ...pageOf(found), versions: found.items.map((info) => fileDetailsData(info, cluster.copyCount())) };
+        return { ...pageOf(found), versions: found.items.map((info) => fileDetailsData(info, cluster.replicasMin())) };
       },
     }),
     apiRoute({
@@ -165,7 +166,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         const number = /^\d{1,15}$/.test(path('version')) ? Number(path('version')) : 0;
         if (number === 0) throw invalidParameter('version', 'must be a positive integer');
         const when = whenFile(checkTag);
-        return fileDetailsData(await files.restore(path('file_id'), number, { when }), cluster.copyCount());
+        return fileDetailsData(await files.restore(path('file_id'), number, { when }), cluster.replicasMin());
       },
     }),
     apiRoute({
@@ -178,9 +179,9 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       async handle({ path, body }) {
         const { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly } = body;
         const rule = { last, daily, weekly, monthly };
-        const pruned = await files.prune(path('file_id'), rule, { before: body.before, isQuestion: body.dry_run });
+        const pruned = await files.prune(path('file_id'), rule, { before: body.before, isDryRun: body.dry_run });
         const more = pruned.length === limits.prunedPerTxnCountMax;
-        return { versions: pruned.map((info) => fileDetailsData(info, cluster.copyCount())), more };
+        return { versions: pruned.map((info) => fileDetailsData(info, cluster.replicasMin())), more };
       },
     }),
   ];

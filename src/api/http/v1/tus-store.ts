@@ -49,7 +49,7 @@ export class TusStore extends DataStore {
       offset,
       metadata: metadata ?? { filename: name, filetype: contentType },
       // `@tus/server` computes the expiry from this date.
-      creation_date: formatTime(expiresAt - limits.uploadLifeMilliseconds),
+      creation_date: formatTime(expiresAt - limits.uploadLifetimeMilliseconds),
     });
   }
 
@@ -66,7 +66,7 @@ export class TusStore extends DataStore {
   }
 
   override getExpiration(): number {
-    return limits.uploadLifeMilliseconds;
+    return limits.uploadLifetimeMilliseconds;
   }
 
   /** Undefined for an upload that is complete or unknown. */

@@ -2,7 +2,7 @@
 
 import { Code, type ConnectError, type ContextKey, createContextKey } from '@connectrpc/connect';
 import type { Caller } from '../../auth/credentials.js';
-import { nobody, type Principal } from '../../auth/principal.js';
+import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 
 export interface CallState {
@@ -25,7 +25,9 @@ export const callStateKey: ContextKey<CallState | undefined> = createContextKey<
 });
 
 /** The principal that the authorizer admitted. */
-export const principalKey: ContextKey<Principal> = createContextKey<Principal>(nobody, { description: 'principal' });
+export const principalKey: ContextKey<Principal> = createContextKey<Principal>(anonymousPrincipal, {
+  description: 'principal',
+});
 
 /** The credentials that the caller presented. */
 export const callerKey: ContextKey<Caller> = createContextKey<Caller>(

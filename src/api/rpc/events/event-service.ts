@@ -1,7 +1,7 @@
 // cairn.v1.EventService: streams of cluster events, and batch lookups of nodes and files.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { uniqueName } from '../../../base/random.js';
@@ -120,7 +120,7 @@ async function* watchTask({ tasks }: EventDeps, taskId: string, signal: AbortSig
       reported = now;
       if (task.phase === 'completed') return;
       await firstAborted([signal, change.signal]);
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
     } finally {
       stop();
     }

@@ -22,11 +22,11 @@ import type { FastPathExchange } from './exchange.js';
 import { Http1Exchange } from './http1-exchange.js';
 import { Http2Exchange } from './http2-exchange.js';
 import { MessageMemory } from './message-memory.js';
-import type { LaneMethod } from './method.js';
+import type { FastPathMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
 /** Undefined if the protocol is unsupported, or if the client accepts a compressed response for a text method. */
-function protocolOf({ isText, isUnary }: LaneMethod, headers: IncomingHttpHeaders): StreamingProtocol | undefined {
+function protocolOf({ isText, isUnary }: FastPathMethod, headers: IncomingHttpHeaders): StreamingProtocol | undefined {
   // Without `grpc-accept-encoding`, the response uses the request's encoding.
   const taken = headers['grpc-accept-encoding'] || headers['grpc-encoding'];
   if (isText && taken !== undefined && /\bgzip\b/.test(String(taken))) return undefined;
@@ -44,13 +44,13 @@ const acceptedCompression: Compression[] = [compressionGzip];
 export class FastPath {
   readonly #deps: RpcDeps;
   /** By path. */
-  readonly #methods: ReadonlyMap<string, LaneMethod>;
-  readonly #calls = new Map<FastPathCall, LaneMethod>();
+  readonly #methods: ReadonlyMap<string, FastPathMethod>;
+  readonly #calls = new Map<FastPathCall, FastPathMethod>();
   #isChecking = false;
   readonly #memory = new MessageMemory();
   readonly #pool = new BufferPool((messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax);
 
-  constructor(deps: RpcDeps, methods: readonly LaneMethod[]) {
+  constructor(deps: RpcDeps, methods: readonly FastPathMethod[]) {
     this.#deps = deps;
     this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
     // One listener for all calls: a signal with thousands of listeners is slow.
@@ -78,7 +78,7 @@ export class FastPath {
     return () => this.#serve(method, protocol, new Http1Exchange(request, response));
   }
 
-  #serve(method: LaneMethod, protocol: StreamingProtocol, exchange: FastPathExchange): void {
+  #serve(method: FastPathMethod, protocol: StreamingProtocol, exchange: FastPathExchange): void {
     let cancelDeadline: (() => void) | undefined;
     const call: FastPathCall = new FastPathCall(this.#deps, this.#pool, exchange, protocol, method, () => {
       this.#calls.delete(call);
@@ -120,7 +120,7 @@ export class FastPath {
     exchange: FastPathExchange,
     protocol: StreamingProtocol,
     timeoutError: ConnectError | undefined,
-    { name, serve, needsHttp2 }: LaneMethod,
+    { name, serve, needsHttp2 }: FastPathMethod,
   ): Promise<void> {
     let stopWatching: (() => void) | undefined;
     try {

@@ -19,7 +19,7 @@ import { messageReader } from './request-messages.js';
 /** Sends the response except for its last pieces, which it returns. */
 export type Serve = (call: FastPathCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
 
-export interface LaneMethod {
+export interface FastPathMethod {
   /** `package.Service/Method`. */
   readonly name: string;
   readonly serve: Serve;
@@ -33,7 +33,7 @@ export interface LaneMethod {
   readonly messageLimits?: MessageLimitTable;
 }
 
-export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: Serve): LaneMethod {
+export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: Serve): FastPathMethod {
   const needsHttp2 = methodKind === 'bidi_streaming';
   return { name: `${parent.typeName}/${name}`, serve, needsHttp2, isUnary: methodKind === 'unary' };
 }
@@ -42,7 +42,7 @@ export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: 
 export function unaryMethod<Input extends DescMessage, Output extends DescMessage>(
   method: DescMethodUnary<Input, Output>,
   implementation: (request: MessageShape<Input>, call: BatchCall) => Promise<MessageInitShape<Output>>,
-): LaneMethod {
+): FastPathMethod {
   const { input, output } = method;
   const read = messageReader(input);
   return fastPathMethod(method, async (call, messages) => {

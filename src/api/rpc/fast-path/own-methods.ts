@@ -10,13 +10,13 @@ import { metaCalls } from '../services/meta-service.js';
 import { serveBatchRead } from './batch-read.js';
 import { serveBatchWrite } from './batch-write.js';
 import { serveDownload, serveReadSlice } from './download.js';
-import type { LaneMethod } from './method.js';
+import type { FastPathMethod } from './method.js';
 import { fastPathMethod, unaryMethod } from './method.js';
 import { serveFindMissing, serveNegotiate } from './negotiate.js';
 import { serveUpload } from './upload.js';
 
 /** Only the main thread passes `kv`. */
-export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined }): LaneMethod[] {
+export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined }): FastPathMethod[] {
   const { getKey, rangeKeys, commitTxn } = MetaService.method;
   const { findMissing, batchRead, batchWrite, readSlice } = BlobService.method;
   const blobMethods = [

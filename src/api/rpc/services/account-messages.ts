@@ -2,7 +2,7 @@
 
 import { CairnError } from '../../../base/errors.js';
 import { Operation as WireOperation, Role as WireRole } from '../../../gen/cairn/v1/account_service_pb.js';
-import type { Account, LastingToken } from '../../auth/account-store.js';
+import type { Account, LongLivedToken } from '../../auth/account-store.js';
 import type { Operation, Role } from '../../auth/principal.js';
 
 const wireRoles: Readonly<Record<Role, WireRole>> = {
@@ -29,7 +29,7 @@ export function toUserMessage({
   return { username: name, roles: roles.map((role) => wireRoles[role]), email, createdAtMs: BigInt(createdAt) };
 }
 
-export function toTokenMessage({ id, label, operations, createdAt, expiresAt, parent }: LastingToken) {
+export function toTokenMessage({ id, label, operations, createdAt, expiresAt, parent }: LongLivedToken) {
   const message = {
     id,
     label,

@@ -36,7 +36,7 @@ export interface AccountServiceDeps {
 
 export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof AccountService> {
   const { accounts, signIn } = deps;
-  const { book } = accounts;
+  const { accountStore } = accounts;
   return {
     async login({ username, password }, context) {
       return signedIn(await signIn.login(username, password, context.values.get(callerKey).address));
@@ -56,7 +56,7 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
     },
     async getUser(_, context) {
       const { name, operations } = callerOf(context);
-      const account = await book.get(name);
+      const account = await accountStore.get(name);
       return { ...(account && { user: toUserMessage(account) }), operations: toWireOperations(operations) };
     },
     async createUser(request) {
@@ -64,10 +64,10 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
     },
     listUsers: (request) => listUsers(deps, request),
     async setRoles({ username, roles }) {
-      return { user: toUserMessage(await book.setRoles(username, fromWireRoles(roles))) };
+      return { user: toUserMessage(await accountStore.setRoles(username, fromWireRoles(roles))) };
     },
     async deleteUser({ username }) {
-      await book.remove(username);
+      await accountStore.remove(username);
       return {};
     },
     async setPassword(request, context) {
@@ -82,7 +82,7 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
       if (!mayManage(caller, id)) {
         throw new CairnError('permission_denied', 'a restricted token can revoke only itself');
       }
-      await book.revokeToken(name, id);
+      await accountStore.revokeToken(name, id);
       return {};
     },
     async rotateSigningKey({ overlapSeconds }) {
@@ -115,15 +115,18 @@ function signedIn({ account, accessToken, refreshToken, expiresIn }: Awaited<Ret
 async function createUser({ accounts }: AccountServiceDeps, { username, password, roles, email }: CreateUserRequest) {
   if (password !== undefined) refuseWeak(password);
   const passwordHash = password === undefined ? undefined : await accounts.hasher.hash(password);
-  return accounts.book.add({ name: username, roles: fromWireRoles(roles), passwordHash, email });
+  return accounts.accountStore.add({ name: username, roles: fromWireRoles(roles), passwordHash, email });
 }
 
-async function listUsers({ accounts: { book } }: AccountServiceDeps, { pageSize, pageToken }: ListUsersRequest) {
+async function listUsers(
+  { accounts: { accountStore } }: AccountServiceDeps,
+  { pageSize, pageToken }: ListUsersRequest,
+) {
   const list = `${AccountService.typeName}/ListUsers`;
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
   const limit = shortPageCount(pageSize);
   // Fetch one extra entry to detect whether another page follows.
-  const [found, totalCount] = await Promise.all([book.list({ after, limit: limit + 1 }), book.count()]);
+  const [found, totalCount] = await Promise.all([accountStore.list({ after, limit: limit + 1 }), accountStore.count()]);
   const page = found.slice(0, limit);
   const last = page.at(-1);
   return {
@@ -152,7 +155,7 @@ async function setPassword(
     }
     await accounts.checkPassword(name, oldPassword, values.get(callerKey).address);
   }
-  await accounts.book.setPassword(name, await accounts.hasher.hash(password));
+  await accounts.accountStore.setPassword(name, await accounts.hasher.hash(password));
 }
 
 async function createToken({ accounts, clock }: AccountServiceDeps, request: CreateTokenRequest, caller: Principal) {
@@ -165,12 +168,16 @@ async function createToken({ accounts, clock }: AccountServiceDeps, request: Cre
   return { accessToken: text, token: toTokenMessage(token) };
 }
 
-async function listTokens({ accounts: { book } }: AccountServiceDeps, request: ListTokensRequest, caller: Principal) {
+async function listTokens(
+  { accounts: { accountStore } }: AccountServiceDeps,
+  request: ListTokensRequest,
+  caller: Principal,
+) {
   const name = ownerOf(caller, request.username);
   const list = `${AccountService.typeName}/ListTokens/${name}`;
   const after = request.pageToken === '' ? '' : Buffer.from(decodePageToken(list, request.pageToken)).toString();
   const limit = shortPageCount(request.pageSize);
-  const all = (await book.tokens(name)).filter(({ id }) => mayManage(caller, id));
+  const all = (await accountStore.tokens(name)).filter(({ id }) => mayManage(caller, id));
   const rest = all.filter(({ id }) => id > after);
   const page = rest.slice(0, limit);
   const last = page.at(-1);

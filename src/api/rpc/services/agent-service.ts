@@ -1,7 +1,7 @@
 // cairn.v1.AgentService: the calls that nodes make to each other.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, hashHex, toHash } from '../../../base/digest.js';
@@ -75,7 +75,7 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
     },
     async verify(request, { signal }) {
       const hashes = checkedHashes(request.hashes);
-      const throwIfAborted = () => refuseWhenCanceled(signal);
+      const throwIfAborted = () => throwIfCanceled(signal);
       const conditions = await concurrently(hashes, limits.verifyConcurrencyMax, signal, (hash) =>
         store.verify(hash, throwIfAborted),
       );
@@ -112,12 +112,12 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
     shareHold: (_request, { signal }) => holdBlobs(deps, signal),
     async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {
       const cause = unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds };
-      return { staying: await swept().condemn(sweep, checkedHashes(hashes), cause) };
+      return { staying: await swept().prepare(sweep, checkedHashes(hashes), cause) };
     },
     findHeldParts: async ({ hashes }) => ({ held: await swept().findHeld(checkedHashes(hashes)) }),
     async endSweep({ sweep, unneeded }) {
-      const { deleted, spared } = await swept().endSweep(sweep, checkedHashes(unneeded));
-      return { deleted: [...deleted], spared: [...spared] };
+      const { deleted, aborted } = await swept().commit(sweep, checkedHashes(unneeded));
+      return { deleted: [...deleted], spared: [...aborted] };
     },
     async readNotes({ keys }) {
       const found = await keyRecords().readNotes(checkedHashes(keys));

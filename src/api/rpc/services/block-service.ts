@@ -53,7 +53,7 @@ async function pruneVersions(files: NumberedFiles, { ino, dryRun, pageToken, ...
     monthly: Number(keep.keepMonthly),
   };
   const list = `cairn.v1.BlockService/PruneVersions/${ino}`;
-  const pruned = await files.prune(ino, rule, { before: versionOf(list, pageToken), isQuestion: dryRun });
+  const pruned = await files.prune(ino, rule, { before: versionOf(list, pageToken), isDryRun: dryRun });
   const isAll = pruned.length < limits.prunedPerTxnCountMax;
   return { versions: pruned.map(message), nextPageToken: isAll ? '' : tokenOf(list, pruned.at(-1)!) };
 }

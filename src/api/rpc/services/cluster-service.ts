@@ -2,7 +2,7 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -41,7 +41,7 @@ export interface ClusterDeps {
   readonly nodes: Nodes;
   readonly member: Pick<
     ClusterMember,
-    'known' | 'register' | 'heartbeat' | 'notifyCoordinator' | 'turn' | 'coordinatorId'
+    'known' | 'register' | 'heartbeat' | 'notifyCoordinator' | 'term' | 'coordinatorId'
   >;
   /** The replication factor; 0 without replication. */
   replicas(): number;
@@ -102,7 +102,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
       };
     },
     async getNodeHealth() {
-      const conditions = (await deps.health.ownConditions()).map(toConditionMessage);
+      const conditions = (await deps.health.localConditions()).map(toConditionMessage);
       return { conditions, timeMs: BigInt(deps.clock.now()) };
     },
     async checkStop(request) {
@@ -143,7 +143,7 @@ async function knownNode({ member }: ClusterDeps, nodeId: string): Promise<Known
 
 async function listNodes({ member }: ClusterDeps, request: ListNodesRequest) {
   const { zone, onlyAlive, pageToken, stewardTurn } = request;
-  if (stewardTurn !== 0n && BigInt(member.turn ?? 0) !== stewardTurn) {
+  if (stewardTurn !== 0n && BigInt(member.term ?? 0) !== stewardTurn) {
     throw new CairnError('unavailable', 'this node is not the coordinator');
   }
   const [role, state] = [fromRoleMessage(request.role), fromStatusMessage(request.status)];
@@ -211,7 +211,7 @@ async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps
       const cancel = clock.after(limits.heartbeatMilliseconds, () => change.abort());
       await firstAborted([signal, serving.changed, change.signal]);
       cancel();
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
     } finally {
       stop();
     }

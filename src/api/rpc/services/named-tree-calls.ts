@@ -95,7 +95,7 @@ async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest) 
   };
   const list = `cairn.v1.TreeService/PruneNamedTree/${name}`;
   const before = versionOf(list, request.pageToken);
-  const pruned = await names.prune(name, rule, { before, isQuestion: dryRun });
+  const pruned = await names.prune(name, rule, { before, isDryRun: dryRun });
   const isAll = pruned.length < limits.prunedPerTxnCountMax;
   return {
     trees: pruned.map(message),

@@ -1,7 +1,7 @@
 // cairn.v1.ScrubService: starts scrubs, and reports their progress and findings.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -59,7 +59,7 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
         const limit = Math.min(left, limits.scrubListCountMax);
         const found = await damaged.listDamaged({ after, limit });
         for (const digest of found) {
-          refuseWhenCanceled(signal);
+          throwIfCanceled(signal);
           const ranges = await damagedRanges(damaged, digest);
           yield {
             digest: toDigestMessage(digest),

@@ -2,7 +2,7 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
@@ -17,9 +17,9 @@ import type {
   StreamWrite_Request,
   WriteBlock_Request,
 } from '../../../gen/hugo/v1/storage/storage_pb.js';
-import type { BlockPart } from '../../../names/block/block-node.js';
+import type { BlockRef } from '../../../names/block/block-node.js';
 import type { BlockVersion } from '../../../names/block/block-rows.js';
-import type { BlockPlace, NumberedFiles } from '../../../names/block/numbered-files.js';
+import type { BlockSlot, NumberedFiles } from '../../../names/block/numbered-files.js';
 import { concurrently } from '../call/concurrently.js';
 
 export interface StorageServiceDeps {
@@ -37,8 +37,8 @@ export function storageService(deps: StorageServiceDeps): ServiceImpl<typeof Sto
     read: async (request, { signal }) => ({ blocks: await readAll(deps, request, signal) }),
     async *streamRead(request, { signal }) {
       const { file, start, end } = await wanted(deps, request);
-      for await (const place of deps.numberedFiles.places(file, start, end)) {
-        refuseWhenCanceled(signal);
+      for await (const place of deps.numberedFiles.slots(file, start, end)) {
+        throwIfCanceled(signal);
         yield { block: await readBlock(deps.store, place) };
       }
     },
@@ -49,16 +49,16 @@ export function storageService(deps: StorageServiceDeps): ServiceImpl<typeof Sto
 
 async function readAll(deps: StorageServiceDeps, request: Read_Request, signal: AbortSignal) {
   const { file, start, end } = await wanted(deps, request);
-  const places: BlockPlace[] = [];
+  const slots: BlockSlot[] = [];
   let bytes = 0;
-  for await (const place of deps.numberedFiles.places(file, start, end)) {
-    places.push(place);
+  for await (const place of deps.numberedFiles.slots(file, start, end)) {
+    slots.push(place);
     bytes += headBytes + (place.block?.bytes ?? 0);
     if (bytes > limits.responseBytesMax) {
       throw new CairnError('too_large', 'the blocks do not fit into one response; use StreamRead');
     }
   }
-  return concurrently(places, limits.blocksConcurrencyMax, signal, (place) => readBlock(deps.store, place));
+  return concurrently(slots, limits.blocksConcurrencyMax, signal, (place) => readBlock(deps.store, place));
 }
 
 /** Resolves the requested version and the half-open range of block indexes. */
@@ -75,7 +75,7 @@ async function wanted(
   return { file, start: Number(start), end: last === undefined ? file.end : Math.min(Number(last) + 1, file.end) };
 }
 
-async function readBlock(store: BlobStore, { index, block }: BlockPlace): Promise<BlockMessage> {
+async function readBlock(store: BlobStore, { index, block }: BlockSlot): Promise<BlockMessage> {
   if (block === undefined) return { index: BigInt(index) };
   const handle = await store.open(block.blob);
   if (handle === undefined) {
@@ -115,7 +115,7 @@ async function writeStream(
   }
   const { ino } = header.value;
   const added = numberedFiles.newBlocks(ino);
-  const blocks: Promise<BlockPart>[] = [];
+  const blocks: Promise<BlockRef>[] = [];
   try {
     for (let step = await messages.next(); !step.done; step = await messages.next()) {
       const { mode } = step.value;

@@ -88,7 +88,7 @@ async function* subscribe(
   if (streamId !== '' && streamId !== stream.id) {
     throw new CairnError('not_found', `key ${JSON.stringify(streamKey)} now belongs to another stream`);
   }
-  const ranges = fromOffset === undefined ? await streams.partsFromNow(stream) : [{ start: Number(fromOffset) }];
+  const ranges = fromOffset === undefined ? await streams.rangesFromNow(stream) : [{ start: Number(fromOffset) }];
   const { start } = ranges.at(-1)!;
   // Send the metadata records and the resume offset in one message, so that a disconnected client never has only the
   // offset.

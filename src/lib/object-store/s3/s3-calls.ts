@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import type { Agent } from 'node:http';
 import aws4 from 'aws4';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { formatTime, parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -58,7 +58,7 @@ export class S3Calls {
    * Fails with a `RefusedCall` on a permanent error, or with `unavailable` if no attempt succeeds in time.
    */
   async call<T>(request: S3Request, accept: (response: S3Response) => T, signal?: AbortSignal): Promise<T> {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     if (this.#isClosed) throw this.#closed();
     if (this.#inFlight.size >= limits.objectCallsCountMax) {
       throw new CairnError('overloaded', `${this.#place}: too many requests are in flight`);

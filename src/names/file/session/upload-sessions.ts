@@ -107,7 +107,7 @@ export class UploadSessions {
     this.#deps = deps;
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.#leases = new UploadLeases(deps.clock);
-    this.#expiresFrom = deps.clock.now() + limits.uploadReturnMilliseconds;
+    this.#expiresFrom = deps.clock.now() + limits.uploadStartupGraceMilliseconds;
   }
 
   /** Deletes expired sessions now and every `uploadSweepMilliseconds`, until `close`. */
@@ -132,7 +132,7 @@ export class UploadSessions {
     const { kv, clock, random, chunking } = this.#deps;
     const uploadId = `u_${uniqueName(random)}`;
     const createdAt = clock.now();
-    const expiresAt = createdAt + limits.uploadLifeMilliseconds;
+    const expiresAt = createdAt + limits.uploadLifetimeMilliseconds;
     const row: UploadRow = {
       ...{ uploadId, name, size, partBytesMax, contentType, ifExists, sender, metadata, copiesMin, chunking },
       ...{ createdAt, expiresAt, offset: 0, tail: undefined },
@@ -194,7 +194,7 @@ export class UploadSessions {
 
   /**
    * Commits the file or its new version. Throws `invalid_argument` if bytes are missing, and `already_exists` if the
-   * name is taken and `ifExists` is `fail`. Idempotent for `uploadLifeMilliseconds`, unless the file is deleted. `when`
+   * name is taken and `ifExists` is `fail`. Idempotent for `uploadLifetimeMilliseconds`, unless the file is deleted. `when`
    * is a precondition on the existing file.
    */
   async complete(uploadId: string, { when }: { readonly when?: Condition | undefined } = {}): Promise<CompletedUpload> {
@@ -326,7 +326,7 @@ export class UploadSessions {
   #endOf(held: HeldUpload): ExtraTxn {
     const { uploadId, metadata } = held.row;
     const { kv, clock } = this.#deps;
-    const expiresAt = clock.now() + limits.uploadLifeMilliseconds;
+    const expiresAt = clock.now() + limits.uploadLifetimeMilliseconds;
     return {
       compares: [uploadUnchanged(held)],
       operations: ({ fileId, version }) => [

@@ -132,7 +132,7 @@ export class UploadWriter {
     const tail = await this.#saveTail();
     const { builder } = this.#writer;
     const { uploadId } = this.#held.row;
-    const expiresAt = clock.now() + limits.uploadLifeMilliseconds;
+    const expiresAt = clock.now() + limits.uploadLifetimeMilliseconds;
     const row: UploadRow = { ...this.#held.row, offset: this.offset, tail, expiresAt };
     const puts: Operation[] = [{ kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) }];
     if (builder.bytes !== this.#storedCut) {

@@ -72,7 +72,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       // A reader must not modify the bucket.
       maintenanceIntervalMilliseconds: isWritable
         ? maintenanceIntervalMilliseconds
-        : limits.bucketReaderUpkeepMilliseconds,
+        : limits.bucketReaderMaintenanceMilliseconds,
       findHeld: async () => [],
       use: undefined,
       isMetadataInBucket: true,

@@ -25,7 +25,7 @@ import { Closers } from '../../open/closers.js';
 import { isReadOnly } from '../../open/data-directory.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
 import { forgetReachedRevision } from '../../open/metadata-progress.js';
-import { surroundings } from '../../open/open-bucket.js';
+import { objectStoreEnvironment } from '../../open/open-bucket.js';
 import { openStores } from '../../open/open-stores.js';
 import { makePrivateDirectory, warnIfOpen } from '../../open/private-directory.js';
 import { openBucketBackup } from './bucket-backup.js';
@@ -42,7 +42,7 @@ export async function openRepository(location: string, isWritable: boolean): Pro
 }
 
 async function openBucket(url: string, isWritable: boolean): Promise<RepositoryStore> {
-  const objects = await openObjectStore(url, { ...machine, ...surroundings });
+  const objects = await openObjectStore(url, { ...machine, ...objectStoreEnvironment });
   return openBucketBackup({ ...machine, objects, isWritable, logger: createLogger('warn') });
 }
 
@@ -101,5 +101,5 @@ export async function openStopped(
 export async function trustMetadata(data: string, kv: KvStore): Promise<void> {
   const id = await ensureClusterId(kv, systemRandom);
   await forgetReachedRevision(data);
-  await new MetadataRollbackGuard({ kv, id, place: knownMetadataFile(data) }).trust();
+  await new MetadataRollbackGuard({ kv, id, storage: knownMetadataFile(data) }).trust();
 }

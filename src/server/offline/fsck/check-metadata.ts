@@ -17,7 +17,7 @@ import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { decodeUploadRow, uploadKeys } from '../../../names/file/upload-rows.js';
-import { PassedMarks } from '../../../store/gc/marks.js';
+import { CallbackMarks } from '../../../store/gc/marks.js';
 import { Reachability } from '../../../store/gc/reachability.js';
 import { dataKinds } from '../../data-kinds.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
@@ -74,7 +74,7 @@ export async function findReferencedDamage(
 ): Promise<ReadonlyMap<string, ReferencedDamage>> {
   const found = new Map<string, ReferencedDamage>();
   const wrong = new Map<string, BlobHash>();
-  const marks = new PassedMarks((hash) => {
+  const marks = new CallbackMarks((hash) => {
     const isFine = hashesEqual(hash, emptyDigest.hash) || isWhole(hash);
     if (!isFine && !found.has(hashKey(hash))) wrong.set(hashKey(hash), hash);
   });

@@ -24,14 +24,14 @@ export async function fsckBucket(
       '--repair and --cut-metadata do not apply with --store: see `cairn rebuild`',
     );
   }
-  const idle = { ...config, maintenanceIntervalMilliseconds: limits.bucketReaderUpkeepMilliseconds };
+  const idle = { ...config, maintenanceIntervalMilliseconds: limits.bucketReaderMaintenanceMilliseconds };
   return withBucket(idle, {}, async ({ store, metadata: { kv } }) => {
     const usage = await store.usage();
     progress.expect(usage.bytes);
     const damaged = new Set<string>();
     for (const { hash } of await store.listDamaged({ limit: Number.MAX_SAFE_INTEGER })) damaged.add(hashKey(hash));
     let read = 0;
-    const { unnamed, missing, isNewer } = await store.check({
+    const { unregistered, missing, isNewer } = await store.check({
       onDamaged: (hash) => damaged.add(hashKey(hash)),
       onProgress({ bytes }) {
         progress.advance(bytes - read);
@@ -42,7 +42,7 @@ export async function fsckBucket(
       const what = 'it is older than the bucket, or is a copy of the metadata that the bucket belongs to';
       report({ where: 'the metadata', what, advice: rebuildAdvice });
     }
-    for (const { name } of isNewer ? unnamed : []) {
+    for (const { name } of isNewer ? unregistered : []) {
       report({ where: name, what: 'the metadata does not list this object', advice: rebuildAdvice });
     }
     for (const { name } of missing) {
@@ -52,7 +52,7 @@ export async function fsckBucket(
         advice: rebuildAdvice,
       });
     }
-    const isIntact = (hash: BlobHash) => store.hasWhole(hash) && !damaged.has(hashKey(hash));
+    const isIntact = (hash: BlobHash) => store.hasIntact(hash) && !damaged.has(hashKey(hash));
     const referrers = await findReferencedDamage({ report }, kv, { store, isWhole: isIntact });
     for (const key of new Set([...damaged, ...referrers.keys()])) {
       const what = damaged.has(key) ? 'damaged' : 'missing';

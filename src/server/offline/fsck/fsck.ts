@@ -25,7 +25,7 @@ import { createLogger } from '../../config/logger.js';
 import { dataKinds } from '../../data-kinds.js';
 import { isReadOnly, openDataDirectory, refuseBucket } from '../../open/data-directory.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
-import { readPromises } from '../../open/leases-file.js';
+import { readLeases } from '../../open/leases-file.js';
 import { readReachedRevision } from '../../open/metadata-progress.js';
 import { unfinishedRestoreFile } from '../../open/unfinished-restore.js';
 import { rebuildIndex } from '../rebuild.js';
@@ -161,7 +161,7 @@ async function checkSavedTables({ data, report }: CheckDeps, names: readonly str
 }
 
 async function checkLeasesFile({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
-  if (!names.includes('promises') || (await readPromises(data)) !== undefined) return;
+  if (!names.includes('promises') || (await readLeases(data)) !== undefined) return;
   const what = "the cache's saved leases and LRU order are damaged";
   report({ where: 'promises', what, ...derived });
 }
@@ -219,7 +219,7 @@ async function checkIndexed(
           if (outcome !== 'other') continue;
           if (!lost.some((flaw) => holds(flaw, row))) other++;
           // A key record is not a blob that a client could store again.
-          else if (!row.note) checked.damaged.set(hashKey(hash), { hash, what: 'its record is damaged' });
+          else if (!row.keyRecord) checked.damaged.set(hashKey(hash), { hash, what: 'its record is damaged' });
         }
       }
       checked.table.forEach((hash) => {

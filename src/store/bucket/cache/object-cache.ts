@@ -131,7 +131,7 @@ export class ObjectCache {
     isShared: boolean,
     range: { readonly start: number; readonly end: number },
   ): boolean {
-    const unit = isShared ? limits.cacheAroundBytes : pageBytes;
+    const unit = isShared ? limits.cacheReadAroundBytes : pageBytes;
     const isMissing = (page: number) =>
       this.#slots.find(name, page) === undefined && !this.#fetches.get(name)?.has(page);
     const wanted = { first: Math.floor(range.start / pageBytes), end: Math.ceil(range.end / pageBytes) };

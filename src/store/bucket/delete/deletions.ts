@@ -27,7 +27,7 @@ export interface DeletionsDeps {
 /** Blobs that are prepared for deletion; see `SharedBlobs` in `store/gc/`. */
 export interface PreparedDelete {
   readonly blobs: BlobHash[];
-  end(unneeded: readonly BlobHash[]): Promise<{ readonly deleted: BlobHash[]; readonly spared: BlobHash[] }>;
+  commit(unneeded: readonly BlobHash[]): Promise<{ readonly deleted: BlobHash[]; readonly aborted: BlobHash[] }>;
 }
 
 export class Deletions {
@@ -63,13 +63,13 @@ export class Deletions {
       const candidates = step.filter(
         (hash) => pending.has(hash) && this.#isPresent(hash, collectableOnly) && !isHeld?.(hash),
       );
-      for (const hash of await this.#end(pending, candidates)) deleted.add(hashKey(hash));
+      for (const hash of await this.#commit(pending, candidates)) deleted.add(hashKey(hash));
     }
     return deleted;
   }
 
   /** Commits the delete and discards the blobs' large objects. Returns the deleted blobs. */
-  async #end(pending: OpenDelete, candidates: readonly BlobHash[]): Promise<BlobHash[]> {
+  async #commit(pending: OpenDelete, candidates: readonly BlobHash[]): Promise<BlobHash[]> {
     const { commitLog, deadObjects, largeObjectOf } = this.#deps;
     /** By `hashKey`. Orphan collection finds any object whose lookup fails, once its session has ended. */
     const largeObjects = new Map<string, string>();
@@ -77,7 +77,7 @@ export class Deletions {
       const object = await largeObjectOf(hash).catch(() => undefined);
       if (object !== undefined) largeObjects.set(hashKey(hash), object);
     }
-    const deleted = await pending.end(candidates);
+    const deleted = await pending.commit(candidates);
     const objects = deleted.flatMap((hash) => largeObjects.get(hashKey(hash)) ?? []);
     deadObjects.add(objects, commitLog.applied);
     return deleted;
@@ -88,8 +88,8 @@ export class Deletions {
     return row !== undefined && (!collectableOnly || row.collectable === true);
   }
 
-  /** Prepares a delete: until `end`, no client may rely on the blobs. Skips those that the cause does not cover. */
-  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
+  /** Prepares a delete: until `commit`, no client may rely on the blobs. Skips those that the cause does not cover. */
+  async prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
     const { commitLog, rows } = this.#deps;
     await commitLog.catchUp();
     const isExplicit = cause === 'ordered';
@@ -99,18 +99,18 @@ export class Deletions {
       return row !== undefined && (isExplicit || (row.collectable === true) === (cause === 'unneeded'));
     };
     const present = blobs.filter(isEligible);
-    if (present.length === 0) return { blobs: [], end: async () => ({ deleted: [], spared: [] }) };
+    if (present.length === 0) return { blobs: [], commit: async () => ({ deleted: [], aborted: [] }) };
     const existed = new Set(present.map(hashKey));
     const pending = await this.#deps.twoPhaseDelete.prepare(termsOf(cause), present);
     return {
       // An explicit delete also lists blobs that a vote excluded, so that its caller learns that they were retained.
       blobs: present.filter((hash) => isExplicit || pending.has(hash)),
-      end: async (unneeded) => {
+      commit: async (unneeded) => {
         const candidates = unneeded.filter((hash) => pending.has(hash) && isEligible(hash));
-        const deleted = await this.#end(pending, candidates);
+        const deleted = await this.#commit(pending, candidates);
         const gone = new Set(deleted.map(hashKey));
         const isRetained = (key: string) => existed.has(key) && !gone.has(key);
-        return { deleted, spared: unneeded.filter((hash) => isRetained(hashKey(hash))) };
+        return { deleted, aborted: unneeded.filter((hash) => isRetained(hashKey(hash))) };
       },
     };
   }

@@ -16,12 +16,12 @@ import { limits } from '../../../base/limits.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { Compare, Operation } from '../../../meta/kv.js';
 import {
-  consentKey,
+  commitLogPrefix,
   type DeleteTerms,
   encodePendingDelete,
-  orderPrefix,
   pendingDeleteKey,
   rosterKey,
+  voteKey,
 } from '../format/commit-log-rows.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { CommitWriter } from '../log/commit-writer.js';
@@ -41,12 +41,12 @@ export interface TwoPhaseDeleteDeps {
   readonly findUsed: (blobs: readonly BlobHash[], seconds: number) => readonly BlobHash[];
 }
 
-/** A prepared delete. Its blobs are blocked until `end`, which must be called. */
+/** A prepared delete. Its blobs are blocked until `commit`, which must be called. */
 export interface OpenDelete {
   /** Whether the blob may still be deleted. */
   has(hash: BlobHash): boolean;
   /** Commits the delete for the candidates that `has` allows, and retains the rest. Returns the deleted blobs. */
-  end(candidates: readonly BlobHash[]): Promise<BlobHash[]>;
+  commit(candidates: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
 const revisionIs = (key: Uint8Array, value: number): Compare => ({ key, target: 'revision', is: '=', value });
@@ -67,7 +67,7 @@ export class TwoPhaseDelete {
         const retained = await this.#findRetained(terms, [...blobs.values()]);
         await changes.make({
           compares: [present(pendingDeleteKey(id))],
-          success: [{ kind: 'put', key: consentKey(id, session), value: Buffer.concat(retained) }],
+          success: [{ kind: 'put', key: voteKey(id, session), value: Buffer.concat(retained) }],
         });
         return;
       } catch (error) {
@@ -125,7 +125,8 @@ export class TwoPhaseDelete {
       for (const hash of await this.#findRetained(terms, hashes)) local.blobs.delete(hashKey(hash));
       return {
         has: (hash) => local.blobs.has(hashKey(hash)),
-        end: (candidates) => this.#end(id, local, roster, candidates).finally(() => commitLog.endLocalDelete(local.id)),
+        commit: (candidates) =>
+          this.#end(id, local, roster, candidates).finally(() => commitLog.endLocalDelete(local.id)),
       };
     } catch (error) {
       commitLog.endLocalDelete(local.id);
@@ -217,6 +218,6 @@ export class TwoPhaseDelete {
 function endOfDelete(id: string): Operation[] {
   return [
     { kind: 'delete', range: { start: pendingDeleteKey(id) } },
-    { kind: 'delete', range: prefixRange(textKey(`${orderPrefix}said/${id}/`)) },
+    { kind: 'delete', range: prefixRange(textKey(`${commitLogPrefix}said/${id}/`)) },
   ];
 }

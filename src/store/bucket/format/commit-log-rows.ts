@@ -13,15 +13,15 @@ export const generationKey: Uint8Array = textKey('bucket/generation');
 /** Present if a session has timed out since the last generation began. */
 export const timedOutKey: Uint8Array = textKey('bucket/timed-out');
 /** The prefix that all nodes watch. */
-export const orderPrefix = 'bucket/order/';
+export const commitLogPrefix = 'bucket/order/';
 /** Written with every change that a linearizable read must see; `CommitLog.catchUp` waits for its revision. */
-export const headKey: Uint8Array = textKey(`${orderPrefix}head`);
+export const headKey: Uint8Array = textKey(`${commitLogPrefix}head`);
 /** Written whenever a session becomes ready. */
-export const rosterKey: Uint8Array = textKey(`${orderPrefix}roster`);
+export const rosterKey: Uint8Array = textKey(`${commitLogPrefix}roster`);
 /** Each session's heartbeat. The value is its read watermark. */
 export const beatPrefix = 'bucket/beat/';
 
-export const sessionsPrefix = `${orderPrefix}session/`;
+export const sessionsPrefix = `${commitLogPrefix}session/`;
 export const sessionKey = (session: string): Uint8Array => textKey(sessionsPrefix + session);
 export const beatKey = (session: string): Uint8Array => textKey(beatPrefix + session);
 /** The sequence number of each session's last change. The row outlives the session. */
@@ -31,17 +31,17 @@ export const lastChangeKey = (session: string): Uint8Array => textKey(lastChange
 export const replacedPrefix = 'bucket/replaced/';
 export const replacedKey = (pack: string): Uint8Array => textKey(replacedPrefix + pack);
 /** The start of the last complete scrub, in Unix milliseconds. */
-export const checkedKey: Uint8Array = textKey(`${orderPrefix}checked`);
+export const checkedKey: Uint8Array = textKey(`${commitLogPrefix}checked`);
 /** Present while the bucket and the metadata differ; see `Difference`. */
-export const differenceKey: Uint8Array = textKey(`${orderPrefix}difference`);
-export const objectKey = (name: string): Uint8Array => textKey(orderPrefix + name);
+export const differenceKey: Uint8Array = textKey(`${commitLogPrefix}difference`);
+export const objectKey = (name: string): Uint8Array => textKey(commitLogPrefix + name);
 /** The pending deletes that a session has prepared. */
-export const pendingDeletesPrefix = (session: string): string => `${orderPrefix}leave/${session}/`;
+export const pendingDeletesPrefix = (session: string): string => `${commitLogPrefix}leave/${session}/`;
 /** The votes on those deletes. */
-export const votesPrefix = (session: string): string => `${orderPrefix}said/${session}/`;
-export const pendingDeleteKey = (id: string): Uint8Array => textKey(`${orderPrefix}leave/${id}`);
-export const consentKey = (pending: string, session: string): Uint8Array =>
-  textKey(`${orderPrefix}said/${pending}/${session}`);
+export const votesPrefix = (session: string): string => `${commitLogPrefix}said/${session}/`;
+export const pendingDeleteKey = (id: string): Uint8Array => textKey(`${commitLogPrefix}leave/${id}`);
+export const voteKey = (pending: string, session: string): Uint8Array =>
+  textKey(`${commitLogPrefix}said/${pending}/${session}`);
 
 /** A parsed key below `commitLogPrefix`. */
 export type CommitLogKey =
@@ -60,7 +60,7 @@ export function nameAfter(prefix: string, key: Uint8Array): string {
 
 /** Undefined for a key that this version does not know. */
 export function parseCommitLogKey(key: Uint8Array): CommitLogKey | undefined {
-  const name = nameAfter(orderPrefix, key);
+  const name = nameAfter(commitLogPrefix, key);
   const [kind, ...rest] = name.split('/') as [string, ...string[]];
   if (kind === 'log') return { kind: 'object', name };
   if (kind === 'session') return { kind, session: rest[0]! };

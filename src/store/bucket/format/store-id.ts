@@ -7,7 +7,7 @@ import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { absent, prefixRange, textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
-import { lastChangeKey, orderPrefix, storeIdKey } from './commit-log-rows.js';
+import { commitLogPrefix, lastChangeKey, storeIdKey } from './commit-log-rows.js';
 import { logFolder, sessionOf } from './log-names.js';
 
 const storeObject = 'CAIRN';
@@ -48,7 +48,7 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
       `the bucket has the blobs of another store (${found}, not ${id}): specify the bucket that belongs to this metadata`,
     );
   }
-  const hasObjects = (await kv.range(prefixRange(textKey(`${orderPrefix}log/`)), { limit: 1 })).items.length > 0;
+  const hasObjects = (await kv.range(prefixRange(textKey(`${commitLogPrefix}log/`)), { limit: 1 })).items.length > 0;
   const write = () => objects.put(storeObject, [textKey(`CAIRN bucket\nstore ${id}\nformat 1\n`)]);
   if (!hasObjects) {
     await write();

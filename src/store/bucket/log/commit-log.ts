@@ -14,6 +14,7 @@ import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../../meta/kv.js';
 import {
+  commitLogPrefix,
   type Difference,
   decodeDifference,
   decodeNumber,
@@ -24,7 +25,6 @@ import {
   noDifference,
   type ObjectRow,
   objectKey,
-  orderPrefix,
   parseCommitLogKey,
   type Session,
   sessionKey,
@@ -60,7 +60,7 @@ export interface CommitLogDeps {
   readonly onTrouble: (error: unknown) => void;
 }
 
-const range = prefixRange(textKey(orderPrefix));
+const range = prefixRange(textKey(commitLogPrefix));
 
 export class CommitLog {
   readonly pendingDeletes = new PendingDeletes();

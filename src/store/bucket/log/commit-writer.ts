@@ -60,7 +60,7 @@ export class CommitWriter {
   }
 
   /** Backpressure. Undefined if the queue has space now. */
-  waitForRoom(): Promise<void> | undefined {
+  waitForSpace(): Promise<void> | undefined {
     if (this.#queueBytes < limits.bucketQueueBytesMax) return undefined;
     return new Promise((resolve) => this.#waitingForSpace.push(resolve));
   }
@@ -121,7 +121,7 @@ export class CommitWriter {
     }
     this.#queueBytes -= bytes;
     if (this.#queueBytes < limits.bucketQueueBytesMax) {
-      for (const resolve of this.#waitingForSpace.splice(0, limits.appendersLetInCountMax)) resolve();
+      for (const resolve of this.#waitingForSpace.splice(0, limits.appendersWokenCountMax)) resolve();
     }
     return this.#queue.splice(0, count);
   }

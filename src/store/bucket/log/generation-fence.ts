@@ -4,7 +4,7 @@
 //   - current: it starts a generation at startup, soon after a write, after a probe, and before deleting objects;
 //   - superseded: the bucket has a generation that the metadata does not know. It is read-only until a rebuild.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -77,7 +77,11 @@ export class GenerationFence {
       await this.#step().catch((err: unknown) => {
         if (!signal.aborted) report('warn', "checking the bucket's generation failed", { err });
       });
-      await sleep(clock, this.isCurrent ? limits.bucketProbePollMilliseconds : limits.bucketBeatMilliseconds, signal);
+      await sleep(
+        clock,
+        this.isCurrent ? limits.bucketProbePollMilliseconds : limits.bucketHeartbeatMilliseconds,
+        signal,
+      );
     }
   }
 
@@ -120,10 +124,10 @@ export class GenerationFence {
     let comparedAt = probedAt;
     const waitWhile = async (isWaiting: () => boolean) => {
       while (isWaiting() && !hasResponse()) {
-        await sleep(clock, limits.bucketBeatMilliseconds / 8, signal);
-        refuseWhenCanceled(canceled);
+        await sleep(clock, limits.bucketHeartbeatMilliseconds / 8, signal);
+        throwIfCanceled(canceled);
         if (signal.aborted) throw new CairnError('unavailable', "this node's session has ended; try again");
-        if (clock.monotonic() - comparedAt < limits.bucketBeatMilliseconds) continue;
+        if (clock.monotonic() - comparedAt < limits.bucketHeartbeatMilliseconds) continue;
         await this.#compare();
         comparedAt = clock.monotonic();
       }
@@ -172,7 +176,7 @@ export class GenerationFence {
       if (signal.aborted || clock.monotonic() >= end) {
         throw new CairnError('unavailable', 'this node has not yet verified that its metadata is current; try again');
       }
-      await sleep(clock, limits.bucketBeatMilliseconds / 8, signal);
+      await sleep(clock, limits.bucketHeartbeatMilliseconds / 8, signal);
     }
   }
 
@@ -213,6 +217,6 @@ export class GenerationFence {
     await this.#compare();
     this.#isVerified = true;
     // The running servers accept writes again by the time the rebuild ends.
-    if (mustNotice) await sleep(this.#deps.clock, 2 * limits.bucketBeatMilliseconds, this.#deps.signal);
+    if (mustNotice) await sleep(this.#deps.clock, 2 * limits.bucketHeartbeatMilliseconds, this.#deps.signal);
   }
 }

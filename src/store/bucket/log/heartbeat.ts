@@ -171,7 +171,7 @@ export class Heartbeat {
         // The other nodes may have been unable to send heartbeats too, so restart their timeouts.
         this.#heard.clear();
       }
-      await sleep(clock, limits.bucketBeatMilliseconds, signal);
+      await sleep(clock, limits.bucketHeartbeatMilliseconds, signal);
     }
   }
 

@@ -231,6 +231,6 @@ function rowOf(number: number, { size, offset, kind }: PlacedEntry, collectable:
     offset,
     large: kind === 'large',
     collectable,
-    note: kind === 'keyRecord' || undefined,
+    keyRecord: kind === 'keyRecord' || undefined,
   };
 }

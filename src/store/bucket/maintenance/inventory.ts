@@ -31,7 +31,7 @@ export interface InventoryDeps {
 
 export interface Inventory {
   /** Objects of ended sessions that are neither registered nor listed as replaced by a pack. */
-  readonly unnamed: readonly StoredObject[];
+  readonly unregistered: readonly StoredObject[];
   /** Registered but absent from the bucket. */
   readonly missing: readonly LogObject[];
   /** Registered and absent from the bucket, but inlined in the metadata. */
@@ -87,7 +87,7 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
     // Another node may have packed and deleted it just now.
     else if ((await kv.get(objectKey(name))) !== undefined) missing.push(object);
   }
-  return { unnamed: found.filter(({ name }) => !rows.has(name) && !replaced.has(name)), missing, inline, isNewer };
+  return { unregistered: found.filter(({ name }) => !rows.has(name) && !replaced.has(name)), missing, inline, isNewer };
 }
 
 /** The number of the session's last change; -1 if the metadata does not know the session. */

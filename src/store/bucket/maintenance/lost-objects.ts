@@ -104,7 +104,7 @@ export class LostObjects {
     await commitLog.catchUp();
     const large = lost.filter(({ hash, row }) => !isMissing.has(row.segment) && rows.isAt(hash, row));
     const missing = inventory.missing.filter(({ name }) => rows.has(name)).length + large.length;
-    const difference = { forgotten: inventory.isNewer ? inventory.unnamed.length : 0, missing };
+    const difference = { forgotten: inventory.isNewer ? inventory.unregistered.length : 0, missing };
     if (difference.forgotten !== commitLog.difference.forgotten || missing !== commitLog.difference.missing) {
       await publishDifference(kv, difference);
       await commitLog.catchUp();

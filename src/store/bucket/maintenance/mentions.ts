@@ -37,12 +37,12 @@ export class Mentions {
     // Hold the read watermark, so that no registered object is deleted meanwhile.
     const release = reads.begin();
     try {
-      const { unnamed, missing, isNewer } = await takeInventory(deps);
+      const { unregistered, missing, isNewer } = await takeInventory(deps);
       if (isNewer || missing.length > 0 || !(await commitLog.knowsAll())) return undefined;
       const registered = [...rows.objects()];
       const mentions = new Mentions(registered.reduce((sum, { entriesCount }) => sum + entriesCount, 0));
       // Unregistered objects count too, since a rebuild would read them.
-      await mentions.#readAll(deps, [...registered, ...unnamed]);
+      await mentions.#readAll(deps, [...registered, ...unregistered]);
       return mentions;
     } finally {
       release();

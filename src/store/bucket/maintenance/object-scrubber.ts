@@ -2,7 +2,7 @@
 // proceeds by object, since small blobs share objects. A damaged blob counts as missing on all nodes from then on. A
 // blob marked as damaged that is intact again, as after its object was undeleted, is stored again from those bytes.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
@@ -41,9 +41,9 @@ export class ObjectScrubber {
     const release = this.#deps.reads.begin();
     try {
       for (const object of [...this.#deps.rows.objects()]) {
-        refuseWhenCanceled(signal);
+        throwIfCanceled(signal);
         for await (const { size, isDamaged } of this.#checkObject(object)) {
-          refuseWhenCanceled(signal);
+          throwIfCanceled(signal);
           const { blobs, bytes, damaged } = total;
           total = { ...total, blobs: blobs + 1, bytes: bytes + size, damaged: damaged + Number(isDamaged) };
           onProgress(total);

@@ -46,7 +46,7 @@ export class Orphans {
     /** Blobs that exist only in unregistered objects, which are therefore retained. */
     const retained = new Set<string>();
     let isAllRead = true;
-    for (const { name } of inventory.unnamed) {
+    for (const { name } of inventory.unregistered) {
       const lacking = await this.#findLacking(name);
       if (lacking === undefined) isAllRead = false;
       else if (lacking.length === 0) redundant.push(name);

@@ -4,7 +4,7 @@
 // Objects are imported oldest first, and each is deleted once its blobs are committed, so an interrupted rebuild can
 // resume. A blob stays deleted if a later tombstone for it is found.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -115,14 +115,14 @@ export class Rebuilder {
     const { kv, objects, fence } = this.#deps;
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
-    const { unnamed, missing, isNewer } = await takeInventory(this.#deps);
+    const { unregistered, missing, isNewer } = await takeInventory(this.#deps);
     if (isNewer || fence.isSuperseded) await onForgetful();
-    const found = await this.#readAll(unnamed, signal);
+    const found = await this.#readAll(unregistered, signal);
     onFound(found.objects.reduce((sum, { bytes }) => sum + bytes, 0));
     const isMissing = new Set(missing.map(({ number }) => number));
     let rebuilt = { blobs: 0, bytes: 0 };
     for (const { name, bytes } of found.objects) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       if (!found.replaced.has(name)) {
         const taken = await this.#importObject(name, found, isMissing);
         rebuilt = { blobs: rebuilt.blobs + taken.blobs, bytes: rebuilt.bytes + taken.bytes };
@@ -142,18 +142,20 @@ export class Rebuilder {
   async #awaitSilent(signal: AbortSignal | undefined): Promise<void> {
     const { commitLog, heartbeat, clock, session } = this.#deps;
     while (commitLog.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
-      await sleep(clock, limits.bucketBeatMilliseconds / 4, signal);
+      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4, signal);
     }
   }
 
   /** Skips unreadable objects and leaves them in the bucket. */
-  async #readAll(unnamed: readonly StoredObject[], signal: AbortSignal | undefined): Promise<Unregistered> {
+  async #readAll(unregistered: readonly StoredObject[], signal: AbortSignal | undefined): Promise<Unregistered> {
     const found = new Unregistered();
-    if (unnamed.length === 0) return found;
-    const names = new Set(unnamed.map(({ name }) => name));
-    await this.#readEach(unnamed, signal, (object, contents) => found.add(object, contents, (name) => names.has(name)));
+    if (unregistered.length === 0) return found;
+    const names = new Set(unregistered.map(({ name }) => name));
+    await this.#readEach(unregistered, signal, (object, contents) =>
+      found.add(object, contents, (name) => names.has(name)),
+    );
     // Registered objects hold the later tombstones.
     await this.#readEach([...this.#deps.rows.objects()], signal, (_, contents) => found.addDeletions(contents));
     return found.sort();
@@ -179,7 +181,7 @@ export class Rebuilder {
     work: (one: T) => Promise<void>,
   ): Promise<void> {
     for (let at = 0; at < all.length; at += limits.bucketContentsAheadCountMax) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       await Promise.all(all.slice(at, at + limits.bucketContentsAheadCountMax).map(work));
     }
   }

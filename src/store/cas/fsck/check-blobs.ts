@@ -56,7 +56,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
   const logDirectory = `${directory}/log`;
   const table = BlobTable.create(check.random);
   const late = new Set<string>();
-  const suspects: (DamagedBlob & { readonly place: RecordPlace; readonly note: true | undefined })[] = [];
+  const suspects: (DamagedBlob & { readonly place: RecordPlace; readonly keyRecord: true | undefined })[] = [];
 
   const take = async (record: ScannedRecord, payload: Uint8Array | undefined) => {
     const blob = decode(record, check);
@@ -65,17 +65,17 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     if (indexedTo === undefined || !isBefore(record.place, indexedTo)) late.add(hashKey(hash));
     applyRecord(table, record.place, blob);
     const what = flawOf(blob, payload);
-    const note = blob.kind === 'packed' ? blob.note : undefined;
-    if (what !== undefined) suspects.push({ hash, what, place: record.place, note });
+    const keyRecord = blob.kind === 'packed' ? blob.keyRecord : undefined;
+    if (what !== undefined) suspects.push({ hash, what, place: record.place, keyRecord });
     if (blob.kind === 'packed') await onRead(record.payloadBytes);
   };
   await checkLog({ ...check, directory: logDirectory, durableTo: indexedTo, onRecord: take });
 
   const damaged = new Map<string, DamagedBlob>();
   // Damage to a deleted or replaced copy is no loss.
-  for (const { hash, what, place, note } of suspects) {
+  for (const { hash, what, place, keyRecord } of suspects) {
     if (!isSameRow(table.get(hash), place)) continue;
-    if (note) check.onFlaw({ path: logDirectory, ...place, isLoss: true });
+    if (keyRecord) check.onFlaw({ path: logDirectory, ...place, isLoss: true });
     else damaged.set(hashKey(hash), { hash, what });
   }
   const segments = new SegmentFiles(fs, logDirectory);
@@ -85,7 +85,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
   const large: BlobHash[] = [];
   const usage = { blobs: 0, bytes: 0 };
   table.forEach((hash, row) => {
-    if (row.note) return;
+    if (row.keyRecord) return;
     usage.blobs += 1;
     usage.bytes += row.size;
     if (row.damaged) damaged.set(hashKey(hash), { hash, what: 'it was already marked as damaged' });
@@ -100,11 +100,11 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     store: { open: (hash) => openBlob(locator, hash) },
     async *keyRecords() {
       const keys: BlobHash[] = [];
-      table.forEach((key, { note }) => {
-        if (note) keys.push(key);
+      table.forEach((key, { keyRecord }) => {
+        if (keyRecord) keys.push(key);
       });
       const reader = new KeyRecordReader({ ...locator, damaged: async () => {} });
-      for (const key of keys) yield* (await reader.read([key])).filter((note) => note !== undefined);
+      for (const key of keys) yield* (await reader.read([key])).filter((keyRecord) => keyRecord !== undefined);
     },
     close: () => segments.close(),
   };
@@ -137,7 +137,7 @@ export function applyRecord(table: BlobTable, place: LogPosition, blob: BlobReco
 /** Describes what is wrong with a record's payload, if anything. */
 function flawOf(blob: BlobRecord, payload: Uint8Array | undefined): string | undefined {
   if (payload === undefined) return blob.kind === 'large' ? 'its checksums are damaged' : 'its bytes are damaged';
-  if (blob.kind !== 'packed' || blob.note) return undefined;
+  if (blob.kind !== 'packed' || blob.keyRecord) return undefined;
   const actual = hashBytes(payload);
   return hashesEqual(actual, blob.digest.hash) ? undefined : `its bytes hash to ${formatHash(actual)}`;
 }
@@ -172,7 +172,7 @@ export function compareRow(
   if (late.has(hashKey(hash))) return 'late';
   const known = table.get(hash);
   if (known === undefined || !isSameRow(known, row)) return 'other';
-  const flags = ({ size, large, damaged, collectable, note }: BlobRow) =>
-    [size, large, damaged === true, collectable === true, note === true].join();
+  const flags = ({ size, large, damaged, collectable, keyRecord }: BlobRow) =>
+    [size, large, damaged === true, collectable === true, keyRecord === true].join();
   return flags(known) === flags(row) ? 'same' : 'other';
 }

@@ -47,9 +47,9 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
     },
     async usage() {
       const usage = { blobs: 0, bytes: 0 };
-      table.forEach((_hash, { note, size }) => {
-        usage.blobs += note ? 0 : 1;
-        usage.bytes += note ? 0 : size;
+      table.forEach((_hash, { keyRecord, size }) => {
+        usage.blobs += keyRecord ? 0 : 1;
+        usage.bytes += keyRecord ? 0 : size;
       });
       return usage;
     },
@@ -77,7 +77,7 @@ async function readTable({ fs, directory, random }: Directory): Promise<BlobTabl
 function sortedBlobs(table: BlobTable): Digest[] {
   const blobs: Digest[] = [];
   table.forEach((hash, row) => {
-    if (!row.note && !row.damaged) blobs.push(toDigest(hash, row.size));
+    if (!row.keyRecord && !row.damaged) blobs.push(toDigest(hash, row.size));
   });
   return blobs.sort((a, b) => Buffer.compare(a.hash, b.hash));
 }

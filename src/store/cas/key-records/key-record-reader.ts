@@ -22,8 +22,8 @@ export class KeyRecordReader {
       // Reads from the page cache are synchronous, so yield now and then.
       if (index > 0 && index % limits.keyRecordsPerTurnCountMax === 0) await nextTurn();
       // Most reads are synchronous, and an `await` would cost more than the read.
-      const note = this.#readOne(key);
-      keyRecords.push(note instanceof Promise ? await note : note);
+      const keyRecord = this.#readOne(key);
+      keyRecords.push(keyRecord instanceof Promise ? await keyRecord : keyRecord);
     }
     return keyRecords;
   }
@@ -34,7 +34,7 @@ export class KeyRecordReader {
   }
 
   #readAt(key: BlobHash, row: BlobRow | undefined): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    if (row?.note !== true || row.damaged) return undefined;
+    if (row?.keyRecord !== true || row.damaged) return undefined;
     return this.recent?.get(key, row) ?? this.#readNow(key, row) ?? this.#readRecord(key, row);
   }
 

@@ -44,7 +44,7 @@ export interface LocalKeyRecordsDeps {
 type Replaces = Parameters<LocalKeyRecordStore['write']>[1];
 
 export class LocalKeyRecords implements LocalKeyRecordStore {
-  onWritten: (note: Digest) => void = () => {};
+  onWritten: (keyRecord: Digest) => void = () => {};
   readonly #deps: LocalKeyRecordsDeps;
   /** Callers waiting for a key record; separate from those waiting for blobs. */
   readonly #waiting = new CommitQueue();
@@ -67,8 +67,8 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
       const { reserve, allow, log } = this.#deps;
       if (reserve.isFull) await reserve.refill();
       await allow('keyRecords');
-      await log.waitForRoom();
-      await allDone(keyRecords.map((note) => this.#write(note, replaces)));
+      await log.waitForSpace();
+      await allDone(keyRecords.map((keyRecord) => this.#write(keyRecord, replaces)));
     });
   }
 
@@ -76,8 +76,8 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
     return writeMissing(this, keyRecords);
   }
 
-  #write(note: KeyRecord, replaces: Replaces): Promise<boolean> {
-    const { key, bytes } = note;
+  #write(keyRecord: KeyRecord, replaces: Replaces): Promise<boolean> {
+    const { key, bytes } = keyRecord;
     assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
     const { log, catalog, commits, syncFailure, reserve } = this.#deps;
     const append = async () => {
@@ -85,10 +85,10 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
       reserve.refuseWhenFull();
       if (replaces !== undefined) {
         const [known] = await this.#reader.read([key]);
-        if (known !== undefined && !replaces(known, note)) return;
+        if (known !== undefined && !replaces(known, keyRecord)) return;
       }
       await log.append(encodeKeyRecord(key, bytes), ({ segment, offset }) => {
-        catalog.place(key, { size: bytes.length, segment, offset, large: false, note: true });
+        catalog.place(key, { size: bytes.length, segment, offset, large: false, keyRecord: true });
         const written = toDigest(key, bytes.length);
         this.onWritten(written);
         this.#waiting.announce(written);
@@ -115,13 +115,13 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   }
 
   delete(keys: readonly BlobHash[]): Promise<boolean[]> {
-    return this.#deps.deleteRows(keys, { isExempt: (row) => !row.note });
+    return this.#deps.deleteRows(keys, { isExempt: (row) => !row.keyRecord });
   }
 
   async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
     const versions = new Set(keyRecords.map(({ version }) => version));
     const keys = keyRecords.map(({ key }) => key);
-    const isExempt = (row: BlobRow) => !row.note || !versions.has(versionOf(row));
+    const isExempt = (row: BlobRow) => !row.keyRecord || !versions.has(versionOf(row));
     return (await this.#deps.deleteRows(keys, { isExempt, isHeld })).filter((existed) => existed).length;
   }
 

@@ -12,7 +12,7 @@ import { RecentKeyRecords } from './recent-key-records.js';
 export interface SharedKeyRecordsDeps {
   /** Must also find the rows of key records. */
   readonly locator: BlobLocator;
-  readonly owner: Pick<MainThreadStore, 'writeNotes' | 'keyRecordWritten'>;
+  readonly mainThread: Pick<MainThreadStore, 'writeNotes' | 'keyRecordWritten'>;
   readonly clock: Pick<Clock, 'after'>;
 }
 
@@ -30,7 +30,7 @@ export class SharedKeyRecords implements KeyRecordStore {
   }
 
   write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    return this.#deps.owner.writeNotes(keyRecords);
+    return this.#deps.mainThread.writeNotes(keyRecords);
   }
 
   keep(keyRecords: readonly KeyRecord[]): Promise<void> {
@@ -39,7 +39,7 @@ export class SharedKeyRecords implements KeyRecordStore {
 
   /** Delays the call to the main thread, since most waiters cancel before then. */
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
-    const { owner: mainThread, clock } = this.#deps;
+    const { mainThread, clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const cancel = clock.after(limits.sharedStoredPollMilliseconds, () =>
         mainThread.keyRecordWritten(key, signal).then(resolve, reject),

@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js';
 import { type LogPosition, type NewRecord, recordBytes } from '../../../lib/log/record.js';
 import type { BlobRow } from './table-slot.js';
 
-const recordType = { packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, note: 6 } as const;
+const recordType = { packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, keyRecord: 6 } as const;
 
 const recordVersion = 1;
 /** The record version that marks a collectable blob. The layout is the same. */
@@ -25,13 +25,13 @@ export type BlobRecord =
       /** For a key record: its key and length. */
       readonly digest: Digest;
       readonly collectable: true | undefined;
-      readonly note: true | undefined;
+      readonly keyRecord: true | undefined;
     }
   | {
       readonly kind: 'large';
       readonly digest: Digest;
       readonly collectable: true | undefined;
-      readonly note?: undefined;
+      readonly keyRecord?: undefined;
       readonly file: number;
       readonly unsynced: boolean;
     }
@@ -78,7 +78,7 @@ export function largeBlobRecord(
 }
 
 export function encodeKeyRecord(key: BlobHash, bytes: Uint8Array): NewRecord {
-  return { type: recordType.note, version: recordVersion, meta: key, payload: bytes };
+  return { type: recordType.keyRecord, version: recordVersion, meta: key, payload: bytes };
 }
 
 export function tombstoneRecord(hash: BlobHash): NewRecord {
@@ -107,10 +107,10 @@ export function decodeBlobRecord(record: {
   if (record.version !== recordVersion && !(collectable && isBlob)) return undefined;
   switch (record.type) {
     case recordType.packedBlob:
-    case recordType.note: {
+    case recordType.keyRecord: {
       expectMeta(record.meta, hashLength);
-      const note = record.type === recordType.note || undefined;
-      return { kind: 'packed', digest: toDigest(hashOf(record.meta), record.payloadBytes), collectable, note };
+      const keyRecord = record.type === recordType.keyRecord || undefined;
+      return { kind: 'packed', digest: toDigest(hashOf(record.meta), record.payloadBytes), collectable, keyRecord };
     }
     case recordType.largeBlob:
       return decodeLarge(record.meta, collectable);
@@ -153,8 +153,8 @@ function expectMeta(meta: Uint8Array, length: number): void {
 
 /** The row for a blob or key record at this location. */
 export function rowOf(blob: PlacedBlob, { segment, offset }: LogPosition): BlobRow {
-  const { digest, kind, collectable, note } = blob;
-  return { size: digest.size, segment, offset, large: kind === 'large', collectable, note };
+  const { digest, kind, collectable, keyRecord } = blob;
+  return { size: digest.size, segment, offset, large: kind === 'large', collectable, keyRecord };
 }
 
 /** Copied, so that a retained hash does not pin a read buffer. */

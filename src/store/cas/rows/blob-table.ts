@@ -227,7 +227,8 @@ export class BlobTable {
       this.#bytes += row.size;
     }
     words[at + sizeWord] = row.size;
-    const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? keyRecordFlag : 0);
+    const kind =
+      (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.keyRecord ? keyRecordFlag : 0);
     words[at + flagsWord] = Math.floor(row.size / uint32End) | usedFlag | kind | (row.damaged ? damagedFlag : 0);
     words[at + segmentWord] = row.segment;
     words[at + offsetWord] = row.offset;

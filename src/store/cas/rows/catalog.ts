@@ -129,12 +129,12 @@ export class Catalog {
   }
 
   /** Whether there is a copy that is not known to be damaged. May block like `find`. */
-  hasWhole(hash: BlobHash): boolean {
+  hasIntact(hash: BlobHash): boolean {
     const row = this.find(hash);
     return row !== undefined && !row.damaged;
   }
 
-  /** Like `hasWhole`, but false for a collectable blob. */
+  /** Like `hasIntact`, but false for a collectable blob. */
   hasStandalone(hash: BlobHash): boolean {
     const row = this.find(hash);
     return row !== undefined && !row.damaged && !row.collectable;
@@ -460,7 +460,7 @@ export class Catalog {
 }
 
 function isListed(row: BlobRow, { collectableOnly, damagedOnly, keyRecordsOnly }: CatalogListOptions): boolean {
-  if (row.note !== keyRecordsOnly) return false;
+  if (row.keyRecord !== keyRecordsOnly) return false;
   return damagedOnly ? row.damaged === true : !row.damaged && (!collectableOnly || row.collectable === true);
 }
 

@@ -71,7 +71,8 @@ export function encodeRow(key: Uint8Array, row: BlobRow): Uint8Array {
   assert(Number.isSafeInteger(row.size) && row.size >= 0, `${row.size} is not a valid size`);
   const value = Buffer.alloc(valueBytes);
   value[0] = version;
-  const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? keyRecordFlag : 0);
+  const kind =
+    (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.keyRecord ? keyRecordFlag : 0);
   value[1] = kind | (row.damaged ? damagedFlag : 0);
   value.writeUInt32LE(row.segment, 4);
   value.writeUInt32LE(row.offset, 8);
@@ -91,7 +92,7 @@ export function decodeRow(key: Uint8Array, value: Uint8Array): BlobRow {
     large: (bytes[1]! & largeFlag) !== 0,
     damaged: (bytes[1]! & damagedFlag) !== 0 || undefined,
     collectable: (bytes[1]! & collectableFlag) !== 0 || undefined,
-    note: (bytes[1]! & keyRecordFlag) !== 0 || undefined,
+    keyRecord: (bytes[1]! & keyRecordFlag) !== 0 || undefined,
   };
 }
 

@@ -45,7 +45,7 @@ export class SegmentUsage {
   }
 
   #count(row: BlobRow, by: 1 | -1): void {
-    if (row.note) {
+    if (row.keyRecord) {
       this.keyRecords += by;
       this.keyRecordBytes += by * row.size;
     } else {

@@ -19,7 +19,7 @@ export interface BlobRow {
   /** GC deletes the blob once it is unreachable. */
   readonly collectable?: true | undefined;
   /** The row belongs to a key record, and its hash is the key. */
-  readonly note?: true | undefined;
+  readonly keyRecord?: true | undefined;
 }
 
 const shardBits = 10;
@@ -109,12 +109,12 @@ export function hiddenFlags({ intent }: StatOptions): number {
 
 /** Hides the rows of key records from blob lookups. */
 export function unlessKeyRecord(row: BlobRow | undefined): BlobRow | undefined {
-  return row?.note ? undefined : row;
+  return row?.keyRecord ? undefined : row;
 }
 
 /** Whether `stat` must report the row as absent. */
 export function isHidden(row: BlobRow, { intent }: StatOptions): boolean {
-  return row.damaged === true || row.note === true || (intent === 'keep' && row.collectable === true);
+  return row.damaged === true || row.keyRecord === true || (intent === 'keep' && row.collectable === true);
 }
 
 export function copySlot(source: Uint32Array, from: number, target: Uint32Array, to: number): void {
@@ -133,7 +133,7 @@ export function readRow(words: Uint32Array, at: number): BlobRow {
     large: (words[at + flagsWord]! & largeFlag) !== 0,
     damaged: hasFlags(words, at, damagedFlag) || undefined,
     collectable: hasFlags(words, at, collectableFlag) || undefined,
-    note: hasFlags(words, at, keyRecordFlag) || undefined,
+    keyRecord: hasFlags(words, at, keyRecordFlag) || undefined,
   };
 }
 

@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allDone } from '../../../base/async/all-done.js';
 import type { BackgroundTime } from '../../../base/async/background-time.js';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
@@ -258,7 +258,7 @@ export class Scrubber {
   }
 
   #refuseWhenStopped(signal: AbortSignal | undefined): void {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     if (this.#closing.signal.aborted) throw new CairnError('unavailable', 'the store is being closed');
   }
 

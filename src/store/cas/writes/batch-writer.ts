@@ -2,7 +2,7 @@
 // go through `write`. Each slice of the batch is hashed, looked up and enqueued in one turn of the event loop, so
 // nothing comes between a blob's lookup and its commit. One blob's failure does not affect the others.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Durability, NamedBlob, WriteResult } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -61,7 +61,7 @@ export class BatchWriter implements AppendObserver {
     for (let next = 0; next < this.#blobs.length; ) {
       const { end, cost } = this.#slice(next);
       await this.#deps.turns.take(cost);
-      await this.#deps.log.waitForRoom();
+      await this.#deps.log.waitForSpace();
       for (; next < end; next++) this.#begin(next, this.#blobs[next]!);
     }
     await Promise.all(this.#others);
@@ -87,7 +87,7 @@ export class BatchWriter implements AppendObserver {
   #begin(index: number, blob: NamedBlob): void {
     const { syncFailure, signal, areVerified } = this.#deps;
     try {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       syncFailure.refuseWrites();
       if (blob.bytes.length > limits.packedBlobBytesMax) {
         this.#writeOther(index, blob);
@@ -105,7 +105,7 @@ export class BatchWriter implements AppendObserver {
     const { log, catalog, commits, reserve, quota, collectable } = this.#deps;
     quota?.want(digest.hash);
     const existed =
-      digest.size === 0 || (collectable ? catalog.hasWhole(digest.hash) : catalog.hasStandalone(digest.hash));
+      digest.size === 0 || (collectable ? catalog.hasIntact(digest.hash) : catalog.hasStandalone(digest.hash));
     // A collectable write that repairs a damaged blob may have to leave it standalone; `writeOne` decides that.
     if (!existed && ((collectable && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
       this.#writeOther(index, blob);

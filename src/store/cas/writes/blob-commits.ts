@@ -44,10 +44,10 @@ export class BlobCommits {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
       if (collectable) await this.#deps.allow('collectable');
-      await this.#deps.log.waitForRoom();
+      await this.#deps.log.waitForSpace();
       const existed = await this.queue.run(
         digest.hash,
-        () => (collectable ? catalog.hasWhole(digest.hash) : this.#hasStandalone(digest.hash)),
+        () => (collectable ? catalog.hasIntact(digest.hash) : this.#hasStandalone(digest.hash)),
         () => this.#commitNew(spooled, collectable && this.#staysCollectable(digest.hash)),
       );
       if (existed) await dropSpooled(files.temporary, spooled);

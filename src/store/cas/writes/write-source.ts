@@ -1,7 +1,7 @@
 // Runs one write up to its commit, in any thread. A write that has declared its digest completes as soon as another
 // writer stores that blob, even if its own sender has stalled.
 
-import { Interruptible, refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { Interruptible, throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobSource, Durability, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -33,7 +33,7 @@ export async function writeSource(
   options: WriteOptions,
 ): Promise<WriteResult> {
   const { expect, signal } = options;
-  refuseWhenCanceled(signal);
+  throwIfCanceled(signal);
   if (source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax) {
     return committer.commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
   }

@@ -3,7 +3,7 @@
 
 import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { refuseWhenCutOff } from '../placement/cluster-map.js';
+import { throwIfCutOff } from '../placement/cluster-map.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
 import { queryReplicas } from '../quorum/query-replicas.js';
 import { missedBy, partitionAt, verdictWithout } from '../quorum/replica-set.js';
@@ -23,20 +23,20 @@ async function deleteOnAll(
   hashes: readonly BlobHash[],
   options: DeleteOptions,
 ): Promise<boolean[]> {
-  const { map, behind, tombstones } = deps;
-  refuseWhenCutOff(map);
+  const { map, staleMarks, tombstones } = deps;
+  throwIfCutOff(map);
   // If a collectable blob reappears, GC deletes it again.
-  const withOldBlobs = options.collectableOnly ? [] : map.withOldBlobs;
+  const withPreexistingBlobs = options.collectableOnly ? [] : map.withPreexistingBlobs;
   const isUp = (nodeId: string) => map.isUp(nodeId);
-  const known = { placement: map.placement, withOldBlobs };
+  const known = { placement: map.placement, withPreexistingBlobs };
   for (const hash of hashes) if (!canDelete(known, hash, isUp)) throw refusalToDelete(known, hash, isUp);
   const kind = options.collectableOnly ? 'collected' : 'deleted';
   await tombstones.record(hashes, kind);
   const { placement } = map;
-  const quorum = { placement, withOldBlobs };
+  const quorum = { placement, withPreexistingBlobs };
   const holdersIn = (index: number) => {
-    const { replicas, joining, leaving } = placement.groups[index]!;
-    return [...new Set([...replicas, ...joining, ...leaving, ...withOldBlobs])];
+    const { replicas, joining, leaving } = placement.partitions[index]!;
+    return [...new Set([...replicas, ...joining, ...leaving, ...withPreexistingBlobs])];
   };
   const responses = await queryReplicas(
     deps,
@@ -54,7 +54,7 @@ async function deleteOnAll(
   });
   const isGone = (at: number) => canDelete(quorum, hashes[at]!, (nodeId) => reached[at]!.has(nodeId));
   // If the delete has no quorum, the replicas that applied it must fetch the blob again.
-  await behind.note(() =>
+  await staleMarks.mark(() =>
     reached.flatMap((done, at) => missedBy(map, hashes[at]!, isGone(at) ? done : new Set(), 'deletion')),
   );
   const missed = hashes.filter((hash, at) => isGone(at) && missedBy(map, hash, reached[at]!, 'deletion').length > 0);

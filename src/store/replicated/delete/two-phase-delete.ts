@@ -27,7 +27,7 @@ import type { CommitResult, DeleteParticipant } from '../replica/delete-particip
 
 export interface TwoPhaseDeletesDeps {
   readonly map: ClusterMap;
-  readonly behind: Pick<StaleMarks, 'note'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   /** A backfill waits for the deletions in here before it decides about their blobs. */
   readonly changes: Pick<InFlightChanges, 'add'>;
@@ -41,14 +41,14 @@ export interface TwoPhaseDeletesDeps {
 export interface PreparedTransaction {
   readonly blobs: readonly BlobHash[];
   readonly refused?: ReadonlyMap<string, CairnError>;
-  end(unreachable: readonly BlobHash[]): Promise<CommitResult>;
+  commit(unreachable: readonly BlobHash[]): Promise<CommitResult>;
 }
 
 /** Every node that the placement names for one of the blobs, with the partition. */
 export function holdersOf(placement: Placement, blobs: readonly BlobHash[]): PartitionReplica[] {
-  return [...new Set(blobs.map((blob) => partitionOf(placement, blob)))].flatMap((group) => {
-    const { replicas, joining, leaving } = placement.groups[group]!;
-    return [...replicas, ...joining, ...leaving].map((nodeId) => ({ nodeId, group }));
+  return [...new Set(blobs.map((blob) => partitionOf(placement, blob)))].flatMap((partition) => {
+    const { replicas, joining, leaving } = placement.partitions[partition]!;
+    return [...replicas, ...joining, ...leaving].map((nodeId) => ({ nodeId, partition }));
   });
 }
 
@@ -66,7 +66,7 @@ function isPreparedAt({ prepared }: Pick<DeleteTransaction, 'prepared'>, blob: B
 }
 
 export class TwoPhaseDeletes {
-  readonly takesOrders = true;
+  readonly preparesExplicitDeletes = true;
   readonly #deps: TwoPhaseDeletesDeps;
   readonly #nodes: NodeStores<DeleteParticipant>;
 
@@ -93,24 +93,24 @@ export class TwoPhaseDeletes {
   }
 
   /** Steps 1 and 2. Fails if a node with clients does not vote. An explicit delete ignores holds, and has no vote. */
-  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
+  async prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     if (cause !== 'ordered') return this.#prepareUnheld(blobs, cause);
     const transaction = await this.#begin(blobs, cause);
     const refused = this.#refusals(blobs, (blob) => isPreparedAt(transaction, blob));
-    const end = (unreachable: readonly BlobHash[]) => this.#end(transaction, unreachable);
-    return { blobs: blobs.filter((blob) => !refused.has(hashKey(blob))), refused, end };
+    const commit = (unreachable: readonly BlobHash[]) => this.#commit(transaction, unreachable);
+    return { blobs: blobs.filter((blob) => !refused.has(hashKey(blob))), refused, commit };
   }
 
   async #prepareUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     // Filter out held blobs first, so that their clients do not have to wait for the delete.
     const free = await this.#unheld(blobs);
     const transaction = await this.#begin(free, cause);
-    const end = (unreachable: readonly BlobHash[]) => this.#end(transaction, unreachable);
+    const commit = (unreachable: readonly BlobHash[]) => this.#commit(transaction, unreachable);
     try {
       const prepared = free.filter((blob) => this.#isEnough(cause, blob, isPreparedAt(transaction, blob)));
-      return { blobs: await this.#unheld(prepared), end };
+      return { blobs: await this.#unheld(prepared), commit };
     } catch (error) {
-      await end([]);
+      await commit([]);
       throw error;
     }
   }
@@ -132,7 +132,7 @@ export class TwoPhaseDeletes {
     const requests = new Map<string, BlobHash[]>();
     for (const blob of blobs) {
       const holders = holdersOf(map.placement, [blob]).map(({ nodeId }) => nodeId);
-      for (const nodeId of new Set([...holders, ...map.withOldBlobs])) {
+      for (const nodeId of new Set([...holders, ...map.withPreexistingBlobs])) {
         if (!map.isUp(nodeId)) continue;
         const request = requests.get(nodeId);
         if (request === undefined) requests.set(nodeId, [blob]);
@@ -141,7 +141,7 @@ export class TwoPhaseDeletes {
     }
     const responses = await this.#callAll(
       requests,
-      (node, some) => node.condemn(name, some, cause),
+      (node, some) => node.prepare(name, some, cause),
       (done) => blobs.every((blob) => this.#isEnough(cause, blob, (nodeId) => done.has(nodeId))),
     );
     // One replica's refusal vetoes the blob on all of them.
@@ -156,13 +156,13 @@ export class TwoPhaseDeletes {
   /** Sends each node its blobs. Once `isEnough` holds, the remaining nodes get only a short grace period. */
   async #callAll<T>(
     requests: ReadonlyMap<string, readonly BlobHash[]>,
-    ask: (node: DeleteParticipant, blobs: readonly BlobHash[]) => Promise<T>,
+    call: (node: DeleteParticipant, blobs: readonly BlobHash[]) => Promise<T>,
     isEnough: (done: ReadonlyMap<string, T>) => boolean,
   ): Promise<ReadonlyMap<string, T>> {
     const nodes = this.#nodes;
     const attempts = [...requests].map(([nodeId, blobs]): NodeCall<T> => {
       const run = (stopped: AbortSignal) =>
-        nodes.ask(nodeId, (node) => unlessCanceled(ask(node, blobs), stopped), stopped);
+        nodes.call(nodeId, (node) => unlessCanceled(call(node, blobs), stopped), stopped);
       return { nodeId, run };
     });
     const judge = ({ done }: Outcomes<T>): Verdict => {
@@ -172,7 +172,7 @@ export class TwoPhaseDeletes {
     return (await awaitQuorum(attempts, judge, this.#deps.clock)).done;
   }
 
-  #end(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
+  #commit(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
     return this.#deps.changes.add(unreachable, this.#recordAndDelete(transaction, unreachable));
   }
 
@@ -194,7 +194,7 @@ export class TwoPhaseDeletes {
     { name, cause, beganAt, prepared }: DeleteTransaction,
     unreachable: readonly BlobHash[],
   ): Promise<CommitResult> {
-    const { map, clock, behind, tombstones } = this.#deps;
+    const { map, clock, staleMarks, tombstones } = this.#deps;
     // After a long pause the replicas may have aborted the transaction.
     const isLate = clock.monotonic() - beganAt > limits.pendingDeleteMilliseconds / 2;
     const deletable = isLate || !map.isCurrent ? [] : unreachable;
@@ -202,13 +202,13 @@ export class TwoPhaseDeletes {
       [...prepared].map(([nodeId, keys]) => [nodeId, deletable.filter((blob) => keys.has(hashKey(blob)))]),
     );
     const goneAt = (nodeId: string, response: CommitResult | undefined): ReadonlySet<string> => {
-      const spared = new Set(response?.spared.map(hashKey));
+      const aborted = new Set(response?.aborted.map(hashKey));
       const asked = response === undefined ? [] : requests.get(nodeId)!.map(hashKey);
-      return new Set(asked.filter((key) => !spared.has(key)));
+      return new Set(asked.filter((key) => !aborted.has(key)));
     };
     const responses = await this.#callAll(
       requests,
-      (node, some) => node.endSweep(name, some),
+      (node, some) => node.commit(name, some),
       (done) => {
         const gone = new Map([...done].map(([nodeId, response]) => [nodeId, goneAt(nodeId, response)]));
         const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
@@ -218,7 +218,7 @@ export class TwoPhaseDeletes {
     const gone = new Map([...requests.keys()].map((nodeId) => [nodeId, goneAt(nodeId, responses.get(nodeId))]));
     const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
     const isGone = (blob: BlobHash) => this.#isEnough(cause, blob, isGoneAt(blob));
-    await behind.note(() =>
+    await staleMarks.mark(() =>
       deletable.flatMap((blob): PartitionReplica[] => {
         const holders = holdersOf(map.placement, [blob]);
         const isAsked = ({ nodeId }: PartitionReplica) => isPreparedAt({ prepared }, blob)(nodeId);
@@ -234,13 +234,17 @@ export class TwoPhaseDeletes {
     const found = new Set([...responses.values()].flatMap(({ deleted }) => deleted).map(hashKey));
     return {
       deleted: deletable.filter((blob) => found.has(hashKey(blob)) && isGone(blob)),
-      spared: unreachable.filter((blob) => !isGone(blob)),
+      aborted: unreachable.filter((blob) => !isGone(blob)),
     };
   }
 
   /** Whether these nodes are a delete quorum. GC and eviction need only a majority, since they can be repeated. */
   #isEnough(cause: DeletionCause, blob: BlobHash, takesPart: (nodeId: string) => boolean): boolean {
-    const { placement, withOldBlobs } = this.#deps.map;
-    return canDelete({ placement, withOldBlobs: cause === 'ordered' ? withOldBlobs : [] }, blob, takesPart);
+    const { placement, withPreexistingBlobs } = this.#deps.map;
+    return canDelete(
+      { placement, withPreexistingBlobs: cause === 'ordered' ? withPreexistingBlobs : [] },
+      blob,
+      takesPart,
+    );
   }
 }

@@ -3,7 +3,7 @@
 import type { BlobHash } from '../../../base/digest.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
 
-export interface NeedingReference {
+export interface BlobReference {
   readonly blob: BlobHash;
   readonly namespace: string;
   readonly key: string;
@@ -16,5 +16,5 @@ export interface NodeKeyRecords {
   /** The next page in key order; an empty page is the end. An empty record is damaged, or only a page cursor. */
   listNotes(after: BlobHash | undefined): Promise<KeyRecord[]>;
   /** Returns one reference on this node for each blob that has any. */
-  findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]>;
+  findReferences(blobs: readonly BlobHash[]): Promise<BlobReference[]>;
 }

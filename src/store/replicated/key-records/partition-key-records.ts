@@ -1,6 +1,6 @@
 // Backfill, hand-off and listing of key records. They merge by last-writer-wins, so transferring all of them is safe.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
 import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import { firstToSucceed } from '../peers/first-to-succeed.js';
@@ -13,7 +13,7 @@ import type { ReplicaKeyRecords } from './replica-key-records.js';
 
 export interface PartitionKeyRecordsDeps {
   readonly map: ClusterMap;
-  readonly own: ReplicaKeyRecords;
+  readonly local: ReplicaKeyRecords;
   readonly nodes: NodeStores<NodeKeyRecords>;
   readonly replicated: Pick<KeyRecordStore, 'write'>;
 }
@@ -26,25 +26,25 @@ export class PartitionKeyRecords {
   }
 
   /** Merges the partition's records from each of the nodes into the local replica. */
-  async fill(group: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
-    const { nodes, own } = this.#deps;
+  async backfill(partition: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
+    const { nodes, local } = this.#deps;
     for (const nodeId of nodeIds) {
-      const list = (after: BlobHash | undefined) => nodes.ask(nodeId, (keyRecords) => keyRecords.listNotes(after));
-      for await (const keyRecords of this.#pages(group, list, signal)) await own.mergeNotes(keyRecords);
+      const list = (after: BlobHash | undefined) => nodes.call(nodeId, (keyRecords) => keyRecords.listNotes(after));
+      for await (const keyRecords of this.#pages(partition, list, signal)) await local.mergeNotes(keyRecords);
     }
   }
 
-  async hasOwn(group: number, signal: AbortSignal | undefined): Promise<boolean> {
-    const pages = this.#pages(group, (after) => this.#deps.own.listNotes(after), signal);
+  async hasLocal(partition: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const pages = this.#pages(partition, (after) => this.#deps.local.listNotes(after), signal);
     return (await pages.next()).done !== true;
   }
 
   /** Writes the local records of the partition to its replicas, and deletes them here. */
-  async leave(group: number, signal: AbortSignal | undefined): Promise<void> {
-    const { replicated, own } = this.#deps;
-    for await (const keyRecords of this.#pages(group, (after) => own.listNotes(after), signal)) {
+  async leave(partition: number, signal: AbortSignal | undefined): Promise<void> {
+    const { replicated, local } = this.#deps;
+    for await (const keyRecords of this.#pages(partition, (after) => local.listNotes(after), signal)) {
       await replicated.write(keyRecords);
-      await own.delete(keyRecords.map(({ key }) => key));
+      await local.delete(keyRecords.map(({ key }) => key));
     }
   }
 
@@ -53,12 +53,12 @@ export class PartitionKeyRecords {
     const { nodes, map } = this.#deps;
     const { placement } = map;
     const first = after === undefined ? 0 : partitionOf(placement, after);
-    for (let group = first; group < placement.groups.length; group++) {
-      const readers = readersOf(this.#deps, group);
+    for (let partition = first; partition < placement.partitions.length; partition++) {
+      const readers = readersOf(this.#deps, partition);
       if (readers.length === 0) continue;
       const list = (from: BlobHash | undefined) =>
-        firstToSucceed(readers.map((nodeId) => () => nodes.ask(nodeId, (keyRecords) => keyRecords.listNotes(from))));
-      const pages = this.#pages(group, list, undefined, group === first ? after : undefined);
+        firstToSucceed(readers.map((nodeId) => () => nodes.call(nodeId, (keyRecords) => keyRecords.listNotes(from))));
+      const pages = this.#pages(partition, list, undefined, partition === first ? after : undefined);
       const { value } = await pages.next();
       if (value !== undefined) return value;
     }
@@ -66,17 +66,17 @@ export class PartitionKeyRecords {
   }
 
   async *#pages(
-    group: number,
+    partition: number,
     list: (after: BlobHash | undefined) => Promise<KeyRecord[]>,
     signal: AbortSignal | undefined,
     from?: BlobHash,
   ): AsyncGenerator<KeyRecord[], undefined> {
     const { placement } = this.#deps.map;
-    const end = lastBefore(placement, group + 1)!;
-    for (let after = from ?? lastBefore(placement, group); ; ) {
-      refuseWhenCanceled(signal);
+    const end = lastBefore(placement, partition + 1)!;
+    for (let after = from ?? lastBefore(placement, partition); ; ) {
+      throwIfCanceled(signal);
       const page = await list(after);
-      const keyRecords = page.filter(({ key, bytes }) => partitionOf(placement, key) === group && bytes.length > 0);
+      const keyRecords = page.filter(({ key, bytes }) => partitionOf(placement, key) === partition && bytes.length > 0);
       if (keyRecords.length > 0) yield keyRecords;
       after = page.at(-1)?.key;
       if (after === undefined || Buffer.compare(after, end) >= 0) return;

@@ -40,7 +40,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     const { map, clock, isLater } = this.#deps;
     const { self } = map;
     const keeps = ({ key }: KeyRecord) => {
-      const { replicas, joining } = map.placement.groups[partitionOf(map.placement, key)]!;
+      const { replicas, joining } = map.placement.partitions[partitionOf(map.placement, key)]!;
       return replicas.includes(self) || joining.includes(self);
     };
     const onChange = (listener: () => void) => map.onChange(listener);

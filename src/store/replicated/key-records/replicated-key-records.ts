@@ -9,7 +9,7 @@ import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import type { NodeStores } from '../peers/node-stores.js';
-import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
+import { type ClusterMap, throwIfCutOff } from '../placement/cluster-map.js';
 import { majority, partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Outcomes } from '../quorum/await-quorum.js';
@@ -17,12 +17,12 @@ import { markStale } from '../quorum/mark-stale.js';
 import { type QueryReplicasDeps, queryReplicas } from '../quorum/query-replicas.js';
 import { mayHideWrite, readersOf, retrySkipped, verdictWithout, writersOf } from '../quorum/replica-set.js';
 import { failureOf, verdictOn } from '../quorum/write-outcome.js';
-import type { NeedingReference, NodeKeyRecords } from './node-key-records.js';
+import type { BlobReference, NodeKeyRecords } from './node-key-records.js';
 
 export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecords> {
   readonly map: ClusterMap;
   readonly nodes: NodeStores<NodeKeyRecords>;
-  readonly behind: Pick<StaleMarks, 'note'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark'>;
   readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
   /** That of the local replica, which sees most writes. */
   readonly written: KeyRecordStore['written'];
@@ -38,16 +38,16 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const ask = (keyRecords: NodeKeyRecords, some: readonly BlobHash[]) => keyRecords.readNotes(some);
+    const call = (keyRecords: NodeKeyRecords, some: readonly BlobHash[]) => keyRecords.readNotes(some);
     /** The partitions whose nearest reader has every acknowledged write. */
     const believed = new Set<number>();
-    const nearestOf = (group: number) => {
-      const [nearest] = this.#readers(group);
+    const nearestOf = (partition: number) => {
+      const [nearest] = this.#readers(partition);
       if (nearest === undefined) return [];
-      if (this.#missesNothing(nearest, group)) believed.add(group);
+      if (this.#missesNothing(nearest, partition)) believed.add(partition);
       return [nearest];
     };
-    const nearest = await queryReplicas(this.#deps, keys, nearestOf, ask, ({ unresponsive }) =>
+    const nearest = await queryReplicas(this.#deps, keys, nearestOf, call, ({ unresponsive }) =>
       unresponsive.has(this.#deps.map.self) ? 'open' : 'enough',
     );
     const found = nearest.map(({ values }) => values[0]);
@@ -59,8 +59,8 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const others = await queryReplicas(
       this.#deps,
       left.map((at) => keys[at]!),
-      (group) => this.#readers(group).slice(1),
-      ask,
+      (partition) => this.#readers(partition).slice(1),
+      call,
       ({ unresponsive }, i) => {
         const at = left[i]!;
         const isHidden = this.#mayHideWrite(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
@@ -80,18 +80,18 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     return found;
   }
 
-  #readers(group: number): string[] {
-    return readersOf(this.#deps, group);
+  #readers(partition: number): string[] {
+    return readersOf(this.#deps, partition);
   }
 
   #partitionOf(key: BlobHash): number {
     return partitionOf(this.#deps.map.placement, key);
   }
 
-  #missesNothing(nodeId: string, group: number): boolean {
+  #missesNothing(nodeId: string, partition: number): boolean {
     const { map } = this.#deps;
-    const isReplica = map.placement.groups[group]!.replicas.includes(nodeId);
-    return isReplica && map.isCurrent && !map.isBehind(nodeId, group);
+    const isReplica = map.placement.partitions[partition]!.replicas.includes(nodeId);
+    return isReplica && map.isCurrent && !map.isStale(nodeId, partition);
   }
 
   /** Whether the latest write could exist only on these nodes. */
@@ -112,10 +112,12 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   async #write(keyRecords: readonly KeyRecord[], isLast: boolean): Promise<void> {
     const { map, nodes, clock } = this.#deps;
     const batches = new Map<string, Set<KeyRecord>>();
-    const groups = [...new Set(keyRecords.map(({ key }) => map.placement.groups[this.#partitionOf(key)]!))];
-    const writers = new Map(groups.map((group) => [group, writersOf(this.#deps, group, majority(group))]));
+    const partitions = [...new Set(keyRecords.map(({ key }) => map.placement.partitions[this.#partitionOf(key)]!))];
+    const writers = new Map(
+      partitions.map((partition) => [partition, writersOf(this.#deps, partition, majority(partition))]),
+    );
     for (const keyRecord of keyRecords) {
-      for (const nodeId of writers.get(map.placement.groups[this.#partitionOf(keyRecord.key)]!)!) {
+      for (const nodeId of writers.get(map.placement.partitions[this.#partitionOf(keyRecord.key)]!)!) {
         const batch = batches.get(nodeId);
         if (batch === undefined) batches.set(nodeId, new Set([keyRecord]));
         else batch.add(keyRecord);
@@ -123,19 +125,19 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     }
     const attempts = [...batches].map(([nodeId, batch]): NodeCall<void> => {
       const run = (stopped: AbortSignal) =>
-        nodes.ask(nodeId, (theirs) => unlessCanceled(theirs.mergeNotes([...batch]), stopped), stopped);
+        nodes.call(nodeId, (theirs) => unlessCanceled(theirs.mergeNotes([...batch]), stopped), stopped);
       return { nodeId, run };
     });
     const isOpen = (soFar: Outcomes<void>) =>
-      groups.some((group) => verdictOn(group, majority(group), soFar) === 'open');
+      partitions.some((partition) => verdictOn(partition, majority(partition), soFar) === 'open');
     const outcomes = await awaitQuorum(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
-    const failed = groups.filter((group) => verdictOn(group, majority(group), outcomes) !== 'enough');
+    const failed = partitions.filter((partition) => verdictOn(partition, majority(partition), outcomes) !== 'enough');
     if (failed.length > 0) {
-      const woken = failed.filter((group) => retrySkipped(this.#deps, group, outcomes));
+      const woken = failed.filter((partition) => retrySkipped(this.#deps, partition, outcomes));
       if (woken.length === 0 || isLast) throw failureOf(outcomes.failed, undefined);
       return this.#write(keyRecords, true);
     }
-    refuseWhenCutOff(map);
+    throwIfCutOff(map);
     const written = keyRecords.map((keyRecord) => {
       const has = (nodeId: string) => outcomes.done.has(nodeId) && batches.get(nodeId)!.has(keyRecord);
       return { hash: keyRecord.key, done: { has } };
@@ -151,25 +153,27 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   }
 
   /** Queries all nodes. Fails with `unavailable` if so many are unresponsive that a reference could be missed. */
-  async findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]> {
+  async findReferences(blobs: readonly BlobHash[]): Promise<BlobReference[]> {
     if (blobs.length === 0) return [];
     const { map, nodes, clock } = this.#deps;
     // Adjacent partitions are often the same object.
-    const groups = [...new Set(map.placement.groups)];
+    const partitions = [...new Set(map.placement.partitions)];
     // A node with pre-existing data may have references that no other node has.
-    const { withOldBlobs } = map;
-    const nodeIds = groups.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
-    const holders = [...new Set([...nodeIds, ...withOldBlobs])];
+    const { withPreexistingBlobs } = map;
+    const nodeIds = partitions.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
+    const holders = [...new Set([...nodeIds, ...withPreexistingBlobs])];
     const attempts = holders
       .filter((nodeId) => map.isUp(nodeId))
-      .map((nodeId): NodeCall<NeedingReference[]> => {
+      .map((nodeId): NodeCall<BlobReference[]> => {
         const run = (stopped: AbortSignal) =>
-          nodes.ask(nodeId, (keyRecords) => unlessCanceled(keyRecords.findReferences(blobs), stopped), stopped);
+          nodes.call(nodeId, (keyRecords) => unlessCanceled(keyRecords.findReferences(blobs), stopped), stopped);
         return { nodeId, run };
       });
     const isHidden = ({ done }: Outcomes<unknown>) =>
-      withOldBlobs.some((nodeId) => !done.has(nodeId)) ||
-      groups.some(({ replicas }) => replicas.filter((nodeId) => !done.has(nodeId)).length >= majority({ replicas }));
+      withPreexistingBlobs.some((nodeId) => !done.has(nodeId)) ||
+      partitions.some(
+        ({ replicas }) => replicas.filter((nodeId) => !done.has(nodeId)).length >= majority({ replicas }),
+      );
     const responses = await awaitQuorum(attempts, (soFar) => (isHidden(soFar) ? 'open' : 'enough'), clock);
     if (isHidden(responses)) {
       const unresponsive = holders.filter((nodeId) => !responses.done.has(nodeId));

@@ -40,7 +40,7 @@ export class NodeStores<Store = BlobStore> {
   }
 
   /** A node counts as unresponsive if `signal` aborts with `tooSlow` and no other call to it succeeded meanwhile. */
-  async ask<T>(nodeId: string, request: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
+  async call<T>(nodeId: string, request: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const { clock } = this.#deps;
     const sentAt = clock.monotonic();
     const backoff = this.#backoffs.get(nodeId);
@@ -70,7 +70,7 @@ export class NodeStores<Store = BlobStore> {
     // Concurrent calls fail together, and count as one failure.
     if (before !== undefined && sentAt <= before.begunAt) return;
     const begunAt = this.#deps.clock.monotonic();
-    const { first, most } = limits.nodeRestMilliseconds;
+    const { first, most } = limits.nodeBackoffMilliseconds;
     const milliseconds = Math.min(Math.max(2 * (before?.milliseconds ?? 0), first), most);
     this.#backoffs.set(nodeId, { milliseconds, begunAt, until: begunAt + milliseconds });
   }

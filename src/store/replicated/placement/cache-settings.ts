@@ -30,7 +30,7 @@ export interface CacheSettingsDeps {
  * stopped nodes may still be registered as online with their old settings, so this waits until they rejoin or are
  * marked offline.
  */
-export async function refuseOtherTerms({ self, keepSeconds, nodes, known, clock }: CacheSettingsDeps): Promise<void> {
+export async function checkCacheSettings({ self, keepSeconds, nodes, known, clock }: CacheSettingsDeps): Promise<void> {
   const [local] = cacheCapabilities(keepSeconds);
   const others = () =>
     nodes.list().filter((node) => node.nodeId !== self && node.isOnline && cacheSettingOf(node) !== local);

@@ -14,15 +14,15 @@ export interface ClusterMap {
   readonly isCurrent: boolean;
   isUp(nodeId: string): boolean;
   /** Whether the node is online and not in maintenance. */
-  takesWrites(nodeId: string): boolean;
+  acceptsWrites(nodeId: string): boolean;
   /** Why the node takes no writes; undefined if it does. A node that was replaced or forgotten is `gone`. */
   absenceOf(nodeId: string): 'in maintenance' | 'offline' | 'gone' | undefined;
   /** Whether the node may have missed writes or deletes in the partition. */
-  isBehind(nodeId: string, group: number): boolean;
+  isStale(nodeId: string, partition: number): boolean;
   /** Whether the node has reported a move of the partition that the placement does not reflect yet. */
-  hasReported(nodeId: string, group: number): boolean;
+  hasReported(nodeId: string, partition: number): boolean;
   /** Nodes that may have pre-existing blobs: blobs from before they joined, which are not replicated yet. */
-  readonly withOldBlobs: readonly string[];
+  readonly withPreexistingBlobs: readonly string[];
   /** False while a node of release 0.2.0 is registered, which deletes blobs without tombstones. */
   readonly recordsDeletions: boolean;
   /** 0 for this node, 1 for others in its zone, 2 for all others. */
@@ -31,7 +31,7 @@ export interface ClusterMap {
   onChange(listener: () => void): () => void;
 }
 
-export function refuseWhenCutOff({ isCurrent }: Pick<ClusterMap, 'isCurrent'>): void {
+export function throwIfCutOff({ isCurrent }: Pick<ClusterMap, 'isCurrent'>): void {
   if (!isCurrent) throw cutOff();
 }
 

@@ -24,7 +24,7 @@ export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[
 
 function useOf({ state, isOnline, since }: ClusterNode, now: number): DataNode['use'] {
   if (state === 'maintenance') return 'kept';
-  if (!isOnline && now - since >= limits.nodeAwayMillisecondsMax) return 'lost';
+  if (!isOnline && now - since >= limits.nodeDownMillisecondsMax) return 'lost';
   if (state === 'draining') return 'draining';
   return isOnline ? 'open' : 'kept';
 }

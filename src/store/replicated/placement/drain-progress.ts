@@ -21,15 +21,15 @@ export function drainProgress(
   { nodeId, isOnline }: Pick<ClusterNode, 'nodeId' | 'isOnline'>,
   { placement, nodes, replicas }: DrainFacts,
 ): DrainProgress {
-  const left = placement.groups.filter((group) =>
-    [...group.replicas, ...group.joining, ...group.leaving].includes(nodeId),
+  const left = placement.partitions.filter((partition) =>
+    [...partition.replicas, ...partition.joining, ...partition.leaving].includes(nodeId),
   );
   const progress = (waitsBecause?: string) => ({ partitionsLeft: left.length, waitsBecause });
   if (left.length === 0) return progress();
   const others = nodes.filter((node) => node.nodeId !== nodeId && node.use !== 'excluded');
   const staying = others.filter(({ use }) => use !== 'draining');
   const wanted = Math.min(replicas, others.length + 1);
-  const kept = left.filter((group) => group.replicas.includes(nodeId));
+  const kept = left.filter((partition) => partition.replicas.includes(nodeId));
   if (kept.length > 0 && staying.length < wanted) {
     const lower = staying.length === 0 ? '' : `, or accept fewer with \`cairn cluster replicas ${staying.length}\``;
     return progress(
@@ -37,9 +37,11 @@ export function drainProgress(
         `or cancel with \`cairn cluster drain ${nodeId} off\`${lower}`,
     );
   }
-  const countsFor = (group: (typeof kept)[number]) =>
-    staying.filter(({ nodeId: other, use }) => use === 'open' || (use === 'kept' && group.replicas.includes(other)));
-  if (kept.some((group) => countsFor(group).length < wanted)) {
+  const countsFor = (partition: (typeof kept)[number]) =>
+    staying.filter(
+      ({ nodeId: other, use }) => use === 'open' || (use === 'kept' && partition.replicas.includes(other)),
+    );
+  if (kept.some((partition) => countsFor(partition).length < wanted)) {
     const names = staying.filter(({ use }) => use !== 'open').map((node) => node.nodeId);
     return progress(`the nodes that have to take its blobs are offline or in maintenance: ${names.join(', ')}`);
   }

@@ -8,10 +8,10 @@ import type { ClusterMap } from './cluster-map.js';
 import { holdsBlobs, writesTombstones } from './data-nodes.js';
 import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.js';
 import { decodePlacement, type Placement, placementKey } from './placement.js';
-import { behindPrefix, missedOfKey } from './stale-marks.js';
+import { decodeStaleMarkKey, staleMarksPrefix } from './stale-marks.js';
 
 /** Until the first placement is written, no node is a replica. */
-const noPlacement: Placement = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
+const noPlacement: Placement = { bits: 0, partitions: [{ replicas: [], joining: [], leaving: [] }] };
 
 export interface FollowedMapDeps {
   readonly self: string;
@@ -28,7 +28,7 @@ export class FollowedMap implements ClusterMap {
   readonly #deps: FollowedMapDeps;
   #placement = noPlacement;
   #placementRevision = 0;
-  #behind: PartitionsByNode = new Map();
+  #staleMarks: PartitionsByNode = new Map();
   #reports: readonly MoveReport[] = [];
   #reported: PartitionsByNode = new Map();
   #needsRead = true;
@@ -76,27 +76,27 @@ export class FollowedMap implements ClusterMap {
     return nodeId === this.self || this.#deps.nodes.find(nodeId)?.isOnline === true;
   }
 
-  takesWrites(nodeId: string): boolean {
+  acceptsWrites(nodeId: string): boolean {
     return this.isUp(nodeId) && this.#deps.nodes.find(nodeId)?.state !== 'maintenance';
   }
 
   absenceOf(nodeId: string): ReturnType<ClusterMap['absenceOf']> {
-    if (this.takesWrites(nodeId)) return undefined;
+    if (this.acceptsWrites(nodeId)) return undefined;
     if (this.isUp(nodeId)) return 'in maintenance';
     return this.#deps.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
   }
 
-  isBehind(nodeId: string, group: number): boolean {
+  isStale(nodeId: string, partition: number): boolean {
     this.#read();
-    return this.#behind.get(nodeId)?.has(group) === true;
+    return this.#staleMarks.get(nodeId)?.has(partition) === true;
   }
 
-  hasReported(nodeId: string, group: number): boolean {
+  hasReported(nodeId: string, partition: number): boolean {
     this.#read();
-    return this.#reported.get(nodeId)?.has(group) === true;
+    return this.#reported.get(nodeId)?.has(partition) === true;
   }
 
-  get withOldBlobs(): readonly string[] {
+  get withPreexistingBlobs(): readonly string[] {
     const nodes = this.#deps.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return nodes.map(({ nodeId }) => nodeId);
   }
@@ -133,7 +133,7 @@ export class FollowedMap implements ClusterMap {
       this.#placement = decodePlacement(row.value);
       this.#placementRevision = row.revision;
     }
-    this.#behind = byNode([...rows.under(behindPrefix)].flatMap(({ key }) => missedOfKey(key) ?? []));
+    this.#staleMarks = byNode([...rows.under(staleMarksPrefix)].flatMap(({ key }) => decodeStaleMarkKey(key) ?? []));
     this.#reports = [...rows.under(movedPrefix)].flatMap((each) => decodeMoveReport(each) ?? []);
     this.#reported = byNode(this.#reports);
   }
@@ -141,12 +141,12 @@ export class FollowedMap implements ClusterMap {
 
 type PartitionsByNode = ReadonlyMap<string, ReadonlySet<number>>;
 
-function byNode(all: readonly { readonly nodeId: string; readonly group: number }[]): PartitionsByNode {
-  const groups = new Map<string, Set<number>>();
-  for (const { nodeId, group } of all) {
-    const known = groups.get(nodeId);
-    if (known === undefined) groups.set(nodeId, new Set([group]));
-    else known.add(group);
+function byNode(all: readonly { readonly nodeId: string; readonly partition: number }[]): PartitionsByNode {
+  const partitions = new Map<string, Set<number>>();
+  for (const { nodeId, partition } of all) {
+    const known = partitions.get(nodeId);
+    if (known === undefined) partitions.set(nodeId, new Set([partition]));
+    else known.add(partition);
   }
-  return groups;
+  return partitions;
 }

@@ -14,11 +14,11 @@ import { movedKey } from './move-reports.js';
 import { encodePlacement, majority, type Placement, placementKey } from './placement.js';
 import type { DataNode } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
-import { behindKey } from './stale-marks.js';
+import { staleMarkKey } from './stale-marks.js';
 
 export interface LostPartitionsDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  readonly map: Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'placementRevision' | 'isStale' | 'onChange'>;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -27,10 +27,10 @@ export interface LostPartitionsDeps {
 type IsKnown = (nodeId: string) => boolean;
 
 /** The partitions without a majority or a current replica. They accept no writes and cannot be backfilled. */
-export function lostGroups({ map }: Pick<LostPartitionsDeps, 'map'>, isKnown: IsKnown): number[] {
-  return [...map.placement.groups.entries()].flatMap(([index, group]) => {
-    const left = group.replicas.filter(isKnown);
-    const isWhole = left.length >= majority(group) || left.some((nodeId) => !map.isBehind(nodeId, index));
+export function lostPartitions({ map }: Pick<LostPartitionsDeps, 'map'>, isKnown: IsKnown): number[] {
+  return [...map.placement.partitions.entries()].flatMap(([index, partition]) => {
+    const left = partition.replicas.filter(isKnown);
+    const isWhole = left.length >= majority(partition) || left.some((nodeId) => !map.isStale(nodeId, index));
     return isWhole ? [] : [index];
   });
 }
@@ -44,34 +44,34 @@ export async function acceptLoss(
   isKnown: IsKnown,
   nodes: readonly DataNode[],
 ): Promise<void> {
-  while (lostGroups(deps, isKnown).length > 0) {
+  while (lostPartitions(deps, isKnown).length > 0) {
     await changePlacement(deps, (placement) => {
-      const groups = [...placement.groups];
+      const partitions = [...placement.partitions];
       const rows: KeyRange[] = [];
-      for (const index of lostGroups(deps, isKnown).slice(0, limits.lossesPerChangeCountMax)) {
-        const { replicas, joining, leaving } = groups[index]!;
+      for (const index of lostPartitions(deps, isKnown).slice(0, limits.lossesPerChangeCountMax)) {
+        const { replicas, joining, leaving } = partitions[index]!;
         const [first = newcomerFor(index, nodes), ...others] = [...replicas, ...leaving, ...joining].filter(isKnown);
         // The leaving nodes hand off what the first one lacks, provided that they are not marked stale.
-        groups[index] = { replicas: [first], joining: [], leaving: others };
+        partitions[index] = { replicas: [first], joining: [], leaving: others };
         for (const nodeId of [first, ...others]) {
-          for (const key of [behindKey, movedKey]) rows.push({ start: textKey(key({ nodeId, group: index })) });
+          for (const key of [staleMarkKey, movedKey]) rows.push({ start: textKey(key({ nodeId, partition: index })) });
         }
       }
-      return rows.length === 0 ? undefined : { groups, rows };
+      return rows.length === 0 ? undefined : { partitions, rows };
     });
   }
 }
 
-function newcomerFor(group: number, nodes: readonly DataNode[]): string {
+function newcomerFor(partition: number, nodes: readonly DataNode[]): string {
   const drawn = nodes
     .filter(({ use }) => use === 'open')
-    .map(({ nodeId, weight }) => ({ nodeId, order: draw(nameSeed(nodeId), group, weight) }));
+    .map(({ nodeId, weight }) => ({ nodeId, order: draw(nameSeed(nodeId), partition, weight) }));
   if (drawn.length === 0) throw new CairnError('no_node', 'no node is available to store new blobs');
   return drawn.reduce((least, each) => (each.order < least.order ? each : least)).nodeId;
 }
 
 interface Change {
-  readonly groups: Placement['groups'];
+  readonly partitions: Placement['partitions'];
   /** Metadata rows to delete in the same transaction. */
   readonly rows: readonly KeyRange[];
 }
@@ -89,7 +89,7 @@ async function changePlacement(
     const { succeeded } = await kv.txn({
       compares: [{ key, target: 'revision', is: '=', value: placementRevision }],
       success: [
-        { kind: 'put', key, value: encodePlacement({ ...placement, groups: change.groups }) },
+        { kind: 'put', key, value: encodePlacement({ ...placement, partitions: change.partitions }) },
         ...change.rows.map((range) => ({ kind: 'delete', range }) as const),
       ],
     });

@@ -7,7 +7,7 @@ import type { KvStore, Operation } from '../../../meta/kv.js';
 import { TxnWriter } from '../../../meta/txn-writer.js';
 import { movedPrefix } from './move-reports.js';
 import { decodePlacement, encodePlacement, type Placement, placementKey } from './placement.js';
-import { behindKey, behindPrefix, unclaimedMark } from './stale-marks.js';
+import { staleMarkKey, staleMarksPrefix, unclaimedMark } from './stale-marks.js';
 
 const storesPrefix = 'cluster/stores/';
 
@@ -32,22 +32,22 @@ export async function demoteStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: stri
   for (;;) {
     const row = await kv.get(textKey(placementKey));
     if (row === undefined) return;
-    const { bits, groups } = decodePlacement(row.value);
+    const { bits, partitions } = decodePlacement(row.value);
     const marks = new TxnWriter(kv);
-    for (const [group, { replicas, joining, leaving }] of groups.entries()) {
+    for (const [partition, { replicas, joining, leaving }] of partitions.entries()) {
       if (![...replicas, ...joining, ...leaving].includes(nodeId)) continue;
-      await marks.add({ kind: 'put', key: textKey(behindKey({ nodeId, group })), value: unclaimedMark });
+      await marks.add({ kind: 'put', key: textKey(staleMarkKey({ nodeId, partition })), value: unclaimedMark });
     }
     await marks.end();
-    const demoted = groups.map((group) => {
-      if (!group.replicas.includes(nodeId)) return group;
-      const replicas = group.replicas.map((name) => (name === nodeId ? lostName(nodeId, lostId) : name));
-      return { ...group, replicas, joining: [...group.joining, nodeId] };
+    const demoted = partitions.map((partition) => {
+      if (!partition.replicas.includes(nodeId)) return partition;
+      const replicas = partition.replicas.map((name) => (name === nodeId ? lostName(nodeId, lostId) : name));
+      return { ...partition, replicas, joining: [...partition.joining, nodeId] };
     });
     const { succeeded } = await kv.txn({
       compares: [unchanged(row.key, row)],
       success: [
-        { kind: 'put', key: row.key, value: encodePlacement({ bits, groups: demoted }) },
+        { kind: 'put', key: row.key, value: encodePlacement({ bits, partitions: demoted }) },
         { kind: 'delete', range: prefixRange(textKey(`${movedPrefix}${nodeId}/`)) },
       ],
     });
@@ -80,7 +80,7 @@ async function changeStore(
     if (isLost && row !== undefined) {
       const value = encodePlacement(withoutStore(decodePlacement(row.value), nodeId, lostId ?? ''));
       success.push({ kind: 'put', key: row.key, value });
-      for (const prefix of [behindPrefix, movedPrefix]) {
+      for (const prefix of [staleMarksPrefix, movedPrefix]) {
         success.push({ kind: 'delete', range: prefixRange(textKey(`${prefix}${nodeId}/`)) });
       }
     }
@@ -90,12 +90,12 @@ async function changeStore(
   }
 }
 
-function withoutStore({ bits, groups }: Placement, nodeId: string, lostId: string): Placement {
+function withoutStore({ bits, partitions }: Placement, nodeId: string, lostId: string): Placement {
   const isOther = (name: string) => name !== nodeId;
   const lost = lostName(nodeId, lostId);
   return {
     bits,
-    groups: groups.map(({ replicas, joining, leaving }) => ({
+    partitions: partitions.map(({ replicas, joining, leaving }) => ({
       replicas: replicas.map((name) => (isOther(name) ? name : lost)),
       joining: joining.filter(isOther),
       leaving: leaving.filter(isOther),

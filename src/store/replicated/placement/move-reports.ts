@@ -13,22 +13,22 @@ export type MoveOutcome = (typeof moveOutcomes)[number];
 
 export interface MoveReport {
   readonly nodeId: string;
-  readonly group: number;
+  readonly partition: number;
   readonly outcome: MoveOutcome;
 }
 
 export const movedPrefix = 'cluster/moved/';
 
-export function movedKey({ nodeId, group }: Omit<MoveReport, 'outcome'>): string {
-  return `${movedPrefix}${nodeId}/${group}`;
+export function movedKey({ nodeId, partition }: Omit<MoveReport, 'outcome'>): string {
+  return `${movedPrefix}${nodeId}/${partition}`;
 }
 
 /** Returns undefined for another kind of row, or for an outcome that only a later release knows. */
 export function decodeMoveReport({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }) {
-  const [, nodeId, group] = /^cluster\/moved\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
+  const [, nodeId, partition] = /^cluster\/moved\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
   const outcome = moveOutcomes.find((each) => each === Buffer.from(value).toString());
   if (nodeId === undefined || outcome === undefined) return undefined;
-  return { nodeId, group: Number(group), outcome } satisfies MoveReport;
+  return { nodeId, partition: Number(partition), outcome } satisfies MoveReport;
 }
 
 export function encodeOutcome(outcome: MoveOutcome): Uint8Array {

@@ -12,27 +12,28 @@ import { type PlacementTarget, possibleReplicas } from './placement-target.js';
 import { settlePartition, urgencyToReplace } from './settle-partition.js';
 
 /** Returns the same object if there is nothing to do but wait for the nodes. */
-export function nextPlacement(placement: Placement, aims: PlacementTarget): Placement {
-  const copies = possibleReplicas(aims);
-  if (copies === 0) return placement;
-  const nodes = new Map(aims.nodes.map((node) => [node.nodeId, node]));
-  const groups = placement.groups.map((group, index) =>
-    settlePartition(group, { nodes, copies, isBehind: (nodeId) => aims.isBehind(nodeId, index) }),
+export function nextPlacement(placement: Placement, target: PlacementTarget): Placement {
+  const replicationFactor = possibleReplicas(target);
+  if (replicationFactor === 0) return placement;
+  const nodes = new Map(target.nodes.map((node) => [node.nodeId, node]));
+  const partitions = placement.partitions.map((partition, index) =>
+    settlePartition(partition, { nodes, replicationFactor, isStale: (nodeId) => target.isStale(nodeId, index) }),
   );
-  const draft = new PlacementDraft(groups, copies, aims);
-  if (!addReplicas(draft, copies)) {
-    spreadOverZones(draft, copies);
-    evenOut(draft, copies);
+  const draft = new PlacementDraft(partitions, replicationFactor, target);
+  if (!addReplicas(draft, replicationFactor)) {
+    spreadOverZones(draft, replicationFactor);
+    evenOut(draft, replicationFactor);
   }
-  if (draft.groups.some((group, i) => group !== placement.groups[i])) return { ...placement, groups: draft.groups };
-  return canSplit(placement, aims) ? splitPartitions(placement) : placement;
+  if (draft.partitions.some((partition, i) => partition !== placement.partitions[i]))
+    return { ...placement, partitions: draft.partitions };
+  return canSplit(placement, target) ? splitPartitions(placement) : placement;
 }
 
 /** Assigns backfills to under-replicated partitions, worst first. Returns whether any of them is being backfilled. */
-function addReplicas(draft: PlacementDraft, copies: number): boolean {
-  const lacking = draft.groups
+function addReplicas(draft: PlacementDraft, replicationFactor: number): boolean {
+  const lacking = draft.partitions
     .map((_, index) => ({ index, urgencies: draft.replicas(index).map(urgencyToReplace) }))
-    .filter(({ urgencies }) => urgencies.filter((urgency) => urgency === 0).length < copies)
+    .filter(({ urgencies }) => urgencies.filter((urgency) => urgency === 0).length < replicationFactor)
     .map(({ index, urgencies }) => ({ index, alive: urgencies.filter((urgency) => urgency < 2).length }))
     .sort((a, b) => a.alive - b.alive);
   let areMade = false;
@@ -48,13 +49,13 @@ function addReplicas(draft: PlacementDraft, copies: number): boolean {
 }
 
 /** Moves replicas to zones that have fewer replicas of the same partition. */
-function spreadOverZones(draft: PlacementDraft, copies: number): void {
+function spreadOverZones(draft: PlacementDraft, replicationFactor: number): void {
   const findZones = () => {
     const free = draft.holders.filter((holder) => draft.canBackfill(holder) && !draft.isLoaded(holder));
     return [...new Set(free.map(({ zone }) => zone))];
   };
   let zones = findZones();
-  for (const index of completePartitions(draft, copies)) {
+  for (const index of completePartitions(draft, replicationFactor)) {
     const seats = draft.seats(index);
     const crowded = seats.filter((holder) => holder.use === 'open' && neighboursOf(holder, seats) > 1);
     if (crowded.length === 0) continue;
@@ -74,8 +75,8 @@ function spreadOverZones(draft: PlacementDraft, copies: number): void {
 }
 
 /** Moves partitions from the fullest nodes to the emptiest while that improves the balance. */
-function evenOut(draft: PlacementDraft, copies: number): void {
-  const groups = completePartitions(draft, copies);
+function evenOut(draft: PlacementDraft, replicationFactor: number): void {
+  const partitions = completePartitions(draft, replicationFactor);
   // Once `replicationFactor` nodes of a zone have found nothing to take, the fuller nodes in that zone will find
   // nothing either: the failed nodes cannot all have been replicas of the partition already.
   const failures = new Map<string, number>();
@@ -87,26 +88,31 @@ function evenOut(draft: PlacementDraft, copies: number): void {
         draft.canBackfill(holder) &&
         fullnessWithOneMore(holder) < fullest &&
         !failed.has(holder) &&
-        (failures.get(holder.zone) ?? 0) < copies,
+        (failures.get(holder.zone) ?? 0) < replicationFactor,
     );
     if (takers.length === 0) return;
     const taker = takers.reduce((least, holder) =>
       fullnessWithOneMore(holder) < fullnessWithOneMore(least) ? holder : least,
     );
-    if (takePartition(draft, groups, taker, fullest)) continue;
+    if (takePartition(draft, partitions, taker, fullest)) continue;
     failed.add(taker);
     failures.set(taker.zone, (failures.get(taker.zone) ?? 0) + 1);
   }
 }
 
 /** Gives `taker` a partition from the fullest possible node, without reducing its spread over zones. */
-function takePartition(draft: PlacementDraft, groups: readonly number[], taker: DraftNode, fullest: number): boolean {
+function takePartition(
+  draft: PlacementDraft,
+  partitions: readonly number[],
+  taker: DraftNode,
+  fullest: number,
+): boolean {
   let best: { readonly index: number; readonly leaver: DraftNode } | undefined;
   let most = fullnessWithOneMore(taker);
   // Each node starts at a different offset, or all new nodes would get the same partitions.
-  const start = Math.abs(taker.seed + taker.groups) % groups.length;
-  for (let i = 0; i < groups.length && most < fullest; i++) {
-    const index = groups[(start + i) % groups.length]!;
+  const start = Math.abs(taker.seed + taker.partitions) % partitions.length;
+  for (let i = 0; i < partitions.length && most < fullest; i++) {
+    const index = partitions[(start + i) % partitions.length]!;
     const seats = draft.seats(index);
     for (const leaver of seats) {
       if (leaver.use !== 'open' || fullness(leaver) <= most) continue;
@@ -121,10 +127,12 @@ function takePartition(draft: PlacementDraft, groups: readonly number[], taker: 
   return best !== undefined;
 }
 
-function completePartitions(draft: PlacementDraft, copies: number): readonly number[] {
-  return [...draft.groups.keys()].filter(
+function completePartitions(draft: PlacementDraft, replicationFactor: number): readonly number[] {
+  return [...draft.partitions.keys()].filter(
     (index) =>
-      !draft.isBackfilling(index) && draft.seats(index).length === copies && draft.seats(index).every(remainsReplica),
+      !draft.isBackfilling(index) &&
+      draft.seats(index).length === replicationFactor &&
+      draft.seats(index).every(remainsReplica),
   );
 }
 
@@ -137,10 +145,10 @@ function remainsReplica(holder: DraftNode): boolean {
  * full than its old node was. This is Webster's apportionment method, which brings every node as close to its share as
  * whole partitions allow.
  */
-function fullness({ groups, weight }: DraftNode): number {
-  return (groups - 0.5) / weight;
+function fullness({ partitions, weight }: DraftNode): number {
+  return (partitions - 0.5) / weight;
 }
 
-function fullnessWithOneMore({ groups, weight }: DraftNode): number {
-  return (groups + 0.5) / weight;
+function fullnessWithOneMore({ partitions, weight }: DraftNode): number {
+  return (partitions + 0.5) / weight;
 }

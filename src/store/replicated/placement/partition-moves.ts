@@ -6,19 +6,19 @@ import { withFilled, withLeft } from './placement-events.js';
 import type { PlacementTarget } from './placement-target.js';
 
 /** Counts the backfills that are still needed, by running all placement steps as if each move finished immediately. */
-export function countMoves(placement: Placement, aims: PlacementTarget): number {
+export function countMoves(placement: Placement, target: PlacementTarget): number {
   let moves = 0;
   let now = placement;
   for (;;) {
     let next = now;
-    for (const [index, { joining, leaving }] of now.groups.entries()) {
+    for (const [index, { joining, leaving }] of now.partitions.entries()) {
       for (const nodeId of joining) {
         next = withFilled(next, index, nodeId);
         moves++;
       }
       for (const nodeId of leaving) next = withLeft(next, index, nodeId);
     }
-    next = nextPlacement(next, aims);
+    next = nextPlacement(next, target);
     if (next === now) return moves;
     now = next;
   }

@@ -8,17 +8,17 @@ import { absent, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { Compare, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import { type MoveReport, movedKey } from './move-reports.js';
 import { nextPlacement } from './next-placement.js';
-import { encodePlacement, type Placement, type PlacementGroup, placementKey } from './placement.js';
+import { encodePlacement, type Partition, type Placement, placementKey } from './placement.js';
 import { firstPlacement, withFilled, withLeft } from './placement-events.js';
 import type { PlacementTarget } from './placement-target.js';
 import { mustBeCurrent } from './settle-partition.js';
-import { behindKey, behindPrefix, type PartitionReplica, unclaimedMark } from './stale-marks.js';
+import { type PartitionReplica, staleMarkKey, staleMarksPrefix, unclaimedMark } from './stale-marks.js';
 
 export interface PlacementState {
   readonly row: KeyValue | undefined;
   readonly placement: Placement;
   readonly reports: readonly MoveReport[];
-  readonly aims: PlacementTarget;
+  readonly target: PlacementTarget;
   /** Nodes that may have pre-existing blobs. */
   readonly holders: readonly string[];
 }
@@ -48,7 +48,7 @@ export class PlacementController {
   }
 
   /** Runs a step unless one is running. Call this after every change; a timer also calls it periodically. */
-  look(): void {
+  reconcile(): void {
     if (this.#isClosed || this.#working !== undefined) return;
     this.#cancel();
     this.#working = this.#step()
@@ -67,7 +67,7 @@ export class PlacementController {
         if (!this.#isClosed) {
           this.#cancel = this.#deps.clock.after(
             isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds,
-            () => this.look(),
+            () => this.reconcile(),
           );
         }
       });
@@ -84,13 +84,14 @@ export class PlacementController {
     const { kv, state, compare } = this.#deps;
     const now = state();
     if (now === undefined) return false;
-    const { row, aims, holders } = now;
+    const { row, target, holders } = now;
     if (row === undefined) await this.#deps.beginsPlacing();
     // A node that was marked stale after its backfill has to repeat it. The other reports do not wait for that.
-    const isDue = ({ nodeId, group, outcome }: MoveReport) => outcome !== 'filled' || !aims.isBehind(nodeId, group);
+    const isDue = ({ nodeId, partition, outcome }: MoveReport) =>
+      outcome !== 'filled' || !target.isStale(nodeId, partition);
     const reports = now.reports.filter(isDue).slice(0, limits.moveReportsPerChangeCountMax);
     const reported = after(now, reports);
-    const wanted = row === undefined ? firstPlacement(aims, holders) : nextPlacement(reported, aims);
+    const wanted = row === undefined ? firstPlacement(target, holders) : nextPlacement(reported, target);
     const { placement, joins, losses, whole: current } = withFewMoves(reported, wanted);
     if (placement === now.placement && reports.length === 0) return false;
     const key = textKey(placementKey);
@@ -99,9 +100,9 @@ export class PlacementController {
     const left = reports.filter(({ outcome }) => outcome === 'left');
     const operations = new Map<string, Operation>();
     for (const report of reports) operations.set(movedKey(report), deletion(movedKey(report)));
-    for (const report of left) operations.set(behindKey(report), deletion(behindKey(report)));
-    const missed = ({ nodeId, group }: PartitionReplica) => {
-      const name = behindKey({ nodeId, group });
+    for (const report of left) operations.set(staleMarkKey(report), deletion(staleMarkKey(report)));
+    const missed = ({ nodeId, partition }: PartitionReplica) => {
+      const name = staleMarkKey({ nodeId, partition });
       operations.set(name, { kind: 'put', key: textKey(name), value: unclaimedMark });
     };
     // A node outside the partition has not received its deletes.
@@ -114,7 +115,7 @@ export class PlacementController {
     // A former replica has nothing that the others lack, so no reader has to wait for it if it is lost.
     for (const loss of losses) missed(loss);
     for (const nodeId of leftOut(now.placement, placement)) {
-      const prefix = `${behindPrefix}${nodeId}/`;
+      const prefix = `${staleMarksPrefix}${nodeId}/`;
       // A transaction must not change a row twice.
       for (const name of [...operations.keys()]) if (name.startsWith(prefix)) operations.delete(name);
       operations.set(prefix, { kind: 'delete', range: prefixRange(textKey(prefix)) });
@@ -122,7 +123,7 @@ export class PlacementController {
     const { succeeded } = await kv.txn({
       compares: [
         ...[compare(), unchanged(key, row)],
-        ...[...filled, ...current].map((replica) => absent(textKey(behindKey(replica)))),
+        ...[...filled, ...current].map((replica) => absent(textKey(staleMarkKey(replica)))),
       ],
       success: [
         ...(placement === now.placement ? [] : [{ kind: 'put', key, value: encodePlacement(placement) } as const]),
@@ -135,33 +136,38 @@ export class PlacementController {
 
 /** The nodes that no partition names any more, such as lost nodes that have been replaced. */
 function leftOut(before: Placement, changed: Placement): Iterable<string> {
-  const namesIn = ({ replicas, joining, leaving }: PlacementGroup) => [...replicas, ...joining, ...leaving];
-  const missing = new Set(before.groups.flatMap((group, i) => (group === changed.groups[i] ? [] : namesIn(group))));
-  for (const group of missing.size === 0 ? [] : changed.groups) {
-    for (const nodeId of namesIn(group)) missing.delete(nodeId);
+  const namesIn = ({ replicas, joining, leaving }: Partition) => [...replicas, ...joining, ...leaving];
+  const missing = new Set(
+    before.partitions.flatMap((partition, i) => (partition === changed.partitions[i] ? [] : namesIn(partition))),
+  );
+  for (const partition of missing.size === 0 ? [] : changed.partitions) {
+    for (const nodeId of namesIn(partition)) missing.delete(nodeId);
   }
   return missing;
 }
 
 function after({ placement }: PlacementState, reports: readonly MoveReport[]): Placement {
   let changed = placement;
-  for (const { nodeId, group, outcome } of reports) {
-    if (outcome === 'left') changed = withLeft(changed, group, nodeId);
-    else if (outcome === 'stray') changed = withStray(changed, group, nodeId);
-    else changed = withFilled(changed, group, nodeId);
+  for (const { nodeId, partition, outcome } of reports) {
+    if (outcome === 'left') changed = withLeft(changed, partition, nodeId);
+    else if (outcome === 'stray') changed = withStray(changed, partition, nodeId);
+    else changed = withFilled(changed, partition, nodeId);
   }
   return changed;
 }
 
 /** Adds a node with stray blobs to the partition as a leaving node, so that it hands them off. */
 function withStray(placement: Placement, index: number, nodeId: string): Placement {
-  const group = placement.groups[index];
-  if (group === undefined || isNamed(placement, { nodeId, group: index })) return placement;
-  return { ...placement, groups: placement.groups.with(index, { ...group, leaving: [...group.leaving, nodeId] }) };
+  const partition = placement.partitions[index];
+  if (partition === undefined || isNamed(placement, { nodeId, partition: index })) return placement;
+  return {
+    ...placement,
+    partitions: placement.partitions.with(index, { ...partition, leaving: [...partition.leaving, nodeId] }),
+  };
 }
 
-function isNamed({ groups }: Placement, { nodeId, group }: PartitionReplica): boolean {
-  const { replicas = [], joining = [], leaving = [] } = groups[group] ?? {};
+function isNamed({ partitions }: Placement, { nodeId, partition }: PartitionReplica): boolean {
+  const { replicas = [], joining = [], leaving = [] } = partitions[partition] ?? {};
   return [...replicas, ...joining, ...leaving].includes(nodeId);
 }
 
@@ -181,20 +187,20 @@ function withFewMoves(before: Placement, wanted: Placement): Moves {
   const current: PartitionReplica[] = [];
   if (before.bits !== wanted.bits) return { placement: wanted, joins, losses, whole: current };
   let isChanged = false;
-  const groups = wanted.groups.map((group, index) => {
-    const was = before.groups[index]!;
-    if (group === was) return group;
-    const coming = group.joining.filter((nodeId) => !was.joining.includes(nodeId));
-    const replaced = group.leaving.filter((nodeId) => was.replicas.includes(nodeId));
-    const staying = mustBeCurrent(was.replicas.length, group.replicas.length) ? group.replicas : [];
+  const partitions = wanted.partitions.map((partition, index) => {
+    const was = before.partitions[index]!;
+    if (partition === was) return partition;
+    const coming = partition.joining.filter((nodeId) => !was.joining.includes(nodeId));
+    const replaced = partition.leaving.filter((nodeId) => was.replicas.includes(nodeId));
+    const staying = mustBeCurrent(was.replicas.length, partition.replicas.length) ? partition.replicas : [];
     const movesCount = [joins, losses, current, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
     if (movesCount > limits.joinsPerChangeCountMax) return was;
-    const inPartition = (nodeId: string): PartitionReplica => ({ nodeId, group: index });
+    const inPartition = (nodeId: string): PartitionReplica => ({ nodeId, partition: index });
     joins.push(...coming.map(inPartition));
     losses.push(...replaced.map(inPartition));
     current.push(...staying.map(inPartition));
     isChanged = true;
-    return group;
+    return partition;
   });
-  return { placement: isChanged ? { ...wanted, groups } : before, joins, losses, whole: current };
+  return { placement: isChanged ? { ...wanted, partitions } : before, joins, losses, whole: current };
 }

@@ -1,6 +1,6 @@
 // A mutable placement for one step of the algorithm. It tracks the nodes' load and chooses a partition's next node.
 
-import { majority, type PlacementGroup } from './placement.js';
+import { majority, type Partition } from './placement.js';
 import type { DataNode, PlacementTarget } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
 import { urgencyToReplace } from './settle-partition.js';
@@ -11,7 +11,7 @@ const overloadMax = 2;
 export interface DraftNode extends DataNode {
   readonly seed: number;
   /** The number of partitions that the node has or is backfilling, except those in which it is being replaced. */
-  readonly groups: number;
+  readonly partitions: number;
   readonly backfills: number;
 }
 
@@ -20,32 +20,32 @@ type Counted = { -readonly [Key in keyof DraftNode]: DraftNode[Key] };
 export class PlacementDraft {
   /** In a pseudo-random order that is independent of zones and of when nodes joined. */
   readonly holders: readonly DraftNode[];
-  readonly #groups: PlacementGroup[];
+  readonly #partitions: Partition[];
   readonly #byName: ReadonlyMap<string, Counted>;
   /** The replicas of each partition once the current moves have finished. */
   readonly #seats: (readonly Counted[])[];
-  readonly #copies: number;
-  readonly #aims: PlacementTarget;
+  readonly #replicationFactor: number;
+  readonly #target: PlacementTarget;
   /** Partitions per unit of weight. */
   readonly #share: number;
 
-  constructor(groups: readonly PlacementGroup[], copies: number, aims: PlacementTarget) {
-    const holders = aims.nodes.map((node) => ({ ...node, seed: nameSeed(node.nodeId), groups: 0, backfills: 0 }));
+  constructor(partitions: readonly Partition[], replicationFactor: number, target: PlacementTarget) {
+    const holders = target.nodes.map((node) => ({ ...node, seed: nameSeed(node.nodeId), partitions: 0, backfills: 0 }));
     // The result must not depend on the input order, or on how the nodes are numbered.
     holders.sort((a, b) => a.seed - b.seed || (a.nodeId < b.nodeId ? -1 : 1));
     this.holders = holders;
     this.#byName = new Map(holders.map((holder) => [holder.nodeId, holder]));
-    this.#copies = copies;
-    this.#aims = aims;
+    this.#replicationFactor = replicationFactor;
+    this.#target = target;
     const weight = holders.reduce((sum, holder) => sum + (urgencyToReplace(holder) === 0 ? holder.weight : 0), 0);
-    this.#share = (groups.length * copies) / weight;
-    this.#groups = [...groups];
-    this.#seats = groups.map((group) => this.#seatsOf(group));
-    for (let index = 0; index < groups.length; index++) this.#count(index, 1);
+    this.#share = (partitions.length * replicationFactor) / weight;
+    this.#partitions = [...partitions];
+    this.#seats = partitions.map((partition) => this.#seatsOf(partition));
+    for (let index = 0; index < partitions.length; index++) this.#count(index, 1);
   }
 
-  get groups(): readonly PlacementGroup[] {
-    return this.#groups;
+  get partitions(): readonly Partition[] {
+    return this.#partitions;
   }
 
   /** The partition's replicas once the current moves have finished. */
@@ -55,33 +55,33 @@ export class PlacementDraft {
 
   /** The partition's current replicas; undefined for a node that is not registered. */
   replicas(index: number): readonly (DraftNode | undefined)[] {
-    return this.#groups[index]!.replicas.map((nodeId) => this.#byName.get(nodeId));
+    return this.#partitions[index]!.replicas.map((nodeId) => this.#byName.get(nodeId));
   }
 
   isBackfilling(index: number): boolean {
-    return this.#groups[index]!.joining.length > 0;
+    return this.#partitions[index]!.joining.length > 0;
   }
 
   /** Whether the node is a replica of the partition, or is joining or leaving it. */
   isNamed({ nodeId }: DraftNode, index: number): boolean {
-    const { replicas, joining, leaving } = this.#groups[index]!;
+    const { replicas, joining, leaving } = this.#partitions[index]!;
     return replicas.includes(nodeId) || joining.includes(nodeId) || leaving.includes(nodeId);
   }
 
   canBackfill({ use, backfills }: DraftNode): boolean {
-    return use === 'open' && backfills < this.#aims.fillsPerNodeMax;
+    return use === 'open' && backfills < this.#target.backfillsPerNodeMax;
   }
 
   /** Whether one more partition would exceed `overloadMax`. */
-  isLoaded({ groups, weight }: DraftNode): boolean {
-    return groups + 1 > Math.ceil(overloadMax * this.#share * weight);
+  isLoaded({ partitions, weight }: DraftNode): boolean {
+    return partitions + 1 > Math.ceil(overloadMax * this.#share * weight);
   }
 
   /** Whether the replicas that are not lost have all of the partition's data between them. */
   canBeBackfilled(index: number): boolean {
-    const group = this.#groups[index]!;
-    const surviving = group.replicas.filter((nodeId) => urgencyToReplace(this.#byName.get(nodeId)) < 2);
-    return surviving.length >= majority(group) || surviving.some((nodeId) => !this.#aims.isBehind(nodeId, index));
+    const partition = this.#partitions[index]!;
+    const surviving = partition.replicas.filter((nodeId) => urgencyToReplace(this.#byName.get(nodeId)) < 2);
+    return surviving.length >= majority(partition) || surviving.some((nodeId) => !this.#target.isStale(nodeId, index));
   }
 
   /**
@@ -95,7 +95,7 @@ export class PlacementDraft {
       if (!this.canBackfill(holder) || this.isNamed(holder, index)) continue;
       const load = this.isLoaded(holder) ? 1 : 0;
       const neighbours = neighboursOf(holder, staying);
-      const excess = Math.max(1, (holder.groups + 1) / (this.#share * holder.weight));
+      const excess = Math.max(1, (holder.partitions + 1) / (this.#share * holder.weight));
       const order = load - least.load || neighbours - least.neighbours || excess - least.excess;
       if (best !== undefined && order > 0) continue;
       const drawn = draw(holder.seed, index, holder.weight);
@@ -108,33 +108,33 @@ export class PlacementDraft {
 
   /** Starts a backfill on the node. If `instead` is given, the node will replace it. */
   join(index: number, { nodeId }: DraftNode, instead?: DraftNode): void {
-    const group = this.#groups[index]!;
-    const others = group.replicas.filter((replica) => replica !== instead?.nodeId);
+    const partition = this.#partitions[index]!;
+    const others = partition.replicas.filter((replica) => replica !== instead?.nodeId);
     const replicas = instead === undefined ? others : [...others, instead.nodeId];
-    this.#change(index, { ...group, replicas, joining: [nodeId] });
+    this.#change(index, { ...partition, replicas, joining: [nodeId] });
   }
 
   /** Makes the node a replica of an empty partition, without a backfill. */
   add(index: number, { nodeId }: DraftNode): void {
-    const group = this.#groups[index]!;
-    this.#change(index, { ...group, replicas: [...group.replicas, nodeId] });
+    const partition = this.#partitions[index]!;
+    this.#change(index, { ...partition, replicas: [...partition.replicas, nodeId] });
   }
 
-  #change(index: number, group: PlacementGroup): void {
+  #change(index: number, partition: Partition): void {
     this.#count(index, -1);
-    this.#groups[index] = group;
-    this.#seats[index] = this.#seatsOf(group);
+    this.#partitions[index] = partition;
+    this.#seats[index] = this.#seatsOf(partition);
     this.#count(index, 1);
   }
 
-  #seatsOf({ joining, replicas }: PlacementGroup): readonly Counted[] {
-    const nodeIds = [...joining, ...replicas].slice(0, this.#copies);
+  #seatsOf({ joining, replicas }: Partition): readonly Counted[] {
+    const nodeIds = [...joining, ...replicas].slice(0, this.#replicationFactor);
     return nodeIds.map((nodeId) => this.#byName.get(nodeId)).filter((holder) => holder !== undefined);
   }
 
   #count(index: number, by: 1 | -1): void {
-    for (const holder of this.#seats[index]!) holder.groups += by;
-    const { joining } = this.#groups[index]!;
+    for (const holder of this.#seats[index]!) holder.partitions += by;
+    const { joining } = this.#partitions[index]!;
     if (joining.length === 0 || !this.canBeBackfilled(index)) return;
     for (const nodeId of joining) this.#byName.get(nodeId)!.backfills += by;
   }

@@ -1,6 +1,6 @@
 // The first placement, and the transitions that move reports cause. An outdated report changes nothing.
 
-import type { Placement, PlacementGroup } from './placement.js';
+import type { Partition, Placement } from './placement.js';
 import { PlacementDraft } from './placement-draft.js';
 import { wantedBits } from './placement-size.js';
 import type { PlacementTarget } from './placement-target.js';
@@ -13,31 +13,37 @@ const candidatesMax = 16;
  * only replica and the others as leaving nodes, which merges their blobs; later steps add replicas. At least one node
  * must be open.
  */
-export function firstPlacement(aims: PlacementTarget, holders: readonly string[]): Placement {
+export function firstPlacement(target: PlacementTarget, holders: readonly string[]): Placement {
   const isFresh = holders.length === 0;
-  const nodes = aims.nodes.filter(({ nodeId, use }) => (isFresh ? use === 'open' : holders.includes(nodeId)));
-  const copies = isFresh ? Math.min(aims.copies, nodes.length) : 1;
-  const bits = wantedBits(aims);
-  const groups: PlacementGroup[] = Array(2 ** bits).fill({ replicas: [], joining: [], leaving: [] });
-  const draft = new PlacementDraft(groups, copies, {
-    ...aims,
+  const nodes = target.nodes.filter(({ nodeId, use }) => (isFresh ? use === 'open' : holders.includes(nodeId)));
+  const replicationFactor = isFresh ? Math.min(target.replicationFactor, nodes.length) : 1;
+  const bits = wantedBits(target);
+  const partitions: Partition[] = Array(2 ** bits).fill({ replicas: [], joining: [], leaving: [] });
+  const draft = new PlacementDraft(partitions, replicationFactor, {
+    ...target,
     nodes: nodes.map((node) => ({ ...node, use: 'open' })),
-    fillsPerNodeMax: Number.POSITIVE_INFINITY,
+    backfillsPerNodeMax: Number.POSITIVE_INFINITY,
   });
   const ring = [...draft.holders, ...draft.holders];
   let start = 0;
-  for (let copy = 0; copy < copies; copy++) {
-    for (const index of groups.keys()) {
+  for (let copy = 0; copy < replicationFactor; copy++) {
+    for (const index of partitions.keys()) {
       const candidates = ring.slice(start, start + Math.min(candidatesMax, nodes.length));
       draft.add(index, draft.nextFor(index, draft.seats(index), candidates)!);
       start = (start + candidatesMax) % nodes.length;
     }
   }
   const isElsewhere =
-    ({ replicas }: PlacementGroup) =>
+    ({ replicas }: Partition) =>
     (nodeId: string) =>
       !replicas.includes(nodeId);
-  return { bits, groups: draft.groups.map((group) => ({ ...group, leaving: holders.filter(isElsewhere(group)) })) };
+  return {
+    bits,
+    partitions: draft.partitions.map((partition) => ({
+      ...partition,
+      leaving: holders.filter(isElsewhere(partition)),
+    })),
+  };
 }
 
 /**
@@ -53,9 +59,9 @@ export function withFilled(placement: Placement, index: number, nodeId: string):
 }
 
 export function withLeft(placement: Placement, index: number, nodeId: string): Placement {
-  return withPartition(placement, index, (group) =>
-    group.leaving.includes(nodeId)
-      ? { ...group, leaving: group.leaving.filter((other) => other !== nodeId) }
+  return withPartition(placement, index, (partition) =>
+    partition.leaving.includes(nodeId)
+      ? { ...partition, leaving: partition.leaving.filter((other) => other !== nodeId) }
       : undefined,
   );
 }
@@ -63,9 +69,9 @@ export function withLeft(placement: Placement, index: number, nodeId: string): P
 function withPartition(
   placement: Placement,
   index: number,
-  change: (group: PlacementGroup) => PlacementGroup | undefined,
+  change: (partition: Partition) => Partition | undefined,
 ): Placement {
-  const group = placement.groups[index];
-  const changed = group && change(group);
-  return changed === undefined ? placement : { ...placement, groups: placement.groups.with(index, changed) };
+  const partition = placement.partitions[index];
+  const changed = partition && change(partition);
+  return changed === undefined ? placement : { ...placement, partitions: placement.partitions.with(index, changed) };
 }

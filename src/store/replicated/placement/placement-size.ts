@@ -9,23 +9,23 @@ const partitionsPerNodeMin = 32;
 const bitsMin = 6;
 const bitsMax = 16;
 
-export function wantedBits(aims: Pick<PlacementTarget, 'nodes' | 'copies' | 'bits'>): number {
-  if (aims.bits !== undefined) return aims.bits;
-  const groups = (aims.nodes.length * partitionsPerNodeMin) / Math.max(1, possibleReplicas(aims));
-  return Math.min(Math.max(Math.ceil(Math.log2(groups)), bitsMin), bitsMax);
+export function wantedBits(target: Pick<PlacementTarget, 'nodes' | 'replicationFactor' | 'bits'>): number {
+  if (target.bits !== undefined) return target.bits;
+  const partitions = (target.nodes.length * partitionsPerNodeMin) / Math.max(1, possibleReplicas(target));
+  return Math.min(Math.max(Math.ceil(Math.log2(partitions)), bitsMin), bitsMax);
 }
 
 /** Whether more partitions are wanted. Never while one is moving or stale, because a split renumbers them. */
-export function canSplit({ bits, groups }: Placement, aims: PlacementTarget): boolean {
+export function canSplit({ bits, partitions }: Placement, target: PlacementTarget): boolean {
   return (
-    bits < wantedBits(aims) &&
-    groups.every(
+    bits < wantedBits(target) &&
+    partitions.every(
       ({ replicas, joining, leaving }, index) =>
-        joining.length === 0 && leaving.length === 0 && !replicas.some((nodeId) => aims.isBehind(nodeId, index)),
+        joining.length === 0 && leaving.length === 0 && !replicas.some((nodeId) => target.isStale(nodeId, index)),
     )
   );
 }
 
-export function splitPartitions({ bits, groups }: Placement): Placement {
-  return { bits: bits + 1, groups: groups.flatMap((group) => [group, group]) };
+export function splitPartitions({ bits, partitions }: Placement): Placement {
+  return { bits: bits + 1, partitions: partitions.flatMap((partition) => [partition, partition]) };
 }

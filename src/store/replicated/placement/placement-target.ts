@@ -22,23 +22,29 @@ export interface PlacementTarget {
   /** A node that is missing from this list is permanently gone. */
   readonly nodes: readonly DataNode[];
   /** The effective factor is lower if there are fewer nodes. */
-  readonly copies: number;
-  isBehind(nodeId: string, group: number): boolean;
+  readonly replicationFactor: number;
+  isStale(nodeId: string, partition: number): boolean;
   /** Overrides the `bits` of the placement, which otherwise follow from the number of nodes. */
   readonly bits?: number | undefined;
   /** The maximum number of backfills that are assigned to a node at one time. */
-  readonly fillsPerNodeMax: number;
+  readonly backfillsPerNodeMax: number;
 }
 
 /** Whether any partition is under-replicated, not counting lost replicas. A backfill is then a repair. */
-export function needsRepair({ groups }: Placement, aims: Pick<PlacementTarget, 'nodes' | 'copies'>): boolean {
-  const nodes = aims.nodes.filter(({ use }) => use !== 'lost');
+export function needsRepair(
+  { partitions }: Placement,
+  target: Pick<PlacementTarget, 'nodes' | 'replicationFactor'>,
+): boolean {
+  const nodes = target.nodes.filter(({ use }) => use !== 'lost');
   const alive = new Set(nodes.map(({ nodeId }) => nodeId));
-  const copies = possibleReplicas({ nodes, copies: aims.copies });
-  return groups.some(({ replicas }) => replicas.filter((nodeId) => alive.has(nodeId)).length < copies);
+  const replicationFactor = possibleReplicas({ nodes, replicationFactor: target.replicationFactor });
+  return partitions.some(({ replicas }) => replicas.filter((nodeId) => alive.has(nodeId)).length < replicationFactor);
 }
 
 /** The effective replication factor. A draining node counts, so that a drain never lowers it. */
-export function possibleReplicas({ nodes, copies }: Pick<PlacementTarget, 'nodes' | 'copies'>): number {
-  return Math.min(copies, nodes.filter(({ use }) => use !== 'excluded').length);
+export function possibleReplicas({
+  nodes,
+  replicationFactor,
+}: Pick<PlacementTarget, 'nodes' | 'replicationFactor'>): number {
+  return Math.min(replicationFactor, nodes.filter(({ use }) => use !== 'excluded').length);
 }

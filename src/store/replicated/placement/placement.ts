@@ -10,7 +10,7 @@ import { CairnError } from '../../../base/errors.js';
 import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 
-export interface PlacementGroup {
+export interface Partition {
   /** Node ids. A write quorum is a majority of these. */
   readonly replicas: readonly string[];
   readonly joining: readonly string[];
@@ -20,7 +20,7 @@ export interface PlacementGroup {
 export interface Placement {
   /** There are 2^bits partitions. At most 16. */
   readonly bits: number;
-  readonly groups: readonly PlacementGroup[];
+  readonly partitions: readonly Partition[];
 }
 
 export const placementKey = 'cluster/placement';
@@ -32,10 +32,10 @@ export function partitionOf({ bits }: Pick<Placement, 'bits'>, hash: BlobHash): 
 }
 
 /** The last hash before the partition's range; undefined for the first partition. */
-export function lastBefore({ bits }: Pick<Placement, 'bits'>, group: number): BlobHash | undefined {
-  if (group === 0) return undefined;
+export function lastBefore({ bits }: Pick<Placement, 'bits'>, partition: number): BlobHash | undefined {
+  if (partition === 0) return undefined;
   const hash = new Uint8Array(hashLength).fill(0xff);
-  const before = (group << (16 - bits)) - 1;
+  const before = (partition << (16 - bits)) - 1;
   hash[0] = before >> 8;
   hash[1] = before & 0xff;
   return toHash(hash);
@@ -52,21 +52,21 @@ export function partitionEndAfter(
 }
 
 /** The size of a quorum: how many replicas must have a blob durably before its write is acknowledged. */
-export function majority({ replicas }: Pick<PlacementGroup, 'replicas'>): number {
+export function majority({ replicas }: Pick<Partition, 'replicas'>): number {
   return Math.floor(replicas.length / 2) + 1;
 }
 
 /** The quorum for a writer that may ask for more than a majority. `failed_precondition` if there are fewer replicas. */
 export function quorumSize(
-  group: Pick<PlacementGroup, 'replicas'>,
+  partition: Pick<Partition, 'replicas'>,
   wanted: { readonly copiesMin?: number | undefined },
 ): number {
-  refuseMoreReplicas(group.replicas.length, wanted);
-  return Math.max(majority(group), wanted.copiesMin ?? 0);
+  refuseMoreReplicas(partition.replicas.length, wanted);
+  return Math.max(majority(partition), wanted.copiesMin ?? 0);
 }
 
 /** Dictionary-encodes the node ids and the distinct partitions, since many partitions have the same nodes. */
-export function encodePlacement({ bits, groups }: Placement): Uint8Array {
+export function encodePlacement({ bits, partitions }: Placement): Uint8Array {
   const nodes = new Map<string, number>();
   const kinds = new Map<string, number>();
   const numbered = (map: Map<string, number>, name: string) => {
@@ -74,7 +74,7 @@ export function encodePlacement({ bits, groups }: Placement): Uint8Array {
     map.set(name, number);
     return number;
   };
-  const partitionKinds = groups.map(({ replicas, joining, leaving }) => {
+  const partitionKinds = partitions.map(({ replicas, joining, leaving }) => {
     const numbers = [replicas, joining, leaving].map((names) => names.map((name) => numbered(nodes, name)));
     return numbered(kinds, JSON.stringify(numbers));
   });
@@ -101,5 +101,5 @@ export function decodePlacement(value: Uint8Array): Placement {
     joining: named(joining),
     leaving: named(leaving),
   }));
-  return { bits: row.bits, groups: row[partitionsField].map((kind) => kinds[kind]!) };
+  return { bits: row.bits, partitions: row[partitionsField].map((kind) => kinds[kind]!) };
 }

@@ -9,8 +9,8 @@ export function nameSeed(nodeId: string): number {
 }
 
 /** Positive, and exponentially distributed with the weight as its rate. */
-export function draw(seed: number, group: number, weight: number): number {
-  const hash = mixed(seed ^ Math.imul(group + 1, 0x9e3779b1)) >>> 0;
+export function draw(seed: number, partition: number, weight: number): number {
+  const hash = mixed(seed ^ Math.imul(partition + 1, 0x9e3779b1)) >>> 0;
   return -Math.log((hash + 0.5) / 2 ** 32) / weight;
 }
 

@@ -1,31 +1,31 @@
 // Removes surplus and unusable nodes from a partition. Like every placement change, it preserves this invariant: each
 // acknowledged blob is on a majority of the partition's replicas.
 
-import type { PlacementGroup } from './placement.js';
+import type { Partition } from './placement.js';
 import type { DataNode } from './placement-target.js';
 
 export interface PartitionTarget {
   readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use'>>;
   /** At least 1. */
-  readonly copies: number;
-  isBehind(nodeId: string): boolean;
+  readonly replicationFactor: number;
+  isStale(nodeId: string): boolean;
 }
 
 /** Sorts the replicas so that those to be replaced come last. Returns the same object if nothing changes. */
-export function settlePartition(group: PlacementGroup, aims: PartitionTarget): PlacementGroup {
-  const { nodes, copies } = aims;
+export function settlePartition(partition: Partition, target: PartitionTarget): Partition {
+  const { nodes, replicationFactor } = target;
   const rank = (nodeId: string) => urgencyToReplace(nodes.get(nodeId));
-  const ordered = [...group.replicas].sort((a, b) => rank(a) - rank(b));
+  const ordered = [...partition.replicas].sort((a, b) => rank(a) - rank(b));
   const known = ordered.filter((nodeId) => nodes.has(nodeId)).length;
-  const replicas = ordered.slice(0, countThatStays(ordered, Math.max(1, Math.min(copies, known)), aims));
-  const joining = group.joining.filter((nodeId) => rank(nodeId) === 0);
+  const replicas = ordered.slice(0, countThatStays(ordered, Math.max(1, Math.min(replicationFactor, known)), target));
+  const joining = partition.joining.filter((nodeId) => rank(nodeId) === 0);
   const leaving = [
-    ...group.leaving,
-    ...group.joining.filter((nodeId) => rank(nodeId) > 0),
+    ...partition.leaving,
+    ...partition.joining.filter((nodeId) => rank(nodeId) > 0),
     ...ordered.slice(replicas.length),
   ].filter((nodeId) => nodes.has(nodeId));
   const settled = { replicas, joining, leaving };
-  return isSame(settled, group) ? group : settled;
+  return isSame(settled, partition) ? partition : settled;
 }
 
 /** 0 for a node that remains a replica. */
@@ -34,10 +34,10 @@ export function urgencyToReplace(node: Pick<DataNode, 'use'> | undefined): numbe
   return { open: 0, kept: 0, draining: 1, excluded: 1, lost: 2 }[node.use];
 }
 
-function countThatStays(replicas: readonly string[], wanted: number, { isBehind }: PartitionTarget): number {
+function countThatStays(replicas: readonly string[], wanted: number, { isStale }: PartitionTarget): number {
   const { length } = replicas;
   if (length <= wanted) return length;
-  if (!mustBeCurrent(length, wanted) || !replicas.slice(0, wanted).some(isBehind)) return wanted;
+  if (!mustBeCurrent(length, wanted) || !replicas.slice(0, wanted).some(isStale)) return wanted;
   return mustBeCurrent(length, length - 1) ? length : length - 1;
 }
 
@@ -49,7 +49,7 @@ export function mustBeCurrent(count: number, left: number): boolean {
   return left < count && !(count % 2 === 0 && left === count - 1);
 }
 
-function isSame(a: PlacementGroup, b: PlacementGroup): boolean {
+function isSame(a: Partition, b: Partition): boolean {
   const isEqual = (some: readonly string[], others: readonly string[]) =>
     some.length === others.length && some.every((nodeId, i) => nodeId === others[i]);
   return isEqual(a.replicas, b.replicas) && isEqual(a.joining, b.joining) && isEqual(a.leaving, b.leaving);

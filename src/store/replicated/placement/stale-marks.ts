@@ -19,7 +19,7 @@ import { decodePlacement, placementKey } from './placement.js';
 
 export interface PartitionReplica {
   readonly nodeId: string;
-  readonly group: number;
+  readonly partition: number;
 }
 
 export interface StaleMarksDeps {
@@ -28,7 +28,7 @@ export interface StaleMarksDeps {
   readonly clock: Pick<Clock, 'after'>;
 }
 
-export const behindPrefix = 'cluster/behind/';
+export const staleMarksPrefix = 'cluster/behind/';
 
 /** The value of a mark that no backfill has claimed. */
 export const unclaimedMark: Uint8Array = new Uint8Array(0);
@@ -53,14 +53,14 @@ export class StaleMarks {
   }
 
   /** Resolves when the marks are durable. `missed` lists the replicas, and runs again if the placement changes. */
-  async note(missed: () => readonly PartitionReplica[]): Promise<void> {
+  async mark(missed: () => readonly PartitionReplica[]): Promise<void> {
     if (missed().length > 0) await this.#batcher.add(missed);
   }
 
   async #writeAll(waiting: readonly (() => readonly PartitionReplica[])[]): Promise<void> {
     for (let isDone = false; !isDone; ) {
       const { placementRevision } = this.#map;
-      const keys = [...new Set(waiting.flatMap((missed) => missed().map(behindKey)))].map(textKey);
+      const keys = [...new Set(waiting.flatMap((missed) => missed().map(staleMarkKey)))].map(textKey);
       isDone = true;
       // One compare is reserved for the placement.
       const countMax = limits.kvOperationsCountMax - 1;
@@ -92,14 +92,14 @@ export class StaleMarks {
 
   /** The revision since which the replica is stale, or undefined. Reads the metadata, not the local map. */
   async staleSince(missed: PartitionReplica): Promise<number | undefined> {
-    const range = { start: textKey(behindKey(missed)) };
+    const range = { start: textKey(staleMarkKey(missed)) };
     const [found] = (await this.#kv.txn({ success: [{ kind: 'range', range }] })).results;
     return found?.kind === 'range' ? found.items[0]?.createRevision : undefined;
   }
 
   /** Claims the mark for a backfill with a unique id. */
   async beginBackfill(missed: PartitionReplica, backfillId: string): Promise<void> {
-    const key = textKey(behindKey(missed));
+    const key = textKey(staleMarkKey(missed));
     await this.#kv.txn({ success: [{ kind: 'put', key, value: textKey(backfillId) }] });
   }
 
@@ -108,7 +108,7 @@ export class StaleMarks {
    * undefined if the node was marked stale again since `beginBackfill`.
    */
   async endBackfill(missed: PartitionReplica, backfillId: string, isJoining: boolean): Promise<number | undefined> {
-    const key = textKey(behindKey(missed));
+    const key = textKey(staleMarkKey(missed));
     const report = { kind: 'put', key: textKey(movedKey(missed)), value: encodeOutcome('filled') } as const;
     const { succeeded, revision } = await this.#kv.txn({
       compares: [{ key, target: 'value', is: '=', value: textKey(backfillId) }],
@@ -118,23 +118,23 @@ export class StaleMarks {
   }
 }
 
-export function behindKey({ nodeId, group }: PartitionReplica): string {
-  return `${behindPrefix}${nodeId}/${group}`;
+export function staleMarkKey({ nodeId, partition }: PartitionReplica): string {
+  return `${staleMarksPrefix}${nodeId}/${partition}`;
 }
 
 /** Returns undefined for another kind of key. */
-export function missedOfKey(key: Uint8Array): PartitionReplica | undefined {
-  const [, nodeId, group] = /^cluster\/behind\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
-  return nodeId === undefined ? undefined : { nodeId, group: Number(group) };
+export function decodeStaleMarkKey(key: Uint8Array): PartitionReplica | undefined {
+  const [, nodeId, partition] = /^cluster\/behind\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
+  return nodeId === undefined ? undefined : { nodeId, partition: Number(partition) };
 }
 
 /** Counts the stale marks of replicas and joining nodes. Leaving nodes need no backfill, and are not counted. */
 export function countStale(rows: Pick<FollowedRows, 'get' | 'under'>): number {
   const row = rows.get(placementKey);
-  const groups = row === undefined ? [] : decodePlacement(row.value).groups;
-  const isKept = ({ nodeId, group }: PartitionReplica) => {
-    const { replicas = [], joining = [] } = groups[group] ?? {};
+  const partitions = row === undefined ? [] : decodePlacement(row.value).partitions;
+  const isKept = ({ nodeId, partition }: PartitionReplica) => {
+    const { replicas = [], joining = [] } = partitions[partition] ?? {};
     return replicas.includes(nodeId) || joining.includes(nodeId);
   };
-  return [...rows.under(behindPrefix)].flatMap(({ key }) => missedOfKey(key) ?? []).filter(isKept).length;
+  return [...rows.under(staleMarksPrefix)].flatMap(({ key }) => decodeStaleMarkKey(key) ?? []).filter(isKept).length;
 }

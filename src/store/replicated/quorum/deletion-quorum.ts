@@ -7,26 +7,26 @@ import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority, partitionOf } from '../placement/placement.js';
 import { tooFew } from './write-outcome.js';
 
-type Quorum = Pick<ClusterMap, 'placement' | 'withOldBlobs'>;
+type Quorum = Pick<ClusterMap, 'placement' | 'withPreexistingBlobs'>;
 
 export function canDelete(
-  { placement, withOldBlobs }: Quorum,
+  { placement, withPreexistingBlobs }: Quorum,
   blob: BlobHash,
   takesPart: (nodeId: string) => boolean,
 ): boolean {
-  const group = placement.groups[partitionOf(placement, blob)]!;
-  return group.replicas.filter(takesPart).length >= majority(group) && withOldBlobs.every(takesPart);
+  const partition = placement.partitions[partitionOf(placement, blob)]!;
+  return partition.replicas.filter(takesPart).length >= majority(partition) && withPreexistingBlobs.every(takesPart);
 }
 
 export function refusalToDelete(
-  { placement, withOldBlobs }: Quorum,
+  { placement, withPreexistingBlobs }: Quorum,
   blob: BlobHash,
   takesPart: (nodeId: string) => boolean,
 ): CairnError {
-  const group = placement.groups[partitionOf(placement, blob)]!;
-  const count = group.replicas.filter(takesPart).length;
-  if (count < majority(group)) return tooFew(count, group);
-  const missing = withOldBlobs.filter((nodeId) => !takesPart(nodeId)).join(', ');
+  const partition = placement.partitions[partitionOf(placement, blob)]!;
+  const count = partition.replicas.filter(takesPart).length;
+  if (count < majority(partition)) return tooFew(count, partition);
+  const missing = withPreexistingBlobs.filter((nodeId) => !takesPart(nodeId)).join(', ');
   return new CairnError(
     'unavailable',
     `${missing} is unreachable and still has blobs from before it joined: deletes are refused until it returns or is replaced`,

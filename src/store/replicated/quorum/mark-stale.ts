@@ -8,7 +8,7 @@ import { missedBy, partitionAt } from './replica-set.js';
 
 export interface MarkStaleDeps {
   readonly map: Pick<ClusterMap, 'placement'>;
-  readonly behind: Pick<StaleMarks, 'note'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark'>;
 }
 
 export interface Written {
@@ -17,12 +17,12 @@ export interface Written {
 }
 
 /** Returns for each write whether a majority of the current replicas has it, so that it may be acknowledged. */
-export async function markStale({ map, behind }: MarkStaleDeps, written: readonly Written[]): Promise<boolean[]> {
+export async function markStale({ map, staleMarks }: MarkStaleDeps, written: readonly Written[]): Promise<boolean[]> {
   let haveQuorum: boolean[] = [];
-  await behind.note(() => {
+  await staleMarks.mark(() => {
     haveQuorum = written.map(({ hash, done }) => {
-      const { group } = partitionAt(map, hash);
-      return group.replicas.filter((nodeId) => done.has(nodeId)).length >= majority(group);
+      const { partition } = partitionAt(map, hash);
+      return partition.replicas.filter((nodeId) => done.has(nodeId)).length >= majority(partition);
     });
     return written.flatMap(({ hash, done }) => missedBy(map, hash, done, 'write'));
   });

@@ -12,7 +12,7 @@ import { awaitQuorum, type NodeCall, type Verdict, verdictOnAll } from './await-
 
 export interface QueryReplicasDeps<Store = BlobStore> {
   readonly map: Pick<ClusterMap, 'placement'>;
-  readonly nodes: Pick<NodeStores<Store>, 'ask'>;
+  readonly nodes: Pick<NodeStores<Store>, 'call'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
 }
 
@@ -31,19 +31,19 @@ export interface Responses<T> {
 export async function queryReplicas<T, Store = BlobStore>(
   { map, nodes, clock }: QueryReplicasDeps<Store>,
   hashes: readonly BlobHash[],
-  nodesOf: (group: number) => readonly string[],
-  ask: (store: Store, hashes: readonly BlobHash[]) => Promise<readonly T[]>,
+  nodesOf: (partition: number) => readonly string[],
+  call: (store: Store, hashes: readonly BlobHash[]) => Promise<readonly T[]>,
   judge: (responses: Responses<T>, index: number) => Verdict = () => 'open',
 ): Promise<Responses<T>[]> {
   const responses = hashes.map((): Responses<T> => ({ values: [], responders: [], unresponsive: new Set() }));
   const nodesOfPartition = new Map<number, readonly string[]>();
   const requests = new Map<string, number[]>();
   for (const [at, hash] of hashes.entries()) {
-    const group = partitionOf(map.placement, hash);
-    let names = nodesOfPartition.get(group);
+    const partition = partitionOf(map.placement, hash);
+    let names = nodesOfPartition.get(partition);
     if (names === undefined) {
-      names = nodesOf(group);
-      nodesOfPartition.set(group, names);
+      names = nodesOf(partition);
+      nodesOfPartition.set(partition, names);
     }
     for (const nodeId of names) {
       responses[at]!.unresponsive.add(nodeId);
@@ -55,7 +55,7 @@ export async function queryReplicas<T, Store = BlobStore>(
   const attempts = [...requests].map(([nodeId, indexes]): NodeCall<void> => {
     const some = indexes.length === hashes.length ? hashes : indexes.map((at) => hashes[at]!);
     const run = async (stopped: AbortSignal) => {
-      const values = await nodes.ask(nodeId, (store) => unlessCanceled(ask(store, some), stopped), stopped);
+      const values = await nodes.call(nodeId, (store) => unlessCanceled(call(store, some), stopped), stopped);
       for (const [i, at] of indexes.entries()) {
         responses[at]!.values.push(values[i]!);
         responses[at]!.responders.push(nodeId);

@@ -2,8 +2,8 @@
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { NodeStores } from '../peers/node-stores.js';
-import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
-import { majority, type PlacementGroup, partitionOf } from '../placement/placement.js';
+import { type ClusterMap, throwIfCutOff } from '../placement/cluster-map.js';
+import { majority, type Partition, partitionOf } from '../placement/placement.js';
 import type { PartitionReplica } from '../placement/stale-marks.js';
 import type { Outcomes, Verdict } from './await-quorum.js';
 import { tooFew } from './write-outcome.js';
@@ -20,38 +20,41 @@ export interface ReplicaSetDeps extends ChooseNodesDeps {
 export function partitionAt(
   { placement }: Pick<ClusterMap, 'placement'>,
   hash: BlobHash,
-): { readonly index: number; readonly group: PlacementGroup } {
+): { readonly index: number; readonly partition: Partition } {
   const index = partitionOf(placement, hash);
-  return { index, group: placement.groups[index]! };
+  return { index, partition: placement.partitions[index]! };
 }
 
 /** All nodes that may have blobs of the partition, best first: online, not backed off, current, and near. */
 export function readersOf({ map, nodes }: ChooseNodesDeps, index: number): string[] {
-  const { replicas, joining, leaving } = map.placement.groups[index]!;
+  const { replicas, joining, leaving } = map.placement.partitions[index]!;
   const cost = (nodeId: string) =>
     map.distance(nodeId) +
-    (map.isBehind(nodeId, index) || joining.includes(nodeId) ? 4 : 0) +
+    (map.isStale(nodeId, index) || joining.includes(nodeId) ? 4 : 0) +
     (nodes.isBackedOff(nodeId) ? 8 : 0) +
     (map.isUp(nodeId) ? 0 : 16);
   return [...replicas, ...leaving, ...joining].sort((a, b) => cost(a) - cost(b));
 }
 
 /** The fewest online, current replicas that any partition has. */
-export function currentReplicasMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isBehind'>): number {
-  const countIn = ({ replicas }: PlacementGroup, index: number) =>
-    replicas.filter((nodeId) => map.isUp(nodeId) && !map.isBehind(nodeId, index)).length;
-  return map.placement.groups.reduce((least, group, index) => Math.min(least, countIn(group, index)), Infinity);
+export function currentReplicasMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isStale'>): number {
+  const countIn = ({ replicas }: Partition, index: number) =>
+    replicas.filter((nodeId) => map.isUp(nodeId) && !map.isStale(nodeId, index)).length;
+  return map.placement.partitions.reduce(
+    (least, partition, index) => Math.min(least, countIn(partition, index)),
+    Infinity,
+  );
 }
 
-export type QuorumView = Pick<ClusterMap, 'placement' | 'isBehind' | 'withOldBlobs'>;
+export type QuorumView = Pick<ClusterMap, 'placement' | 'isStale' | 'withPreexistingBlobs'>;
 
 /**
  * Whether an acknowledged write could exist only on these nodes. A stale leaving node does not count, because it has
  * nothing that the others lack, unless it has pre-existing blobs.
  */
 export function mayHideWrite(map: QuorumView, index: number, nodeIds: readonly string[]): boolean {
-  const { replicas, leaving } = map.placement.groups[index]!;
-  const mayHaveMore = (nodeId: string) => !map.isBehind(nodeId, index) || map.withOldBlobs.includes(nodeId);
+  const { replicas, leaving } = map.placement.partitions[index]!;
+  const mayHaveMore = (nodeId: string) => !map.isStale(nodeId, index) || map.withPreexistingBlobs.includes(nodeId);
   const holders = nodeIds.filter(
     (nodeId) => replicas.includes(nodeId) || (leaving.includes(nodeId) && mayHaveMore(nodeId)),
   );
@@ -69,10 +72,10 @@ export interface ReadingOrder {
 
 export function readingOrderOf(deps: ChooseNodesDeps, index: number): ReadingOrder {
   const { map } = deps;
-  const { leaving } = map.placement.groups[index]!;
+  const { leaving } = map.placement.partitions[index]!;
   // Pre-existing blobs may exist nowhere else.
   const isSkipped = (nodeId: string) =>
-    isAway(deps, nodeId) && !(leaving.includes(nodeId) && map.withOldBlobs.includes(nodeId));
+    isAway(deps, nodeId) && !(leaving.includes(nodeId) && map.withPreexistingBlobs.includes(nodeId));
   const readers = readersOf(deps, index);
   const [nearest, ...others] = readers.filter((nodeId) => !isSkipped(nodeId));
   return { nearest: nearest === undefined ? [] : [nearest], others, away: readers.filter(isSkipped) };
@@ -88,11 +91,12 @@ export function verdictWithout(deps: ChooseNodesDeps, unresponsive: Iterable<str
 }
 
 /** The nodes to which a write is sent. Throws if fewer than `needed` replicas accept writes. */
-export function writersOf({ map, nodes }: ChooseNodesDeps, group: PlacementGroup, needed: number): string[] {
-  refuseWhenCutOff(map);
-  const able = [...group.replicas, ...group.joining].filter((nodeId) => map.takesWrites(nodeId));
-  const replicasAmong = (some: readonly string[]) => some.filter((nodeId) => group.replicas.includes(nodeId)).length;
-  if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), group, { needed, map });
+export function writersOf({ map, nodes }: ChooseNodesDeps, partition: Partition, needed: number): string[] {
+  throwIfCutOff(map);
+  const able = [...partition.replicas, ...partition.joining].filter((nodeId) => map.acceptsWrites(nodeId));
+  const replicasAmong = (some: readonly string[]) =>
+    some.filter((nodeId) => partition.replicas.includes(nodeId)).length;
+  if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), partition, { needed, map });
   const awake = able.filter((nodeId) => !nodes.isBackedOff(nodeId));
   return replicasAmong(awake) < needed ? able : awake;
 }
@@ -100,10 +104,10 @@ export function writersOf({ map, nodes }: ChooseNodesDeps, group: PlacementGroup
 /** After a failed write, ends the backoff of the replicas that it skipped. Returns whether there were any. */
 export function retrySkipped(
   { map, nodes }: ChooseNodesDeps,
-  { replicas }: PlacementGroup,
+  { replicas }: Partition,
   { done, failed }: Outcomes<unknown>,
 ): boolean {
-  const skipped = replicas.filter((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.takesWrites(nodeId));
+  const skipped = replicas.filter((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.acceptsWrites(nodeId));
   for (const nodeId of skipped) nodes.endBackoff(nodeId);
   return skipped.length > 0;
 }
@@ -115,7 +119,7 @@ export function missedBy(
   done: { has(nodeId: string): boolean },
   what: 'write' | 'deletion',
 ): PartitionReplica[] {
-  const { index, group } = partitionAt(map, hash);
-  const members = [...group.replicas, ...group.joining, ...(what === 'deletion' ? group.leaving : [])];
-  return members.filter((nodeId) => !done.has(nodeId)).map((nodeId) => ({ nodeId, group: index }));
+  const { index, partition } = partitionAt(map, hash);
+  const members = [...partition.replicas, ...partition.joining, ...(what === 'deletion' ? partition.leaving : [])];
+  return members.filter((nodeId) => !done.has(nodeId)).map((nodeId) => ({ nodeId, partition: index }));
 }

@@ -3,12 +3,12 @@
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { NodeStores } from '../peers/node-stores.js';
-import { majority, type PlacementGroup } from '../placement/placement.js';
+import { majority, type Partition } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 
 export interface ReplicaSurveyDeps {
-  readonly nodes: Pick<NodeStores, 'ask'>;
-  readonly behind: Pick<StaleMarks, 'staleSince'>;
+  readonly nodes: Pick<NodeStores, 'call'>;
+  readonly staleMarks: Pick<StaleMarks, 'staleSince'>;
 }
 
 export interface ReplicaResponse {
@@ -23,12 +23,12 @@ export type ReplicaState = Omit<ReplicaResponse, 'hasCopy'>;
 
 /** Reads the metadata, because this node's map may lag. */
 export function readStates(
-  { behind }: Pick<ReplicaSurveyDeps, 'behind'>,
-  group: number,
+  { staleMarks }: Pick<ReplicaSurveyDeps, 'staleMarks'>,
+  partition: number,
   nodeIds: readonly string[],
 ): Promise<ReplicaState[]> {
   return Promise.all(
-    nodeIds.map(async (nodeId) => ({ nodeId, staleSince: await behind.staleSince({ nodeId, group }) })),
+    nodeIds.map(async (nodeId) => ({ nodeId, staleSince: await staleMarks.staleSince({ nodeId, partition }) })),
   );
 }
 
@@ -42,14 +42,14 @@ export async function surveyReplica(
   replica: ReplicaState,
   hash: BlobHash,
 ): Promise<ReplicaResponse> {
-  const handle = await nodes.ask(replica.nodeId, (store) => store.open(hash));
+  const handle = await nodes.call(replica.nodeId, (store) => store.open(hash));
   await handle?.close();
   return { ...replica, hasCopy: handle !== undefined };
 }
 
 /** The number of replicas that must lack a blob for the others to be less than a majority. */
-export function lackingCountMin(group: Pick<PlacementGroup, 'replicas'>): number {
-  return group.replicas.length - majority(group) + 1;
+export function lackingCountMin(partition: Pick<Partition, 'replicas'>): number {
+  return partition.replicas.length - majority(partition) + 1;
 }
 
 /**
@@ -60,7 +60,7 @@ export function lackingCountMin(group: Pick<PlacementGroup, 'replicas'>): number
  * - `unknown`: only a replica that has not responded can decide it.
  */
 export function weighTombstone(
-  group: Pick<PlacementGroup, 'replicas'>,
+  partition: Pick<Partition, 'replicas'>,
   responses: readonly ReplicaResponse[],
   revision: number,
 ): 'stored' | 'deleted' | 'probably deleted' | 'unknown' {
@@ -69,9 +69,9 @@ export function weighTombstone(
   // A replica that missed the delete was marked stale before the tombstone was last written.
   if (responses.some((response) => response.hasCopy && (isCurrent(response) || response.staleSince! > revision))) {
     // A current replica can then lack the blob only after an undetected rollback or an interrupted change.
-    return currentLackingCount >= majority(group) ? 'deleted' : 'stored';
+    return currentLackingCount >= majority(partition) ? 'deleted' : 'stored';
   }
-  if (lacking.length >= lackingCountMin(group)) return 'deleted';
-  if (responses.length - lacking.length >= majority(group)) return 'stored';
+  if (lacking.length >= lackingCountMin(partition)) return 'deleted';
+  if (responses.length - lacking.length >= majority(partition)) return 'stored';
   return currentLackingCount > 0 ? 'probably deleted' : 'unknown';
 }

@@ -23,7 +23,7 @@ export type TombstoneKind = 'deleted' | 'collected';
 
 export interface TombstonesDeps {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
-  readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'recordsDeletions'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'isStale' | 'recordsDeletions'>;
   readonly random: Random;
 }
 
@@ -74,9 +74,9 @@ export class Tombstones {
   /** How many rows of this kind the blob's shard keeps. It keeps more explicit deletes while a replica is stale. */
   #countMax(blob: BlobHash, kind: TombstoneKind): number {
     const { map } = this.#deps;
-    const group = partitionOf(map.placement, blob);
-    const { replicas, joining, leaving } = map.placement.groups[group]!;
-    const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isBehind(nodeId, group));
+    const partition = partitionOf(map.placement, blob);
+    const { replicas, joining, leaving } = map.placement.partitions[partition]!;
+    const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isStale(nodeId, partition));
     return limits.tombstonesPerShardCount[isNeeded && kind === 'deleted' ? 'whileStale' : 'usually'];
   }
 

@@ -4,19 +4,19 @@ import type { WriteResult } from '../../../base/blob-store.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { majority, type PlacementGroup } from '../placement/placement.js';
+import { majority, type Partition } from '../placement/placement.js';
 import type { Outcomes, Verdict } from './await-quorum.js';
 
 /** `enough` if `needed` replicas have the blob, and `over` if too many have failed for that to happen. */
-export function verdictOn({ replicas }: PlacementGroup, needed: number, { done, failed }: Outcomes<unknown>): Verdict {
+export function verdictOn({ replicas }: Partition, needed: number, { done, failed }: Outcomes<unknown>): Verdict {
   if (replicas.filter((nodeId) => done.has(nodeId)).length >= needed) return 'enough';
   const isHopeless = replicas.filter((nodeId) => !failed.has(nodeId)).length < needed;
   return isHopeless ? 'over' : 'open';
 }
 
-export function resultOf(group: PlacementGroup, done: ReadonlyMap<string, WriteResult>): WriteResult {
-  const results = group.replicas.flatMap((nodeId) => done.get(nodeId) ?? []);
-  const isTrueOfMajority = (of: (result: WriteResult) => boolean) => results.filter(of).length >= majority(group);
+export function resultOf(partition: Partition, done: ReadonlyMap<string, WriteResult>): WriteResult {
+  const results = partition.replicas.flatMap((nodeId) => done.get(nodeId) ?? []);
+  const isTrueOfMajority = (of: (result: WriteResult) => boolean) => results.filter(of).length >= majority(partition);
   return {
     digest: results[0]!.digest,
     existed: isTrueOfMajority(({ existed }) => existed),
@@ -51,18 +51,21 @@ export function failureOf(failed: ReadonlyMap<string, unknown>, signal: AbortSig
 /** The error for a partition in which only `count` replicas can take part. `map` supplies the causes. */
 export function tooFew(
   count: number,
-  group: PlacementGroup,
-  { needed = majority(group), map }: { readonly needed?: number; readonly map?: Pick<ClusterMap, 'absenceOf'> } = {},
+  partition: Partition,
+  {
+    needed = majority(partition),
+    map,
+  }: { readonly needed?: number; readonly map?: Pick<ClusterMap, 'absenceOf'> } = {},
 ): CairnError {
-  const causes = map === undefined ? '' : causesIn(group, map);
+  const causes = map === undefined ? '' : causesIn(partition, map);
   if (count === 0) return new CairnError('no_node', `no replica of this blob takes writes${causes}`);
-  const replicas = `${count} of the ${group.replicas.length} replicas of this blob`;
-  const demand = count >= majority(group) ? `${needed} were asked for` : `a quorum is ${majority(group)}`;
+  const replicas = `${count} of the ${partition.replicas.length} replicas of this blob`;
+  const demand = count >= majority(partition) ? `${needed} were asked for` : `a quorum is ${majority(partition)}`;
   return new CairnError('too_few_replicas', `only ${replicas} can take part, and ${demand}${causes}`);
 }
 
-function causesIn(group: PlacementGroup, map: Pick<ClusterMap, 'absenceOf'>): string {
-  const absent = group.replicas.flatMap((nodeId) => {
+function causesIn(partition: Partition, map: Pick<ClusterMap, 'absenceOf'>): string {
+  const absent = partition.replicas.flatMap((nodeId) => {
     const absence = map.absenceOf(nodeId);
     return absence === undefined ? [] : [{ nodeId, absence }];
   });

@@ -8,8 +8,8 @@ import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '..
 import { CairnError } from '../../../base/errors.js';
 import type { ReplicaStore } from '../../../base/replica-store.js';
 import { isUnreachable } from '../peers/node-stores.js';
-import { refuseWhenCutOff } from '../placement/cluster-map.js';
-import { type PlacementGroup, partitionOf, quorumSize } from '../placement/placement.js';
+import { throwIfCutOff } from '../placement/cluster-map.js';
+import { type Partition, partitionOf, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { markStale, type Written } from '../quorum/mark-stale.js';
 import { queryReplicas, type Responses } from '../quorum/query-replicas.js';
@@ -26,7 +26,7 @@ import {
 import { findDeleted, type HideDeletedDeps, isStaleCopy } from './hide-deleted.js';
 
 export interface FindReplicasDeps extends ReplicaSetDeps {
-  readonly behind: Pick<StaleMarks, 'note'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark'>;
   readonly clock: Clock;
 }
 
@@ -38,16 +38,16 @@ export async function findAnywhere(
   const { placement, self } = deps.map;
   const map = {
     placement,
-    isBehind: (nodeId: string, group: number) => deps.map.isBehind(nodeId, group),
-    get withOldBlobs() {
-      return deps.map.withOldBlobs;
+    isStale: (nodeId: string, partition: number) => deps.map.isStale(nodeId, partition),
+    get withPreexistingBlobs() {
+      return deps.map.withPreexistingBlobs;
     },
   };
   // Fix the order now, since node states may change during the rounds.
   const orders = new Map<number, ReadingOrder>();
   for (const hash of hashes) {
-    const group = partitionOf(placement, hash);
-    if (!orders.has(group)) orders.set(group, readingOrderOf(deps, group));
+    const partition = partitionOf(placement, hash);
+    if (!orders.has(partition)) orders.set(partition, readingOrderOf(deps, partition));
   }
   const awayOf = (index: number) => orders.get(partitionOf(placement, hashes[index]!))!.away;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
@@ -64,7 +64,7 @@ export async function findAnywhere(
     const responses = await queryReplicas(
       { ...deps, map },
       asked.map((index) => hashes[index]!),
-      (group) => orders.get(group)![round],
+      (partition) => orders.get(partition)![round],
       (store, some) => store.stat(some),
       ({ values, unresponsive }, at) => {
         if (values.some((stat) => stat !== undefined)) return 'over';
@@ -101,39 +101,39 @@ export async function findOnQuorum(
 ): Promise<(BlobStat | undefined)[]> {
   const { map } = deps;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
-  const ask = (store: ReplicaStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
+  const call = (store: ReplicaStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
   // A blob that a current local replica lacks was never acknowledged.
-  const isKnownHere = (group: number) =>
-    map.placement.groups[group]!.replicas.includes(map.self) && !map.isBehind(map.self, group);
-  const here = await queryReplicas(deps, hashes, (group) => (isKnownHere(group) ? [map.self] : []), ask);
+  const isKnownHere = (partition: number) =>
+    map.placement.partitions[partition]!.replicas.includes(map.self) && !map.isStale(map.self, partition);
+  const here = await queryReplicas(deps, hashes, (partition) => (isKnownHere(partition) ? [map.self] : []), call);
   const left = hashes.flatMap((_, index) =>
     here[index]!.values.length === 0 || here[index]!.values[0] ? [index] : [],
   );
   // A set, because this node is queried twice if it has become stale meanwhile.
   const holdersAt = (at: number, responses: Responses<BlobStat | undefined>): ReadonlySet<string> =>
     new Set([...holdersIn(here[left[at]!]!), ...holdersIn(responses)]);
-  const partitionOfLeft = (at: number) => partitionAt(map, hashes[left[at]!]!).group;
+  const partitionOfLeft = (at: number) => partitionAt(map, hashes[left[at]!]!).partition;
   const others = await queryReplicas(
     deps,
     left.map((index) => hashes[index]!),
-    (group) => {
-      const { replicas, joining } = map.placement.groups[group]!;
-      const isAsked = (nodeId: string) => !(nodeId === map.self && isKnownHere(group)) && map.isUp(nodeId);
+    (partition) => {
+      const { replicas, joining } = map.placement.partitions[partition]!;
+      const isAsked = (nodeId: string) => !(nodeId === map.self && isKnownHere(partition)) && map.isUp(nodeId);
       return [...replicas, ...joining].filter(isAsked);
     },
-    ask,
+    call,
     (responses, at) => {
-      const group = partitionOfLeft(at);
-      const needed = quorumSize(group, { copiesMin });
-      const count = countIn(group, holdersAt(at, responses));
-      const isOpen = count < needed && count + countIn(group, responses.unresponsive) >= needed;
+      const partition = partitionOfLeft(at);
+      const needed = quorumSize(partition, { copiesMin });
+      const count = countIn(partition, holdersAt(at, responses));
+      const isOpen = count < needed && count + countIn(partition, responses.unresponsive) >= needed;
       return isOpen ? 'open' : verdictWithout(deps, responses.unresponsive);
     },
   );
   const found = others.flatMap((responses, at) => {
-    const group = partitionOfLeft(at);
+    const partition = partitionOfLeft(at);
     const holders = holdersAt(at, responses);
-    if (countIn(group, holders) < quorumSize(group, { copiesMin })) return [];
+    if (countIn(partition, holders) < quorumSize(partition, { copiesMin })) return [];
     const index = left[at]!;
     return { index, holders, stat: [...here[index]!.values, ...responses.values].find((stat) => stat !== undefined) };
   });
@@ -158,7 +158,7 @@ function holdersIn({ values, responders }: Responses<BlobStat | undefined>): str
   return responders.filter((_, i) => values[i] !== undefined);
 }
 
-function countIn({ replicas }: PlacementGroup, nodeIds: ReadonlySet<string>): number {
+function countIn({ replicas }: Partition, nodeIds: ReadonlySet<string>): number {
   return replicas.filter((nodeId) => nodeIds.has(nodeId)).length;
 }
 
@@ -170,7 +170,7 @@ async function markUnlessCutOff(deps: FindReplicasDeps, held: readonly Written[]
   const { map } = deps;
   const isEverywhere = ({ hash, done }: Written) => missedBy(map, hash, done, 'write').length === 0;
   try {
-    if (!held.every(isEverywhere)) refuseWhenCutOff(map);
+    if (!held.every(isEverywhere)) throwIfCutOff(map);
     return (await markStale(deps, held)).map((hasQuorum) => hasQuorum || 'moved');
   } catch (error) {
     if (!isUnreachable(error)) throw error;

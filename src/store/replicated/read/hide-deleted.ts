@@ -17,7 +17,7 @@ import {
 import type { Tombstones } from '../quorum/tombstones.js';
 
 export interface HideDeletedDeps extends ReplicaSurveyDeps {
-  readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isCurrent' | 'isUp' | 'withOldBlobs'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'isStale' | 'isCurrent' | 'isUp' | 'withPreexistingBlobs'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
 }
 
@@ -28,8 +28,8 @@ interface FoundReplica {
 
 /** Whether this copy may have survived a delete of its blob. Uses only the local map. */
 export function isStaleCopy({ map }: Pick<HideDeletedDeps, 'map'>, { hash, nodeId }: FoundReplica): boolean {
-  if (!map.isBehind(nodeId, partitionOf(map.placement, hash))) return false;
-  return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
+  if (!map.isStale(nodeId, partitionOf(map.placement, hash))) return false;
+  return !map.withPreexistingBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
 
 /** Returns the `hashKey` of each deleted blob, or none if the metadata is unreachable. */
@@ -42,14 +42,14 @@ export async function findDeleted(deps: HideDeletedDeps, hashes: readonly BlobHa
   const statesOf = new Map<number, Promise<ReplicaState[]>>();
   const check = async (hash: BlobHash) => {
     const index = partitionOf(placement, hash);
-    const group = placement.groups[index]!;
-    const asked = group.replicas.filter((nodeId) => map.isUp(nodeId));
+    const partition = placement.partitions[index]!;
+    const asked = partition.replicas.filter((nodeId) => map.isUp(nodeId));
     if (!statesOf.has(index)) statesOf.set(index, readStates(deps, index, asked));
     const states = await statesOf.get(index)!;
     const responses = await Promise.all(
       states.map((replica) => surveyReplica(deps, replica, hash).catch(ignoreUnreachable)),
     );
-    const verdict = weighTombstone(group, responses.flat(), recorded.get(hashKey(hash))!);
+    const verdict = weighTombstone(partition, responses.flat(), recorded.get(hashKey(hash))!);
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
   };
   const semaphore = new Semaphore(limits.copiesConcurrencyMax);

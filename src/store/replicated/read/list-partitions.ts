@@ -16,40 +16,41 @@ export interface ClusterListOptions extends ListOptions {
 
 export interface ListPartitionsDeps {
   readonly map: QuorumView & Pick<ClusterMap, 'isUp'>;
-  readonly nodes: Pick<NodeStores, 'ask'>;
+  readonly nodes: Pick<NodeStores, 'call'>;
 }
 
 /** `readers` returns the nodes that may have blobs of a partition, best first. */
 export async function listPartitions(
   { map, nodes }: ListPartitionsDeps,
-  readers: (group: number) => readonly string[],
+  readers: (partition: number) => readonly string[],
   { after, limit, collectableOnly, everywhere }: ClusterListOptions,
 ): Promise<Digest[]> {
   const { placement } = map;
   const found: Digest[] = [];
-  const listersOf = (group: number) => {
-    const { leaving } = placement.groups[group]!;
-    const readable = readers(group).filter((nodeId) => !leaving.includes(nodeId));
+  const listersOf = (partition: number) => {
+    const { leaving } = placement.partitions[partition]!;
+    const readable = readers(partition).filter((nodeId) => !leaving.includes(nodeId));
     const away = leaving.filter((nodeId) => !map.isUp(nodeId));
     // A leaving node may have blobs that no other node has. A lost node that has been replaced has none, except for
     // pre-existing blobs. GC can skip offline nodes, since a later run finds their blobs.
-    const mayHide = mayHideWrite(map, group, away) || away.some((nodeId) => map.withOldBlobs.includes(nodeId));
+    const mayHide =
+      mayHideWrite(map, partition, away) || away.some((nodeId) => map.withPreexistingBlobs.includes(nodeId));
     const isNeeded = (nodeId: string) => !away.includes(nodeId) || (mayHide && !collectableOnly);
     const more = everywhere ? readable.filter((nodeId) => map.isUp(nodeId)) : [];
     return { any: readable, all: leaving.filter(isNeeded), more };
   };
   let from = after;
-  for (let group = after === undefined ? 0 : partitionOf(placement, after); found.length < limit; ) {
-    if (group >= placement.groups.length) break;
-    const named = listersOf(group);
-    let end = group + 1;
-    while (end < placement.groups.length && isSame(named, listersOf(end))) end++;
+  for (let partition = after === undefined ? 0 : partitionOf(placement, after); found.length < limit; ) {
+    if (partition >= placement.partitions.length) break;
+    const named = listersOf(partition);
+    let end = partition + 1;
+    while (end < placement.partitions.length && isSame(named, listersOf(end))) end++;
     const options = { after: from, limit: limit - found.length, collectableOnly };
     const lists = await listsOf(nodes, named, options);
-    const last = end === placement.groups.length ? undefined : lastBefore(placement, end);
+    const last = end === placement.partitions.length ? undefined : lastBefore(placement, end);
     found.push(...merged(lists, last).slice(0, options.limit));
     from = last;
-    group = end;
+    partition = end;
   }
   return found;
 }
@@ -68,11 +69,11 @@ function isSame(a: Listers, b: Listers): boolean {
 }
 
 async function listsOf(
-  nodes: Pick<NodeStores, 'ask'>,
+  nodes: Pick<NodeStores, 'call'>,
   { any, all, more }: Listers,
   options: ListOptions,
 ): Promise<Digest[][]> {
-  const list = (nodeId: string) => nodes.ask(nodeId, (store) => store.list(options));
+  const list = (nodeId: string) => nodes.call(nodeId, (store) => store.list(options));
   const listIfReachable = (nodeId: string) =>
     list(nodeId).catch((error: unknown) => {
       if (!isUnreachable(error)) throw error;

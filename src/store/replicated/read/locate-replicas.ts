@@ -7,7 +7,7 @@ import { partitionOf } from '../placement/placement.js';
 import { type QueryReplicasDeps, queryReplicas } from '../quorum/query-replicas.js';
 
 export interface LocateReplicasDeps extends QueryReplicasDeps {
-  readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isUp'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'isStale' | 'isUp'>;
 }
 
 /** Returns one list for each hash, in order. */
@@ -17,10 +17,10 @@ export async function locateReplicas(
 ): Promise<LocatedReplica[][]> {
   const { map } = deps;
   const { placement } = map;
-  const namedIn = (group: number): Omit<LocatedReplica, 'isPresent'>[] => {
-    const { replicas, joining, leaving } = placement.groups[group]!;
+  const namedIn = (partition: number): Omit<LocatedReplica, 'isPresent'>[] => {
+    const { replicas, joining, leaving } = placement.partitions[partition]!;
     return [
-      ...replicas.map((nodeId) => ({ nodeId, role: map.isBehind(nodeId, group) ? 'stale' : 'current' }) as const),
+      ...replicas.map((nodeId) => ({ nodeId, role: map.isStale(nodeId, partition) ? 'stale' : 'current' }) as const),
       ...joining.map((nodeId) => ({ nodeId, role: 'joining' }) as const),
       ...leaving.map((nodeId) => ({ nodeId, role: 'leaving' }) as const),
     ];
@@ -28,7 +28,7 @@ export async function locateReplicas(
   const responses = await queryReplicas(
     { ...deps, map: { placement } },
     hashes,
-    (group) => namedIn(group).flatMap(({ nodeId }) => (map.isUp(nodeId) ? [nodeId] : [])),
+    (partition) => namedIn(partition).flatMap(({ nodeId }) => (map.isUp(nodeId) ? [nodeId] : [])),
     (store, some) => store.stat(some),
   );
   return responses.map(({ values, responders }, at) =>

@@ -14,13 +14,13 @@ import { findDeleted, type HideDeletedDeps, isStaleCopy } from './hide-deleted.j
 import { ReplicatedHandle, type ReplicatedHandleDeps } from './replicated-handle.js';
 
 export interface OpenNearestDeps extends ReplicaSetDeps, Pick<HideDeletedDeps, 'tombstones'> {
-  readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark' | 'staleSince'>;
   readonly hedges: Hedges;
   readonly clock: Clock;
 }
 
 export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promise<BlobHandle | undefined> {
-  const { map, nodes, behind, hedges } = deps;
+  const { map, nodes, staleMarks, hedges } = deps;
   const { index } = partitionAt(map, hash);
   const { nearest, others, away } = readingOrderOf(deps, index);
   const readers = [...nearest, ...others, ...away];
@@ -40,11 +40,11 @@ export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promis
     self: map.self,
     first,
     others: readers.filter((nodeId) => nodeId !== first.nodeId),
-    openAt: (nodeId) => nodes.ask(nodeId, (store) => store.open(hash)),
+    openAt: (nodeId) => nodes.call(nodeId, (store) => store.open(hash)),
     hedges,
     // The stale mark makes the node backfill the blob. If marking fails, the node's own scrubber finds the damage.
     onLost: (lost) => {
-      behind.note(() => [{ nodeId: lost, group: index }]).catch(() => {});
+      staleMarks.mark(() => [{ nodeId: lost, partition: index }]).catch(() => {});
     },
   });
 }
@@ -74,12 +74,12 @@ class ReplicaSearch {
     if (this.#found !== undefined || nodeIds.length === 0) return;
     const { map, nodes, clock } = this.#deps;
     if (nodeIds[0] === map.self && nodeIds.length === 1) {
-      await nodes.ask(map.self, (store) => this.#openAt(map.self, store)).catch(() => {});
+      await nodes.call(map.self, (store) => this.#openAt(map.self, store)).catch(() => {});
       return;
     }
     const attempts = nodeIds.map((nodeId): NodeCall<void> => {
       const run = (stopped: AbortSignal) =>
-        nodes.ask(nodeId, (store) => unlessCanceled(this.#openAt(nodeId, store), stopped), stopped);
+        nodes.call(nodeId, (store) => unlessCanceled(this.#openAt(nodeId, store), stopped), stopped);
       return { nodeId, run };
     });
     await awaitQuorum(attempts, () => (this.#found === undefined ? judge() : 'over'), clock);

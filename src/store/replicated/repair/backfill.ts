@@ -5,7 +5,7 @@
 // An under-replicated blob that was not deleted is replicated again: the replicas that lack it are marked stale, and
 // fetch it. They cannot fetch from a joining node, so a joining node pushes the blobs that only it has.
 
-import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
@@ -36,13 +36,13 @@ export const nothingMoved: MoveProgress = { examined: 0, copied: 0, copiedBytes:
 export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, DeletedBlobsDeps {
   readonly map: ClusterMap;
   readonly nodes: CopyBlobsDeps['nodes'];
-  readonly own: LocalReplica;
-  readonly behind: Pick<StaleMarks, 'beginBackfill' | 'endBackfill' | 'staleSince' | 'note'>;
-  readonly keyRecords: Pick<PartitionKeyRecords, 'fill' | 'leave' | 'hasOwn'>;
+  readonly local: LocalReplica;
+  readonly staleMarks: Pick<StaleMarks, 'beginBackfill' | 'endBackfill' | 'staleSince' | 'mark'>;
+  readonly keyRecords: Pick<PartitionKeyRecords, 'backfill' | 'leave' | 'hasLocal'>;
   readonly clock: Clock;
   readonly random: Random;
   /** Whether this node may have blobs from before the placement, which no other node knows about. */
-  hasOldBlobs(): boolean;
+  hasPreexistingBlobs(): boolean;
 }
 
 /**
@@ -52,44 +52,44 @@ export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, DeletedBlobsDeps
  */
 export async function* backfillPartition(
   deps: MoveDeps,
-  group: number,
+  partition: number,
   signal?: AbortSignal,
 ): AsyncGenerator<MoveProgress, number | undefined> {
-  const { map, own, behind, random } = deps;
+  const { map, local, staleMarks, random } = deps;
   const { self } = map;
-  const isJoining = map.placement.groups[group]!.joining.includes(self);
+  const isJoining = map.placement.partitions[partition]!.joining.includes(self);
   // A joining node needs a stale mark too, to detect the writes that it misses from now on.
-  const isPartial = isJoining || map.isBehind(self, group);
-  const sources = findSources(map, group);
-  const currentReplicas = findCurrentReplicas(map, group, sources);
+  const isPartial = isJoining || map.isStale(self, partition);
+  const sources = findSources(map, partition);
+  const currentReplicas = findCurrentReplicas(map, partition, sources);
   const backfillId = uniqueName(random);
-  if (isPartial) await behind.beginBackfill({ nodeId: self, group }, backfillId);
-  const recording = own.record(group);
+  if (isPartial) await staleMarks.beginBackfill({ nodeId: self, partition }, backfillId);
+  const recording = local.record(partition);
   try {
     // Wait until all nodes know about the join. Until then, writers neither send to this node nor mark it stale.
     if (isJoining) await unlessCanceled(deps.writesSettled([]), signal);
-    if (currentReplicas !== undefined && !(await readStates(deps, group, currentReplicas)).some(isCurrent))
-      throw tooFewSources(group);
-    const awaited = yield* fetchAndDelete(deps, group, { sources, recording, isPartial, isJoining }, signal);
-    await deps.keyRecords.fill(group, sources, signal);
+    if (currentReplicas !== undefined && !(await readStates(deps, partition, currentReplicas)).some(isCurrent))
+      throw tooFewSources(partition);
+    const awaited = yield* fetchAndDelete(deps, partition, { sources, recording, isPartial, isJoining }, signal);
+    await deps.keyRecords.backfill(partition, sources, signal);
     if (awaited !== undefined) throw awaited;
   } finally {
     recording.stop();
   }
   if (!isPartial) return map.revision;
   // A node that became a replica meanwhile was not compared, and may be needed to decide what was deleted.
-  const isAnyNew = findSources(map, group).some((nodeId) => !sources.includes(nodeId));
-  return isAnyNew ? undefined : behind.endBackfill({ nodeId: self, group }, backfillId, isJoining);
+  const isAnyNew = findSources(map, partition).some((nodeId) => !sources.includes(nodeId));
+  return isAnyNew ? undefined : staleMarks.endBackfill({ nodeId: self, partition }, backfillId, isJoining);
 }
 
-function findSources(map: ClusterMap, group: number): readonly string[] {
-  const { replicas, leaving } = map.placement.groups[group]!;
+function findSources(map: ClusterMap, partition: number): readonly string[] {
+  const { replicas, leaving } = map.placement.partitions[partition]!;
   return [...replicas, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
 }
 
 /** Whether every write quorum includes this node or one of the sources. */
-function hasQuorum(map: ClusterMap, group: number, sources: readonly string[]): boolean {
-  const { replicas } = map.placement.groups[group]!;
+function hasQuorum(map: ClusterMap, partition: number, sources: readonly string[]): boolean {
+  const { replicas } = map.placement.partitions[partition]!;
   return replicas.filter((nodeId) => nodeId !== map.self && !sources.includes(nodeId)).length < majority({ replicas });
 }
 
@@ -99,19 +99,19 @@ function hasQuorum(map: ClusterMap, group: number, sources: readonly string[]): 
  */
 function findCurrentReplicas(
   map: ClusterMap,
-  group: number,
+  partition: number,
   sources: readonly string[],
 ): readonly string[] | undefined {
-  if (hasQuorum(map, group, sources)) return undefined;
-  const { replicas } = map.placement.groups[group]!;
+  if (hasQuorum(map, partition, sources)) return undefined;
+  const { replicas } = map.placement.partitions[partition]!;
   const isRead = (nodeId: string) => nodeId === map.self || sources.includes(nodeId);
-  const currentReplicas = replicas.filter((nodeId) => isRead(nodeId) && !map.isBehind(nodeId, group));
-  if (currentReplicas.length === 0) throw tooFewSources(group);
+  const currentReplicas = replicas.filter((nodeId) => isRead(nodeId) && !map.isStale(nodeId, partition));
+  if (currentReplicas.length === 0) throw tooFewSources(partition);
   return currentReplicas;
 }
 
-function tooFewSources(group: number): CairnError {
-  return new CairnError('unavailable', `too few replicas of partition ${group} are online to backfill it`);
+function tooFewSources(partition: number): CairnError {
+  return new CairnError('unavailable', `too few replicas of partition ${partition} are online to backfill it`);
 }
 
 interface Backfill {
@@ -125,21 +125,21 @@ interface Backfill {
 /** Returns an error if some blobs had to be left undecided. */
 async function* fetchAndDelete(
   deps: MoveDeps,
-  group: number,
+  partition: number,
   { sources, recording, isPartial, isJoining }: Backfill,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<MoveProgress, CairnError | undefined> {
-  const { map, own } = deps;
+  const { map, local } = deps;
   const { self, placement } = map;
-  const stores = new Map<string, Pick<BlobStore, 'list'>>([[self, own]]);
+  const stores = new Map<string, Pick<BlobStore, 'list'>>([[self, local]]);
   for (const nodeId of sources) {
-    stores.set(nodeId, { list: (options) => deps.nodes.ask(nodeId, (store) => store.list(options)) });
+    stores.set(nodeId, { list: (options) => deps.nodes.call(nodeId, (store) => store.list(options)) });
   }
   let progress = nothingMoved;
   let awaited: CairnError | undefined;
-  for await (const window of comparePartition(placement, group, stores)) {
-    refuseWhenCanceled(signal);
-    const found = await unlessCanceled(classifyBlobs(deps, group, window, [...stores.keys()]), signal);
+  for await (const window of comparePartition(placement, partition, stores)) {
+    throwIfCanceled(signal);
+    const found = await unlessCanceled(classifyBlobs(deps, partition, window, [...stores.keys()]), signal);
     const isGone = ({ digest }: HeldBlob) => found.gone.has(hashKey(digest.hash));
     const isUndecided = ({ digest }: HeldBlob) => found.undecided.has(hashKey(digest.hash));
     awaited ??= [...found.undecided.values()][0];
@@ -147,7 +147,7 @@ async function* fetchAndDelete(
     const standalone = await findStandalone(deps, window, sources);
     const copied = await copyBlobs(
       // Fetching what a replica lacks is a repair, which is never rate-limited.
-      isJoining ? deps : { ...deps, pace: async () => {} },
+      isJoining ? deps : { ...deps, throttle: async () => {} },
       window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
       { recording, standalone },
       signal,
@@ -159,12 +159,12 @@ async function* fetchAndDelete(
     );
     const gone = here.filter(isGone).map(({ digest }) => digest.hash);
     // A delete in the cluster does not apply to the pre-existing blobs of a new node.
-    const arePreexisting = isJoining && deps.hasOldBlobs();
+    const arePreexisting = isJoining && deps.hasPreexistingBlobs();
     if (arePreexisting)
       await sendBlobs(deps, [...gone, ...(await findStandaloneHere(deps, staying, standalone))], signal);
-    await replicateAgain(deps, group, { window, found, isJoining, sources }, signal);
+    await replicateAgain(deps, partition, { window, found, isJoining, sources }, signal);
     const mayDrop = !arePreexisting && (isPartial || map.recordsDeletions);
-    const deleted = mayDrop && gone.length > 0 ? await own.drop(gone, recording) : 0;
+    const deleted = mayDrop && gone.length > 0 ? await local.drop(gone, recording) : 0;
     progress = {
       examined: progress.examined + window.length,
       copied: progress.copied + copied.length,
@@ -183,11 +183,11 @@ interface Compared extends Pick<Backfill, 'isJoining' | 'sources'> {
 
 async function replicateAgain(
   deps: MoveDeps,
-  group: number,
+  partition: number,
   { window, found: { underReplicated }, isJoining, sources }: Compared,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { map, behind } = deps;
+  const { map, staleMarks } = deps;
   const sent: BlobHash[] = [];
   const lackers = new Set<string>();
   for (const { digest, holders } of underReplicated.size === 0 ? [] : window) {
@@ -197,10 +197,10 @@ async function replicateAgain(
     else for (const nodeId of lacking) if (nodeId !== map.self) lackers.add(nodeId);
   }
   // Without a quorum the current replica must stay current, or no backfill could run. This node has the blob meanwhile.
-  if (hasQuorum(map, group, sources)) {
-    await behind.note(() => [...lackers].map((nodeId) => ({ nodeId, group })));
+  if (hasQuorum(map, partition, sources)) {
+    await staleMarks.mark(() => [...lackers].map((nodeId) => ({ nodeId, partition })));
   }
-  const { replicas } = map.placement.groups[group]!;
+  const { replicas } = map.placement.partitions[partition]!;
   if (replicas.filter((nodeId) => sources.includes(nodeId)).length >= majority({ replicas })) {
     await sendBlobs(deps, sent, signal);
   }
@@ -217,7 +217,7 @@ async function findStandalone(
     nodeIds.map(async (nodeId) => {
       const hashes = blobs.filter(({ holders }) => holders.includes(nodeId)).map(({ digest }) => digest.hash);
       if (hashes.length === 0) return;
-      const stats = await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' }));
+      const stats = await nodes.call(nodeId, (store) => store.stat(hashes, { intent: 'keep' }));
       for (const [at, hash] of hashes.entries()) if (stats[at] !== undefined) standalone.add(hashKey(hash));
     }),
   );
@@ -226,25 +226,25 @@ async function findStandalone(
 
 /** Returns the blobs that are standalone only on this node. The other replicas would garbage-collect them. */
 async function findStandaloneHere(
-  { own }: MoveDeps,
+  { local }: MoveDeps,
   blobs: readonly HeldBlob[],
   standalone: ReadonlySet<string>,
 ): Promise<BlobHash[]> {
   const hashes = blobs.map(({ digest }) => digest.hash).filter((hash) => !standalone.has(hashKey(hash)));
-  const stats = await own.stat(hashes, { intent: 'keep' });
+  const stats = await local.stat(hashes, { intent: 'keep' });
   return hashes.filter((_, at) => stats[at] !== undefined);
 }
 
 /** Rewrites as standalone those blobs that are collectable on this node. */
-async function makeStandalone({ own }: MoveDeps, blobs: readonly HeldBlob[]): Promise<void> {
+async function makeStandalone({ local }: MoveDeps, blobs: readonly HeldBlob[]): Promise<void> {
   if (blobs.length === 0) return;
-  const stats = await own.stat(
+  const stats = await local.stat(
     blobs.map(({ digest }) => digest.hash),
     { intent: 'keep' },
   );
   for (const [at, { digest }] of blobs.entries()) {
-    const handle = stats[at] === undefined ? await own.open(digest.hash) : undefined;
+    const handle = stats[at] === undefined ? await local.open(digest.hash) : undefined;
     if (handle === undefined) continue;
-    await own.writeCopy(blobPieces(handle), { expect: digest }).finally(() => handle.close());
+    await local.writeCopy(blobPieces(handle), { expect: digest }).finally(() => handle.close());
   }
 }

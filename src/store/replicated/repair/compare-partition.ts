@@ -13,13 +13,13 @@ export interface HeldBlob {
 /** Yields the union of the stores' blobs in the partition, window by window in hash order. Fails if any store fails. */
 export async function* comparePartition(
   placement: Pick<Placement, 'bits'>,
-  group: number,
+  partition: number,
   stores: ReadonlyMap<string, Pick<BlobStore, 'list'>>,
 ): AsyncGenerator<readonly HeldBlob[]> {
-  const last = group + 1 < 2 ** placement.bits ? lastBefore(placement, group + 1) : undefined;
+  const last = partition + 1 < 2 ** placement.bits ? lastBefore(placement, partition + 1) : undefined;
   const limit = limits.comparisonWindowCountMax;
   const isAfter = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
-  for (let after = lastBefore(placement, group); ; ) {
+  for (let after = lastBefore(placement, partition); ; ) {
     const lists = await Promise.all(
       [...stores].map(async ([nodeId, store]) => ({ nodeId, digests: await store.list({ after, limit }) })),
     );

@@ -2,7 +2,7 @@
 // from the same node are batched.
 
 import { allDone } from '../../../base/async/all-done.js';
-import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
@@ -15,14 +15,14 @@ import type { HeldBlob } from './compare-partition.js';
 
 export interface CopyBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
-  readonly nodes: Pick<NodeStores, 'ask' | 'isBackedOff'>;
-  readonly own: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'delete'>;
+  readonly nodes: Pick<NodeStores, 'call' | 'isBackedOff'>;
+  readonly local: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'delete'>;
   /** Reads small blobs from a node, in order. An entry is undefined if the node lacks the blob. */
   readMany(nodeId: string, digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]>;
   /** The rate limiter: resolves when this many more bytes may be transferred. */
-  pace(bytes: number, signal: AbortSignal | undefined): Promise<void>;
+  throttle(bytes: number, signal: AbortSignal | undefined): Promise<void>;
   /** Limits concurrent transfers across all of this node's moves. */
-  readonly places: Semaphore;
+  readonly transfers: Semaphore;
 }
 
 /** One large blob, or several small ones with the same nearest node. */
@@ -47,13 +47,13 @@ export async function copyBlobs(
   const isWanted = ({ digest }: HeldBlob) => !isDeleted(digest) && !recording.written.has(hashKey(digest.hash));
   let hasFailed = false;
   const copy = async (batch: Batch) => {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     if (hasFailed) return [];
     try {
       const copied = await copyBatch(deps, { ...batch, blobs: batch.blobs.filter(isWanted) }, signal);
       // A cluster-wide delete may have overtaken the transfer.
       const gone = copied.filter(isDeleted).map(({ hash }) => hash);
-      if (gone.length > 0) await deps.own.delete(gone);
+      if (gone.length > 0) await deps.local.delete(gone);
       return copied;
     } catch (error) {
       hasFailed = true;
@@ -63,8 +63,8 @@ export async function copyBlobs(
   const isCollectable = (hash: BlobHash) => (standalone.has(hashKey(hash)) ? undefined : true);
   const copying = batchesOf(deps, blobs, isCollectable).map(async (batch) => {
     // Throttle before taking a permit, so that a throttled move does not block a repair.
-    await unlessCanceled(deps.pace(batch.bytes, signal), signal);
-    return deps.places.run(() => copy(batch));
+    await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
+    return deps.transfers.run(() => copy(batch));
   });
   return (await allDone<Digest[][]>(copying)).flat();
 }
@@ -84,7 +84,7 @@ function batchesOf(
     const isSmall = size <= limits.packedBlobBytesMax;
     const name = `${collectable} ${nodeId}`;
     const batch = isSmall ? open.get(name) : undefined;
-    if (batch !== undefined && batch.bytes + size <= limits.copiedTogetherBytesMax) {
+    if (batch !== undefined && batch.bytes + size <= limits.copyBatchBytesMax) {
       batch.blobs.push(blob);
       batch.bytes += size;
       continue;
@@ -114,7 +114,7 @@ async function copyBatch(deps: CopyBlobsDeps, batch: Batch, signal: AbortSignal 
 
 /** Returns the blobs that were copied. The caller retries the rest one by one, on all their holders. */
 async function copyTogether(
-  { own, readMany }: CopyBlobsDeps,
+  { local, readMany }: CopyBlobsDeps,
   { nodeId, collectable, blobs }: Batch,
   signal: AbortSignal | undefined,
 ): Promise<Digest[]> {
@@ -124,7 +124,7 @@ async function copyTogether(
     const bytes = read[at];
     return bytes === undefined ? [] : [{ digest, bytes }];
   });
-  const results = await own.writeCopies(found, { collectable, signal });
+  const results = await local.writeCopies(found, { collectable, signal });
   return found.flatMap(({ digest }, at) => (results[at] instanceof CairnError ? [] : [digest]));
 }
 
@@ -135,22 +135,22 @@ async function copyOne(
   collectable: true | undefined,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
-  const { nodes, own } = deps;
+  const { nodes, local } = deps;
   const { digest } = blob;
   let failure: unknown;
   for (const nodeId of holdersOf(deps, blob)) {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     try {
-      const handle = await nodes.ask(nodeId, (store) => store.open(digest.hash));
+      const handle = await nodes.call(nodeId, (store) => store.open(digest.hash));
       if (handle === undefined) continue;
       try {
-        await own.writeCopy(blobPieces(handle), { expect: digest, collectable, signal });
+        await local.writeCopy(blobPieces(handle), { expect: digest, collectable, signal });
         return true;
       } finally {
         await handle.close();
       }
     } catch (error) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       failure = error;
     }
   }

@@ -22,8 +22,8 @@ export interface DamagedReplicas {
 
 export interface DamageRepairDeps extends Pick<HideDeletedDeps, 'nodes' | 'tombstones'> {
   readonly map: ClusterMap;
-  readonly behind: RepairBlobDeps['behind'] & HideDeletedDeps['behind'];
-  readonly own: Pick<LocalReplica, 'record' | 'drop'>;
+  readonly staleMarks: RepairBlobDeps['staleMarks'] & HideDeletedDeps['staleMarks'];
+  readonly local: Pick<LocalReplica, 'record' | 'drop'>;
   readonly store: DamagedReplicas;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
@@ -59,14 +59,14 @@ async function repairAll(deps: DamageRepairDeps, signal: AbortSignal): Promise<v
 }
 
 async function repairOne(deps: DamageRepairDeps, hash: BlobHash, signal: AbortSignal): Promise<void> {
-  const { map, own } = deps;
-  const recording = own.record(partitionAt(map, hash).index);
+  const { map, local } = deps;
+  const recording = local.record(partitionAt(map, hash).index);
   try {
     const isDeleted = map.recordsDeletions && (await findDeleted(deps, [hash])).size > 0;
-    const isWhole = !isDeleted && (await repairBlob(deps, hash, signal)).isWhole;
-    const { replicas, joining } = partitionAt(map, hash).group;
-    const isHandedOff = isWhole && ![...replicas, ...joining].includes(map.self);
-    if (isDeleted || isHandedOff) await own.drop([hash], recording);
+    const isIntact = !isDeleted && (await repairBlob(deps, hash, signal)).isIntact;
+    const { replicas, joining } = partitionAt(map, hash).partition;
+    const isHandedOff = isIntact && ![...replicas, ...joining].includes(map.self);
+    if (isDeleted || isHandedOff) await local.drop([hash], recording);
   } finally {
     recording.stop();
   }

@@ -24,7 +24,7 @@ import type { Tombstones } from '../quorum/tombstones.js';
 import type { HeldBlob } from './compare-partition.js';
 
 export interface DeletedBlobsDeps extends ReplicaSurveyDeps {
-  readonly map: Pick<ClusterMap, 'self' | 'placement' | 'isBehind'>;
+  readonly map: Pick<ClusterMap, 'self' | 'placement' | 'isStale'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
   /** Whether an unresponsive node is likely to return with its blobs. */
   isExpected(nodeId: string): boolean;
@@ -48,16 +48,16 @@ export interface DeletedBlobs {
 /** `read` are the nodes whose listings `blobs` was built from. */
 export async function classifyBlobs(
   deps: DeletedBlobsDeps,
-  group: number,
+  partition: number,
   blobs: readonly HeldBlob[],
   read: readonly string[],
 ): Promise<DeletedBlobs> {
   const { map, tombstones, isExpected, writesSettled } = deps;
-  const { replicas, leaving } = map.placement.groups[group]!;
+  const { replicas, leaving } = map.placement.partitions[partition]!;
   const asked = replicas.filter((nodeId) => read.includes(nodeId));
   const unread = replicas.filter((nodeId) => !read.includes(nodeId));
   const isDoubtful = ({ holders }: HeldBlob) => {
-    const isStale = (nodeId: string) => map.isBehind(nodeId, group);
+    const isStale = (nodeId: string) => map.isStale(nodeId, partition);
     if (holders.some((nodeId) => nodeId !== map.self && leaving.includes(nodeId) && !isStale(nodeId))) return false;
     const lackingCount = asked.filter((nodeId) => !holders.includes(nodeId)).length;
     const mayLackCount = lackingCount + (lackingCount > 0 && holders.every(isStale) ? unread.length : 0);
@@ -73,7 +73,7 @@ export async function classifyBlobs(
   for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
     await writesSettled(hashes.slice(at, at + limits.batchItemsCountMax));
   }
-  const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(deps, group, asked)]);
+  const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(deps, partition, asked)]);
   const awaited = unread.find(isExpected);
   const decide = async (hash: BlobHash) => {
     const key = hashKey(hash);

@@ -1,7 +1,7 @@
 // Hand-off: a leaving node gives up a partition. It deletes a blob only once a majority of the replicas has it, and
 // first sends the blob if necessary. Pre-existing blobs reach their replicas in the same way.
 
-import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -14,33 +14,33 @@ import { sendBlobs } from './send-blobs.js';
 /** Yields its progress. When it returns, this node has no data of the partition. Rethrows the errors of other nodes. */
 export async function* handOffPartition(
   deps: MoveDeps,
-  group: number,
+  partition: number,
   signal?: AbortSignal,
 ): AsyncGenerator<MoveProgress> {
-  const { map, nodes, own } = deps;
+  const { map, nodes, local } = deps;
   const { self, placement } = map;
-  const { replicas } = placement.groups[group]!;
+  const { replicas } = placement.partitions[partition]!;
   // This node admits no new writes to the partition, so only those in flight remain.
-  await own.writesSettled(group);
+  await local.writesSettled(partition);
   // Blobs whose delete this node missed must stay deleted. Pre-existing blobs are missing elsewhere for another reason.
-  const hasMissedDeletions = map.isBehind(self, group) && !deps.hasOldBlobs();
+  const hasMissedDeletions = map.isStale(self, partition) && !deps.hasPreexistingBlobs();
   const others = replicas.filter((nodeId) => map.isUp(nodeId));
   if (others.length < majority({ replicas })) {
-    throw new CairnError('unavailable', `too few replicas of partition ${group} are online to hand it off`);
+    throw new CairnError('unavailable', `too few replicas of partition ${partition} are online to hand it off`);
   }
-  await deps.keyRecords.leave(group, signal);
+  await deps.keyRecords.leave(partition, signal);
   let progress = nothingMoved;
-  for await (const window of comparePartition(placement, group, new Map([[self, own]]))) {
-    refuseWhenCanceled(signal);
+  for await (const window of comparePartition(placement, partition, new Map([[self, local]]))) {
+    throwIfCanceled(signal);
     const hashes = window.map(({ digest }) => digest.hash);
     // A standalone blob counts as replicated only on nodes where it is standalone too.
-    const standalone = await own.stat(hashes, { intent: 'keep' });
+    const standalone = await local.stat(hashes, { intent: 'keep' });
     const responses = await Promise.all(
       others.map(async (nodeId) => ({
         nodeId,
-        stats: hashes.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes)),
+        stats: hashes.length === 0 ? [] : await nodes.call(nodeId, (store) => store.stat(hashes)),
         standaloneStats:
-          standalone.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' })),
+          standalone.length === 0 ? [] : await nodes.call(nodeId, (store) => store.stat(hashes, { intent: 'keep' })),
       })),
     );
     const held = window.map(({ digest }, at) => ({
@@ -53,7 +53,7 @@ export async function* handOffPartition(
     }));
     const few = held.filter(({ holders }) => holders.length < majority({ replicas }));
     const found = hasMissedDeletions
-      ? await unlessCanceled(classifyBlobs(deps, group, few, others), signal)
+      ? await unlessCanceled(classifyBlobs(deps, partition, few, others), signal)
       : undefined;
     const [awaited] = found?.undecided.values() ?? [];
     if (awaited !== undefined) throw awaited;
@@ -64,7 +64,7 @@ export async function* handOffPartition(
       signal,
     );
     for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
-      await own.delete(hashes.slice(at, at + limits.batchItemsCountMax));
+      await local.delete(hashes.slice(at, at + limits.batchItemsCountMax));
     }
     progress = {
       examined: progress.examined + window.length,

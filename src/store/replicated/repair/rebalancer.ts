@@ -4,7 +4,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { backoff } from '../../../base/async/backoff.js';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { sleep } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -26,7 +26,7 @@ export interface RebalancerDeps extends MoveDeps {
 }
 
 interface Move {
-  readonly group: number;
+  readonly partition: number;
   /** A node joins a partition, catches up as a stale replica, or compares after a crash: all three are backfills. */
   readonly kind: 'join' | 'catch up' | 'compare' | 'leave';
 }
@@ -64,15 +64,15 @@ export class Rebalancer {
 
   /** Whether the comparisons that `needsComparison` requires have finished. */
   get isCompared(): boolean {
-    return this.#deps.map.placement.groups.every((_, group) => !this.#awaitsComparison(group));
+    return this.#deps.map.placement.partitions.every((_, partition) => !this.#awaitsComparison(partition));
   }
 
-  #awaitsComparison(group: number): boolean {
+  #awaitsComparison(partition: number): boolean {
     const { map, needsComparison = false } = this.#deps;
     if (!needsComparison) return false;
-    const { bits, groups } = map.placement;
-    const { replicas } = groups[group]!;
-    return replicas.length > 1 && replicas.includes(map.self) && !this.#compared.has(`${bits}/${group}`);
+    const { bits, partitions } = map.placement;
+    const { replicas } = partitions[partition]!;
+    return replicas.length > 1 && replicas.includes(map.self) && !this.#compared.has(`${bits}/${partition}`);
   }
 
   async close(): Promise<void> {
@@ -85,17 +85,18 @@ export class Rebalancer {
   #schedule(): void {
     const { map } = this.#deps;
     if (this.#stopping.signal.aborted || !map.isCurrent) return;
-    const isShown = (group: number) => (this.#done.get(group) ?? 0) <= map.revision;
+    const isShown = (partition: number) => (this.#done.get(partition) ?? 0) <= map.revision;
     for (const move of this.#due()) {
       if (!this.#hasSlot(move)) continue;
-      if (this.#inFlight.has(move.group) || this.#backedOff.has(move.group) || !isShown(move.group)) continue;
+      if (this.#inFlight.has(move.partition) || this.#backedOff.has(move.partition) || !isShown(move.partition))
+        continue;
       if (move.kind !== 'leave' && this.#backedOff.has('no space')) continue;
-      if (move.kind === 'leave' && this.#isWritten(move.group)) continue;
+      if (move.kind === 'leave' && this.#isWritten(move.partition)) continue;
       const moving = this.#move(move).finally(() => {
-        this.#inFlight.delete(move.group);
+        this.#inFlight.delete(move.partition);
         this.#schedule();
       });
-      this.#inFlight.set(move.group, { kind: move.kind, ended: moving });
+      this.#inFlight.set(move.partition, { kind: move.kind, ended: moving });
     }
   }
 
@@ -106,13 +107,13 @@ export class Rebalancer {
   }
 
   /** Whether the partition has writes in flight. If so, schedules the moves again when they have ended. */
-  #isWritten(group: number): boolean {
-    const { own } = this.#deps;
-    if (this.#written.has(group)) return true;
-    if (!own.isWritten(group)) return false;
-    this.#written.add(group);
-    void own.writesSettled(group).then(() => {
-      this.#written.delete(group);
+  #isWritten(partition: number): boolean {
+    const { local } = this.#deps;
+    if (this.#written.has(partition)) return true;
+    if (!local.isWritten(partition)) return false;
+    this.#written.add(partition);
+    void local.writesSettled(partition).then(() => {
+      this.#written.delete(partition);
       this.#schedule();
     });
     return true;
@@ -121,36 +122,36 @@ export class Rebalancer {
   *#due(): Generator<Move> {
     const { map } = this.#deps;
     const { self } = map;
-    for (const [group, { replicas, joining, leaving }] of map.placement.groups.entries()) {
-      const isBehind = map.isBehind(self, group);
+    for (const [partition, { replicas, joining, leaving }] of map.placement.partitions.entries()) {
+      const isStale = map.isStale(self, partition);
       if (
-        isBehind
+        isStale
           ? replicas.includes(self) || joining.includes(self)
-          : joining.includes(self) && !map.hasReported(self, group)
+          : joining.includes(self) && !map.hasReported(self, partition)
       ) {
-        yield { group, kind: joining.includes(self) ? 'join' : 'catch up' };
-      } else if (leaving.includes(self) && !map.hasReported(self, group)) {
-        yield { group, kind: 'leave' };
+        yield { partition, kind: joining.includes(self) ? 'join' : 'catch up' };
+      } else if (leaving.includes(self) && !map.hasReported(self, partition)) {
+        yield { partition, kind: 'leave' };
       }
     }
-    for (const [group, { replicas }] of map.placement.groups.entries()) {
-      if (this.#awaitsComparison(group) && replicas.every((nodeId) => map.isUp(nodeId)))
-        yield { group, kind: 'compare' };
+    for (const [partition, { replicas }] of map.placement.partitions.entries()) {
+      if (this.#awaitsComparison(partition) && replicas.every((nodeId) => map.isUp(nodeId)))
+        yield { partition, kind: 'compare' };
     }
   }
 
   /** Never rejects. */
-  async #move({ group, kind }: Move): Promise<void> {
+  async #move({ partition, kind }: Move): Promise<void> {
     try {
-      this.#done.set(group, await (kind === 'leave' ? this.#leave(group) : this.#backfill(group)));
-      this.#failures.delete(group);
+      this.#done.set(partition, await (kind === 'leave' ? this.#leave(partition) : this.#backfill(partition)));
+      this.#failures.delete(partition);
       if (kind !== 'leave') this.#failures.delete('no space');
       this.#isFailing = false;
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
       if (!this.#isFailing) this.#deps.onFailed(error);
       this.#isFailing = true;
-      this.#backOff(errorCode(error) === 'no_space' ? 'no space' : group);
+      this.#backOff(errorCode(error) === 'no_space' ? 'no space' : partition);
     }
   }
 
@@ -169,26 +170,26 @@ export class Rebalancer {
   }
 
   /** Repeats the backfill until no change was missed during it. Returns the revision at which it completed. */
-  async #backfill(group: number): Promise<number> {
+  async #backfill(partition: number): Promise<number> {
     const { map } = this.#deps;
     const { signal } = this.#stopping;
     for (;;) {
-      const { bits, groups } = map.placement;
-      const areAllUp = groups[group]!.replicas.every((nodeId) => map.isUp(nodeId));
-      const revision = await runToEnd(backfillPartition(this.#deps, group, signal));
-      if (areAllUp) this.#compared.add(`${bits}/${group}`);
+      const { bits, partitions } = map.placement;
+      const areAllUp = partitions[partition]!.replicas.every((nodeId) => map.isUp(nodeId));
+      const revision = await runToEnd(backfillPartition(this.#deps, partition, signal));
+      if (areAllUp) this.#compared.add(`${bits}/${partition}`);
       if (revision !== undefined) return revision;
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
     }
   }
 
-  async #leave(group: number): Promise<number> {
-    await runToEnd(handOffPartition(this.#deps, group, this.#stopping.signal));
-    return this.#report(group, 'left');
+  async #leave(partition: number): Promise<number> {
+    await runToEnd(handOffPartition(this.#deps, partition, this.#stopping.signal));
+    return this.#report(partition, 'left');
   }
 
-  async #report(group: number, outcome: MoveOutcome): Promise<number> {
-    const key = textKey(movedKey({ nodeId: this.#deps.map.self, group }));
+  async #report(partition: number, outcome: MoveOutcome): Promise<number> {
+    const key = textKey(movedKey({ nodeId: this.#deps.map.self, partition }));
     return (await this.#deps.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
   }
 
@@ -197,14 +198,14 @@ export class Rebalancer {
     const { map, clock, onFailed } = this.#deps;
     const { signal } = this.#stopping;
     for (let turn = 1; ; turn++) {
-      const pause = limits.antiEntropyMilliseconds / map.placement.groups.length;
+      const pause = limits.antiEntropyMilliseconds / map.placement.partitions.length;
       await sleep(clock, Math.min(pause, limits.antiEntropyPauseMillisecondsMax), signal);
       if (signal.aborted) return;
-      const { groups } = map.placement;
-      const group = turn % groups.length;
+      const { partitions } = map.placement;
+      const partition = turn % partitions.length;
       try {
-        const isFree = map.isCurrent && !this.#inFlight.has(group);
-        if (isFree && groups[group]!.replicas.includes(map.self)) await this.#backfill(group);
+        const isFree = map.isCurrent && !this.#inFlight.has(partition);
+        if (isFree && partitions[partition]!.replicas.includes(map.self)) await this.#backfill(partition);
       } catch (error) {
         if (!signal.aborted) onFailed(error);
       }
@@ -213,9 +214,9 @@ export class Rebalancer {
 
   /** Reports data in partitions that do not name this node: at startup, and while it has pre-existing blobs. */
   async #reportStrays(): Promise<void> {
-    const { clock, onFailed, hasOldBlobs } = this.#deps;
+    const { clock, onFailed, hasPreexistingBlobs } = this.#deps;
     const { signal } = this.#stopping;
-    for (let isKnown = false; !signal.aborted && (!isKnown || hasOldBlobs()); ) {
+    for (let isKnown = false; !signal.aborted && (!isKnown || hasPreexistingBlobs()); ) {
       try {
         await this.#scanForStrays();
         isKnown = true;
@@ -229,24 +230,24 @@ export class Rebalancer {
   async #scanForStrays(): Promise<void> {
     const { map, onInPlace } = this.#deps;
     // There is no placement yet.
-    if (map.placement.groups.every(({ replicas }) => replicas.length === 0)) return;
+    if (map.placement.partitions.every(({ replicas }) => replicas.length === 0)) return;
     let isInPlace = true;
-    for (let group = 0; group < map.placement.groups.length; group++) {
-      refuseWhenCanceled(this.#stopping.signal);
-      const { replicas, joining, leaving } = map.placement.groups[group]!;
+    for (let partition = 0; partition < map.placement.partitions.length; partition++) {
+      throwIfCanceled(this.#stopping.signal);
+      const { replicas, joining, leaving } = map.placement.partitions[partition]!;
       const isMoving = [...joining, ...leaving].includes(map.self);
-      const isStray = !isMoving && !replicas.includes(map.self) && (await this.#hasData(group));
-      if (isStray) await this.#report(group, 'stray');
+      const isStray = !isMoving && !replicas.includes(map.self) && (await this.#hasData(partition));
+      if (isStray) await this.#report(partition, 'stray');
       isInPlace &&= !isMoving && !isStray;
     }
     if (isInPlace) await onInPlace();
   }
 
-  async #hasData(group: number): Promise<boolean> {
-    const { map, own, keyRecords } = this.#deps;
-    const [first] = await own.list({ after: lastBefore(map.placement, group), limit: 1 });
-    const hasBlob = first !== undefined && partitionOf(map.placement, first.hash) === group;
-    return hasBlob || keyRecords.hasOwn(group, this.#stopping.signal);
+  async #hasData(partition: number): Promise<boolean> {
+    const { map, local, keyRecords } = this.#deps;
+    const [first] = await local.list({ after: lastBefore(map.placement, partition), limit: 1 });
+    const hasBlob = first !== undefined && partitionOf(map.placement, first.hash) === partition;
+    return hasBlob || keyRecords.hasLocal(partition, this.#stopping.signal);
   }
 }
 

@@ -1,9 +1,9 @@
 // Repairs one blob: reads all its replicas in full, and rewrites the missing and damaged ones from a good one.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { type ChunkCondition, isWholeIn } from '../../../cluster/recovery.js';
+import { type ChunkCondition, isIntactIn } from '../../../cluster/recovery.js';
 import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
@@ -11,27 +11,27 @@ import type { StaleMarks } from '../placement/stale-marks.js';
 import { openCopy } from './send-blobs.js';
 
 export interface RepairBlobDeps {
-  readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'takesWrites'>;
-  readonly nodes: Pick<NodeStores, 'ask'>;
-  readonly behind: Pick<StaleMarks, 'note'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'acceptsWrites'>;
+  readonly nodes: Pick<NodeStores, 'call'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark'>;
 }
 
 /** A replica that cannot be rewritten is marked stale, and fetches the blob by backfill later. */
 export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
-  const { map, nodes, behind } = deps;
-  const group = partitionOf(map.placement, hash);
-  const { replicas, joining, leaving } = map.placement.groups[group]!;
+  const { map, nodes, staleMarks } = deps;
+  const partition = partitionOf(map.placement, hash);
+  const { replicas, joining, leaving } = map.placement.partitions[partition]!;
   const intact: string[] = [];
   const standalone = new Set<string>();
   const lacking: string[] = [];
   const verify = async (nodeId: string) => {
     try {
-      const isWhole = await nodes.ask(nodeId, (store) => isWholeIn(store, hash, signal));
-      const [kept] = isWhole ? await nodes.ask(nodeId, (store) => store.stat([hash], { intent: 'keep' })) : [];
+      const isIntact = await nodes.call(nodeId, (store) => isIntactIn(store, hash, signal));
+      const [kept] = isIntact ? await nodes.call(nodeId, (store) => store.stat([hash], { intent: 'keep' })) : [];
       if (kept !== undefined) standalone.add(nodeId);
-      (isWhole ? intact : lacking).push(nodeId);
+      (isIntact ? intact : lacking).push(nodeId);
     } catch (error) {
-      refuseWhenCanceled(signal);
+      throwIfCanceled(signal);
       if (!isUnreachable(error)) lacking.push(nodeId);
     }
   };
@@ -40,15 +40,15 @@ export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: A
   // of that could be garbage-collected.
   const isCollectable = (nodeId: string) => Number(!standalone.has(nodeId));
   const [source] = intact.sort((a, b) => isCollectable(a) - isCollectable(b) || map.distance(a) - map.distance(b));
-  if (source === undefined) return { isWhole: false, mendedCopies: 0 };
+  if (source === undefined) return { isIntact: false, mendedCopies: 0 };
   const wanting = lacking.filter((nodeId) => !leaving.includes(nodeId));
   const repaired: string[] = [];
-  for (const nodeId of wanting.filter((each) => map.takesWrites(each))) {
+  for (const nodeId of wanting.filter((each) => map.acceptsWrites(each))) {
     if (await copyTo(deps, nodeId, source, hash, signal)) repaired.push(nodeId);
   }
   const missed = wanting.filter((nodeId) => !repaired.includes(nodeId));
-  await behind.note(() => missed.map((nodeId) => ({ nodeId, group })));
-  return { isWhole: true, mendedCopies: repaired.length };
+  await staleMarks.mark(() => missed.map((nodeId) => ({ nodeId, partition })));
+  return { isIntact: true, mendedCopies: repaired.length };
 }
 
 async function copyTo(
@@ -59,22 +59,22 @@ async function copyTo(
   signal: AbortSignal,
 ): Promise<boolean> {
   try {
-    const copy = await nodes.ask(source, (store) => openCopy(store, hash));
+    const copy = await nodes.call(source, (store) => openCopy(store, hash));
     if (copy === undefined) return false;
     const { handle, collectable } = copy;
     try {
-      await nodes.ask(nodeId, (store) =>
+      await nodes.call(nodeId, (store) =>
         store.write(blobPieces(handle), { expect: handle.digest, collectable, signal }),
       );
     } finally {
       await handle.close();
     }
     // A cluster-wide delete may have overtaken the transfer.
-    const [left] = await nodes.ask(source, (store) => store.stat([hash]));
-    if (left === undefined) await nodes.ask(nodeId, (store) => store.delete([hash]));
+    const [left] = await nodes.call(source, (store) => store.stat([hash]));
+    if (left === undefined) await nodes.call(nodeId, (store) => store.delete([hash]));
     return left !== undefined;
   } catch {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     return false;
   }
 }

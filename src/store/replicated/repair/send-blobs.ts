@@ -1,16 +1,16 @@
 // Pushes local blobs to their replicas.
 
 import { allDone } from '../../../base/async/all-done.js';
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 
 export interface SendBlobsDeps {
-  readonly own: Pick<BlobStore, 'stat' | 'open'>;
+  readonly local: Pick<BlobStore, 'stat' | 'open'>;
   readonly replicated: Pick<BlobStore, 'write'>;
-  readonly places: Semaphore;
+  readonly transfers: Semaphore;
 }
 
 /** Resolves when each blob is on a quorum, or no longer exists locally. */
@@ -21,7 +21,7 @@ export async function sendBlobs(
 ): Promise<void> {
   let hasFailed = false;
   const send = async (hash: BlobHash) => {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     if (hasFailed) return;
     try {
       await sendBlob(deps, hash, signal);
@@ -30,15 +30,15 @@ export async function sendBlobs(
       throw error;
     }
   };
-  await allDone<unknown[]>(hashes.map((hash) => deps.places.run(() => send(hash))));
+  await allDone<unknown[]>(hashes.map((hash) => deps.transfers.run(() => send(hash))));
 }
 
 async function sendBlob(
-  { own, replicated }: SendBlobsDeps,
+  { local, replicated }: SendBlobsDeps,
   hash: BlobHash,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const copy = await openCopy(own, hash);
+  const copy = await openCopy(local, hash);
   if (copy === undefined) return;
   const { handle, collectable } = copy;
   try {

@@ -5,16 +5,16 @@ import type { BlobHash } from '../../../base/digest.js';
 
 export interface DeleteParticipant {
   /** Hides the blobs from callers that would rely on them, until the commit. Returns the blobs that it refuses. */
-  condemn(transaction: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
+  prepare(transaction: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
   /** The vote: returns the blobs that this node's clients or writes in progress hold. */
   findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
   /** Deletes these blobs, and aborts the delete of the transaction's other blobs. */
-  endSweep(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult>;
+  commit(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult>;
 }
 
 /** A blob in neither list did not exist. */
 export interface CommitResult {
   readonly deleted: readonly BlobHash[];
   /** Not deleted, because they were written again or the node has aborted the transaction. */
-  readonly spared: readonly BlobHash[];
+  readonly aborted: readonly BlobHash[];
 }

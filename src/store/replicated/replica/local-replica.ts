@@ -37,7 +37,7 @@ export interface Recording {
 }
 
 interface OpenRecording {
-  readonly group: number;
+  readonly partition: number;
   readonly written: Set<string>;
   readonly deleted: Set<string>;
 }
@@ -53,9 +53,9 @@ export interface LocalReplicaDeps {
 }
 
 export interface StoredLeases {
-  give(hashes: readonly BlobHash[]): void;
+  grant(hashes: readonly BlobHash[]): void;
   /** Negative while the lease is active. */
-  secondsSince(hash: BlobHash): number;
+  secondsSinceExpiry(hash: BlobHash): number;
 }
 
 export interface BegunWrite {
@@ -70,7 +70,7 @@ interface Deletion {
   readonly ended: Promise<void>;
 }
 
-export class LocalReplica extends ForwardingStore implements Pick<DeleteParticipant, 'condemn' | 'endSweep'> {
+export class LocalReplica extends ForwardingStore implements Pick<DeleteParticipant, 'prepare' | 'commit'> {
   readonly #map: LocalReplicaDeps['map'];
   readonly #clock: Pick<Clock, 'after'>;
   readonly #recordings = new Set<OpenRecording>();
@@ -94,20 +94,20 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return this.#changesCount;
   }
 
-  record(group: number): Recording {
-    const recording: OpenRecording = { group, written: new Set(), deleted: new Set() };
+  record(partition: number): Recording {
+    const recording: OpenRecording = { partition, written: new Set(), deleted: new Set() };
     this.#recordings.add(recording);
     return { ...recording, stop: () => void this.#recordings.delete(recording) };
   }
 
   /** Whether an admitted write to the partition is in flight. */
-  isWritten(group: number): boolean {
-    return this.#writes.blobs.some((blob) => partitionOf(this.#map.placement, blob) === group);
+  isWritten(partition: number): boolean {
+    return this.#writes.blobs.some((blob) => partitionOf(this.#map.placement, blob) === partition);
   }
 
   /** Waits for the admitted writes to the partition that are in flight now. */
-  async writesSettled(group: number): Promise<void> {
-    await this.#writes.settled((blob) => partitionOf(this.#map.placement, blob) === group);
+  async writesSettled(partition: number): Promise<void> {
+    await this.#writes.settled((blob) => partitionOf(this.#map.placement, blob) === partition);
   }
 
   /** Stores a blob copied from another replica, without the placement check and without recording the write. */
@@ -148,7 +148,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     }
   }
 
-  async condemn(
+  async prepare(
     transaction: string,
     blobs: readonly BlobHash[],
     cause: DeletionCause = 'unneeded',
@@ -169,15 +169,15 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
       if (written.has(hashKey(blob)) || this.#pendingDeletes.has(blob)) return true;
       if (cause === 'unneeded') return standalone[at] !== undefined;
       const isCollectable = stats[at] !== undefined && standalone[at] === undefined;
-      return isCollectable || this.#leases === undefined || this.#leases.secondsSince(blob) < cause.unusedSeconds;
+      return isCollectable || this.#leases === undefined || this.#leases.secondsSinceExpiry(blob) < cause.unusedSeconds;
     });
     const deletable = blobs.filter((blob) => !staying.includes(blob));
-    if (deletable.length > 0) this.#pendingDeletes.condemn(transaction, deletable);
+    if (deletable.length > 0) this.#pendingDeletes.prepare(transaction, deletable);
     else this.#pendingDeletes.end(transaction);
     return staying;
   }
 
-  async endSweep(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult> {
+  async commit(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult> {
     const cause = this.#pendingDeletes.causeOf(transaction);
     const written = cause === 'ordered' ? new Set() : this.#writtenNow();
     const deletable = this.#pendingDeletes.left(transaction, unreachable).filter((blob) => !written.has(hashKey(blob)));
@@ -189,7 +189,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
           : await this.#whileWritersWait(deletable, () => this.delete(deletable, { collectableOnly }));
       return {
         deleted: deletable.filter((_, at) => existed[at]),
-        spared: unreachable.filter((blob) => !deletable.includes(blob)),
+        aborted: unreachable.filter((blob) => !deletable.includes(blob)),
       };
     } finally {
       this.#pendingDeletes.end(transaction);
@@ -202,7 +202,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
 
   override async stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
     // Grant the lease before the lookup: then either the evictor sees the lease, or this caller misses the blob.
-    if (options?.reliedOn) this.#leases?.give(hashes);
+    if (options?.reliedOn) this.#leases?.grant(hashes);
     if (options?.intent !== 'hold' && !options?.reliedOn) return super.stat(hashes, options);
     await this.#pendingDeletes.decided(hashes);
     const stats = await super.stat(hashes, options);
@@ -261,9 +261,9 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   #record(hashes: readonly BlobHash[], what: 'written' | 'deleted', opposite: 'written' | 'deleted'): void {
     if (this.#recordings.size === 0) return;
     for (const hash of hashes) {
-      const group = partitionOf(this.#map.placement, hash);
+      const partition = partitionOf(this.#map.placement, hash);
       for (const recording of this.#recordings) {
-        if (recording.group !== group) continue;
+        if (recording.partition !== partition) continue;
         recording[what].add(hashKey(hash));
         recording[opposite].delete(hashKey(hash));
       }
@@ -272,7 +272,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
 
   #keeps(hash: BlobHash): boolean {
     const { self, placement } = this.#map;
-    const { replicas, joining } = placement.groups[partitionOf(placement, hash)]!;
+    const { replicas, joining } = placement.partitions[partitionOf(placement, hash)]!;
     return replicas.includes(self) || joining.includes(self);
   }
 

@@ -52,7 +52,7 @@ export class PendingDeletes {
     void this.#abortOnTimeout(name, transaction);
   }
 
-  condemn(name: string, blobs: readonly BlobHash[]): void {
+  prepare(name: string, blobs: readonly BlobHash[]): void {
     const transaction = this.#transactions.get(name);
     if (transaction !== undefined) transaction.blobs = new Map(blobs.map((blob) => [hashKey(blob), blob]));
   }

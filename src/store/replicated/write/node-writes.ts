@@ -2,7 +2,7 @@
 // call costs more than a small blob. Each writer waits only for its own replicas, so a stalled node delays only the
 // writers that need it.
 
-import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { BatchedWrites } from '../../../base/batched-writes.js';
 import type { NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
 import { nextTurn } from '../../../base/clock.js';
@@ -12,14 +12,14 @@ import { isDeferred } from '../quorum/deferred-blobs.js';
 
 export class NodeWrites {
   readonly #self: string;
-  readonly #nodes: Pick<NodeStores, 'ask'>;
+  readonly #nodes: Pick<NodeStores, 'call'>;
   /** The batches of collectable and of standalone blobs, by node id. */
   readonly #collectable = new Map<string, BatchedWrites>();
   readonly #standalone = new Map<string, BatchedWrites>();
   /** The functions that send the current batches. */
   #due: (() => void)[] = [];
 
-  constructor(self: string, nodes: Pick<NodeStores, 'ask'>) {
+  constructor(self: string, nodes: Pick<NodeStores, 'call'>) {
     this.#self = self;
     this.#nodes = nodes;
   }
@@ -29,12 +29,12 @@ export class NodeWrites {
     blobs: readonly NamedBlob[],
     { collectable, signal }: Pick<WriteManyOptions, 'collectable' | 'signal'>,
   ): Promise<(WriteResult | CairnError)[]> {
-    refuseWhenCanceled(signal);
+    throwIfCanceled(signal);
     const write = () => this.#write(nodeId, blobs, { collectable, signal });
     // A local write cannot be abandoned, because it reads the caller's buffers until it ends. A remote node rejects
     // bytes that the caller has changed since.
     if (nodeId === this.#self) return write();
-    return this.#nodes.ask(nodeId, () => unlessCanceled(write(), signal), signal);
+    return this.#nodes.call(nodeId, () => unlessCanceled(write(), signal), signal);
   }
 
   async #write(
@@ -46,7 +46,7 @@ export class NodeWrites {
     const deferred = results.flatMap((result, at) => (isDeferred(result) ? [at] : []));
     if (deferred.length === 0) return results;
     const some = deferred.map((at) => blobs[at]!);
-    const late = await this.#nodes.ask(nodeId, (store) => store.writeMany(some, { collectable, signal }));
+    const late = await this.#nodes.call(nodeId, (store) => store.writeMany(some, { collectable, signal }));
     for (const [i, at] of deferred.entries()) results[at] = late[i]!;
     return results;
   }
@@ -56,7 +56,7 @@ export class NodeWrites {
     let batch = byNode.get(nodeId);
     if (batch === undefined) {
       batch = new BatchedWrites(
-        (blobs, signal) => this.#nodes.ask(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
+        (blobs, signal) => this.#nodes.call(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
         (send) => this.#sendLater(send),
       );
       byNode.set(nodeId, batch);

@@ -94,7 +94,7 @@ export class SharedSource {
   }
 
   #startStallTimer(steps: number): void {
-    this.#cancelStallTimer = this.#clock.after(limits.copyStallMillisecondsMax / stallStepsCount, () => {
+    this.#cancelStallTimer = this.#clock.after(limits.replicaStallMillisecondsMax / stallStepsCount, () => {
       if (steps > 1) this.#startStallTimer(steps - 1);
       else this.#dropStalled();
     });

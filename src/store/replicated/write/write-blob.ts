@@ -2,7 +2,7 @@
 // concurrently. The partition of any other stream is known only after its last byte, so this node stages it locally and
 // then copies it to the replicas. If this node's disk is nearly full, another node stages it.
 
-import { interruptible, refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { interruptible, throwIfCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobSource, StatOptions, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
@@ -12,7 +12,7 @@ import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js
 import { limits } from '../../../base/limits.js';
 import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
-import { refuseWhenCutOff } from '../placement/cluster-map.js';
+import { throwIfCutOff } from '../placement/cluster-map.js';
 import { partitionAt } from '../quorum/replica-set.js';
 import { findOnQuorum } from '../read/find-replicas.js';
 import { SharedSource } from './shared-source.js';
@@ -24,7 +24,7 @@ export async function writeBlob(
   options: WriteOptions,
 ): Promise<WriteResult> {
   const { expect, signal } = options;
-  refuseWhenCanceled(signal);
+  throwIfCanceled(signal);
   if (source instanceof Uint8Array) return writeBytes(deps, source, options);
   if (expect?.size === undefined || expect.size > limits.packedBlobBytesMax) {
     // Check for an existing blob first. For a small blob the check would cost as much as the write.
@@ -44,7 +44,7 @@ async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: Wri
   checkExpected(expect, digest);
   const { map, nodes } = deps;
   // Every store has the empty blob.
-  if (digest.size === 0) return nodes.ask(map.self, (store) => store.write(bytes));
+  if (digest.size === 0) return nodes.call(map.self, (store) => store.write(bytes));
   if (digest.size <= limits.packedBlobBytesMax) {
     const [result] = await writeManyQuorum(deps, [{ digest, bytes }], options);
     if (result instanceof CairnError) throw result;
@@ -114,16 +114,16 @@ async function stageAndReplicate(
   options: WriteOptions,
 ): Promise<WriteResult> {
   const { map, nodes } = deps;
-  refuseWhenCutOff(map);
-  const replicasCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
+  throwIfCutOff(map);
+  const replicasCount = map.placement.partitions.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreReplicas(replicasCount, options);
   const { expect, size, collectable, signal } = options;
   // The check is for nodes of release 0.2.0, which cannot stage a stream for another node.
   const otherStager = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
-  const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
+  const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.spoolFreeBytesMin;
   let holder = (isShort ? otherStager() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
-    nodes.ask(holder, (store) => store.write(stream, { expect, collectable, signal }));
+    nodes.call(holder, (store) => store.write(stream, { expect, collectable, signal }));
   const written = await take(source.read()!).catch((error: unknown) => {
     const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
     const other = stream && otherStager();
@@ -136,8 +136,8 @@ async function stageAndReplicate(
 
 function nearestWriter({ map, nodes }: QuorumWriteDeps): string | undefined {
   const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isBackedOff(nodeId) ? 8 : 0);
-  const names = new Set(map.placement.groups.flatMap(({ replicas }) => replicas));
-  const able = [...names].filter((nodeId) => nodeId !== map.self && map.takesWrites(nodeId));
+  const names = new Set(map.placement.partitions.flatMap(({ replicas }) => replicas));
+  const able = [...names].filter((nodeId) => nodeId !== map.self && map.acceptsWrites(nodeId));
   return able.sort((a, b) => cost(a) - cost(b))[0];
 }
 
@@ -152,7 +152,7 @@ export async function spreadBlob(
   const { digest } = written;
   if (digest.size === 0) return written;
   // An open handle stays readable even if a concurrent write of the same blob deletes the staged copy.
-  const handle = await nodes.ask(holder, (store) => store.open(digest.hash));
+  const handle = await nodes.call(holder, (store) => store.open(digest.hash));
   if (handle === undefined) {
     const present = await findPresent(deps, digest, options);
     if (present !== undefined) return present;
@@ -165,9 +165,9 @@ export async function spreadBlob(
   };
   const result = await writeQuorum(deps, digest.hash, options, () => copy).finally(() => handle.close());
   // Only now: until the replicas had the blob, the staged copy may have been the only one.
-  const { replicas, joining } = partitionAt(map, digest.hash).group;
+  const { replicas, joining } = partitionAt(map, digest.hash).partition;
   if (![...replicas, ...joining].includes(holder)) {
-    await nodes.ask(holder, (store) => store.delete([digest.hash]));
+    await nodes.call(holder, (store) => store.delete([digest.hash]));
   }
   return result;
 }

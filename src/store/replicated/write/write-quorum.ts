@@ -8,7 +8,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { refuseWhenCutOff } from '../placement/cluster-map.js';
+import { throwIfCutOff } from '../placement/cluster-map.js';
 import { majority, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
@@ -20,7 +20,7 @@ import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum
 import type { NodeWrites } from './node-writes.js';
 
 export interface QuorumWriteDeps extends ReplicaSetDeps {
-  readonly behind: Pick<StaleMarks, 'note'>;
+  readonly staleMarks: Pick<StaleMarks, 'mark'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   readonly clock: Clock;
   readonly changes: InFlightChanges;
@@ -55,23 +55,23 @@ async function writeToAll(
   const { map, nodes, clock } = deps;
   const { signal, isLast } = options;
   const { placementRevision } = map;
-  const { group } = partitionAt(map, hash);
-  const needed = quorumSize(group, options);
-  const targets = writersOf(deps, group, needed);
+  const { partition } = partitionAt(map, hash);
+  const needed = quorumSize(partition, options);
+  const targets = writersOf(deps, partition, needed);
   const write = writerFor(targets);
   const attempts = targets.map((nodeId): NodeCall<WriteResult> => {
-    const run = (stopped: AbortSignal) => nodes.ask(nodeId, (store) => write(store, stopped, nodeId), stopped);
+    const run = (stopped: AbortSignal) => nodes.call(nodeId, (store) => write(store, stopped, nodeId), stopped);
     return { nodeId, run };
   });
-  const outcomes = await awaitQuorum(attempts, (soFar) => verdictOn(group, needed, soFar), clock, signal);
-  const isEnough = verdictOn(group, needed, outcomes) === 'enough';
-  if (!isEnough && !isLast && (retrySkipped(deps, group, outcomes) || hasMoved(outcomes))) {
+  const outcomes = await awaitQuorum(attempts, (soFar) => verdictOn(partition, needed, soFar), clock, signal);
+  const isEnough = verdictOn(partition, needed, outcomes) === 'enough';
+  if (!isEnough && !isLast && (retrySkipped(deps, partition, outcomes) || hasMoved(outcomes))) {
     if (hasMoved(outcomes)) await nextPlacementAfter(deps, placementRevision);
     return resultAfter(outcomes.done.values(), await writeToAll(deps, hash, { ...options, isLast: true }, writerFor));
   }
   // Mark stale replicas even if the writer wanted more than a majority: other callers can find the blob and rely on it.
-  if (verdictOn(group, majority(group), outcomes) === 'enough') {
-    refuseWhenCutOff(map);
+  if (verdictOn(partition, majority(partition), outcomes) === 'enough') {
+    throwIfCutOff(map);
     const [hasQuorum] = await markStale(deps, [{ hash, done: outcomes.done }]);
     if (!hasQuorum) {
       const result = await writeToAll(deps, hash, options, () => copyFrom(deps, outcomes.done, options));
@@ -79,7 +79,7 @@ async function writeToAll(
     }
   }
   if (!isEnough) throw failureOf(outcomes.failed, signal);
-  return resultOf(group, outcomes.done);
+  return resultOf(partition, outcomes.done);
 }
 
 /** Writes to new replicas after a placement change, from a finished replica because the source may be consumed. */
@@ -92,7 +92,7 @@ function copyFrom(
   return async (store, stopped, nodeId) => {
     const written = done.get(nodeId);
     if (written !== undefined && (await store.stat([digest.hash]))[0] !== undefined) return written;
-    const handle = await nodes.ask(holder, (theirs) => theirs.open(digest.hash));
+    const handle = await nodes.call(holder, (theirs) => theirs.open(digest.hash));
     if (handle === undefined) throw new CairnError('conflict', 'the blob was deleted while it was being copied');
     const copied = store.write(blobPieces(handle), { expect: digest, collectable, signal: stopped });
     return copied.finally(() => handle.close());
@@ -122,12 +122,12 @@ async function writeManyToAll(
   const refused: (CairnError | undefined)[] = [];
   /** The indexes of the blobs, by target node. */
   const batches = new Map<string, number[]>();
-  const groups = blobs.map(({ digest }) => partitionAt(map, digest.hash).group);
+  const partitions = blobs.map(({ digest }) => partitionAt(map, digest.hash).partition);
   const needed: number[] = [];
-  for (const [index, group] of groups.entries()) {
+  for (const [index, partition] of partitions.entries()) {
     try {
-      needed[index] = quorumSize(group, options);
-      for (const nodeId of writersOf(deps, group, needed[index])) {
+      needed[index] = quorumSize(partition, options);
+      for (const nodeId of writersOf(deps, partition, needed[index])) {
         const batch = batches.get(nodeId);
         if (batch === undefined) batches.set(nodeId, [index]);
         else batch.push(index);
@@ -156,25 +156,25 @@ async function writeManyToAll(
     return { nodeId, run };
   });
   const judge = (at: number): Verdict =>
-    refused[at] === undefined ? verdictOn(groups[at]!, needed[at]!, perBlob[at]!) : 'over';
+    refused[at] === undefined ? verdictOn(partitions[at]!, needed[at]!, perBlob[at]!) : 'over';
   // Ignores the writer's signal: replicas that miss a blob must be marked stale even if the writer has canceled.
   await awaitQuorum(attempts, () => verdictOnAll(blobs.length, judge), clock);
-  refuseWhenCutOff(map);
+  throwIfCutOff(map);
   const results = perBlob.map(({ done, failed }, at): WriteResult | CairnError => {
     const refusal = refused[at];
     if (refusal !== undefined) return refusal;
-    const group = groups[at]!;
-    return verdictOn(group, needed[at]!, { done, failed }) === 'enough'
-      ? resultOf(group, done)
+    const partition = partitions[at]!;
+    return verdictOn(partition, needed[at]!, { done, failed }) === 'enough'
+      ? resultOf(partition, done)
       : failureOf(failed, signal);
   });
   const withQuorum = perBlob.flatMap((result, at) =>
-    verdictOn(groups[at]!, majority(groups[at]!), result) === 'enough' ? [at] : [],
+    verdictOn(partitions[at]!, majority(partitions[at]!), result) === 'enough' ? [at] : [],
   );
   const written = withQuorum.map((at) => ({ hash: blobs[at]!.digest.hash, done: perBlob[at]!.done }));
   const stillHaveQuorum = await markStale(deps, written);
   const failed = results.flatMap((result, at) => (result instanceof CairnError && !refused[at] ? [at] : []));
-  const mayGoNow = (at: number) => retrySkipped(deps, groups[at]!, perBlob[at]!) || hasMoved(perBlob[at]!);
+  const mayGoNow = (at: number) => retrySkipped(deps, partitions[at]!, perBlob[at]!) || hasMoved(perBlob[at]!);
   const left = withQuorum.filter((_, i) => !stillHaveQuorum[i]);
   const again = [...new Set([...left, ...(isLast ? [] : failed.filter(mayGoNow))])];
   if (again.length === 0) return results;

@@ -52,7 +52,7 @@ function remoteExecutionTests(fastPath: boolean): void {
   let capabilities: Client<typeof Capabilities>;
   beforeAll(async () => {
     data = await mkdtemp(join(tmpdir(), 'cairn-remote-'));
-    served = await serve(undefined, { data, lane: fastPath, gateways: ['bazel'] });
+    served = await serve(undefined, { data, fastPath, gateways: ['bazel'] });
     // By default Node's client refuses to hold more than 10 MB for a connection.
     const transport = createGrpcTransport({ baseUrl: served.url, nodeOptions: { maxSessionMemory: 256 } });
     bytes = createClient(ByteStream, transport);
@@ -132,7 +132,7 @@ function remoteExecutionTests(fastPath: boolean): void {
   it('reports a full cache with an error that Bazel does not retry', async () => {
     const other = await mkdtemp(join(tmpdir(), 'cairn-remote-'));
     const cache = { bytesMax: 2 ** 20, keepSeconds: 600 };
-    const { server, url } = await serve(undefined, { data: other, lane: fastPath, cache, gateways: ['bazel'] });
+    const { server, url } = await serve(undefined, { data: other, fastPath, cache, gateways: ['bazel'] });
     const to = createClient(ByteStream, createGrpcTransport({ baseUrl: url }));
     expect(await write(randomBytes(600_000), { to })).toBe(600_000n);
     for (const size of [600_000, 2_000_000]) {

@@ -12,7 +12,7 @@ import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { encodeNode } from '../../../../src/format/tree/tree-node.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { collectGarbage } from '../../../support/collect-garbage.js';
-import { type Asked, ask, type HttpVersion } from '../../../support/http-client.js';
+import { ask, type HttpVersion, type TestRequest } from '../../../support/http-client.js';
 import { seededRandom } from '../../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../../support/served.js';
 import { emptyDirectory, file, leaf, link, projectItems, sorted } from '../../../support/trees.js';
@@ -74,7 +74,7 @@ const blobHeaders = {
 };
 const tagOf = (bytes: string | Uint8Array) => `"${formatHash(digestBlob(Buffer.from(bytes)).hash)}"`;
 
-interface Row extends Asked {
+interface Row extends TestRequest {
   readonly path: string;
   readonly status: number;
   readonly want?: Readonly<Record<string, unknown>>;
@@ -195,7 +195,7 @@ describe('a tree by its name', () => {
   });
   afterAll(() => client.close());
 
-  const named = (path: string, asked?: Asked) => ask('h1', `${served.url}/trees/${path}`, asked);
+  const named = (path: string, asked?: TestRequest) => ask('h1', `${served.url}/trees/${path}`, asked);
   const askAgain = { 'cache-control': 'no-cache', 'content-security-policy': blobHeaders['content-security-policy'] };
 
   it.each([

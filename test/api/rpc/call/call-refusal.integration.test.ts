@@ -6,7 +6,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MemberService } from '../../../../src/gen/cairn/v1/member_service_pb.js';
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
-import { faces } from '../../../conformance/wire-faces.js';
+import { allProtocols } from '../../../conformance/wire-faces.js';
 import { type Served, serve } from '../../../support/served.js';
 
 let served: Served;
@@ -20,7 +20,7 @@ afterAll(async () => {
   await served.server.close();
 });
 
-describe.each(faces)('$name', (protocol) => {
+describe.each(allProtocols)('$name', (protocol) => {
   it('gets the error for an unknown service in its own protocol', async () => {
     const { transport, close } = protocol.connect(served.url);
     const call = createClient(MemberService, transport).listMembers({});

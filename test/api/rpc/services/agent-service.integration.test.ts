@@ -40,9 +40,9 @@ async function withAgent(
       writesSettled: async () => {},
       beginHold: async () => () => {},
       swept: () => ({
-        condemn: async (sweep, parts) => (sweep === 'full' ? [...parts] : []),
+        prepare: async (sweep, parts) => (sweep === 'full' ? [...parts] : []),
         findHeld: async (parts) => parts.slice(1),
-        endSweep: async (_sweep, unneeded) => ({ deleted: unneeded.slice(0, 1), spared: unneeded.slice(1) }),
+        commit: async (_sweep, unneeded) => ({ deleted: unneeded.slice(0, 1), aborted: unneeded.slice(1) }),
       }),
       keyRecords: () => clusterRecords,
       fill: async (group, _signal, onProgress) => onProgress({ examined: group, copied: 2, copiedBytes: 90 }),

@@ -33,7 +33,7 @@ beforeEach(async () => {
   });
   const health = {
     report: async () => healthReport(['nodes'], []),
-    ownConditions: async () => [],
+    localConditions: async () => [],
     stopObstacles: async () => [],
   };
   const deps = {

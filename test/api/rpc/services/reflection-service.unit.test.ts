@@ -10,9 +10,9 @@ import {
 } from '../../../../src/gen/grpc/reflection/v1/reflection_pb.js';
 import { ServerReflection as ServerReflectionAlpha } from '../../../../src/gen/grpc/reflection/v1alpha/reflection_pb.js';
 import { collect, sequence } from '../../../conformance/wire-blobs.js';
-import { testParts } from '../rpc-server.js';
+import { testDeps } from '../rpc-server.js';
 
-const transport = createRouterTransport(rpcRoutes(rpcServices(testParts().deps)));
+const transport = createRouterTransport(rpcRoutes(rpcServices(testDeps().deps)));
 type ReflectionRequest = ServerReflectionRequest['messageRequest'];
 
 describe.each([

@@ -11,7 +11,7 @@ import { bucketAddress } from '../../../../src/lib/object-store/s3/bucket-addres
 import { S3ObjectStore } from '../../../../src/lib/object-store/s3/s3-object-store.js';
 import {
   type Script,
-  type ScriptedAnswer,
+  type ScriptedResponse,
   type ScriptedServer,
   startScriptedServer,
 } from '../../../support/scripted-server.js';
@@ -34,10 +34,10 @@ const nearTheEnd = (): Clock => {
   return { ...hasty, monotonic };
 };
 
-const stored: ScriptedAnswer = { headers: { etag: '"1"' } };
+const stored: ScriptedResponse = { headers: { etag: '"1"' } };
 const failure = (code: string, extra = ''): string =>
   `<?xml version="1.0"?>\n<Error><Code>${code}</Code><Message>It &lt;is&gt; so</Message>${extra}</Error>`;
-const refused = (status: number, code: string, extra?: string): ScriptedAnswer => ({
+const refused = (status: number, code: string, extra?: string): ScriptedResponse => ({
   status,
   body: failure(code, extra),
 });
@@ -98,7 +98,7 @@ describe('retries after', () => {
     expect(server.requests.map(({ body }) => body.toString())).toEqual(['hello', 'hello', 'hello']);
   });
 
-  it.each<[string, ScriptedAnswer]>([
+  it.each<[string, ScriptedResponse]>([
     ['was cut', { status: 206, headers: { 'content-range': 'bytes 2-5/9' }, body: 'cdef', cutAt: 2 }],
     ['has other bytes', { status: 206, headers: { 'content-range': 'bytes 3-6/9' }, body: 'defg' }],
     ['has too few bytes', { status: 206, headers: { 'content-range': 'bytes 2-4/9' }, body: 'cde' }],
@@ -161,7 +161,7 @@ describe('a permanent error', () => {
   });
 
   it('about the region names the right one', async () => {
-    const responses: ScriptedAnswer[] = [
+    const responses: ScriptedResponse[] = [
       { ...refused(301, 'PermanentRedirect'), headers: { 'x-amz-bucket-region': 'over-there' } },
       refused(400, 'AuthorizationHeaderMalformed', '<Region>over-there</Region>'),
     ];

@@ -343,7 +343,7 @@ describe('upload sessions', () => {
         const left = await sessions.create('left', 4);
         const kept = await sessions.create('kept', 4);
         await sessions.append(left.uploadId, 0, streamOf([Buffer.from('ab')]));
-        clock.advance(limits.uploadLifeMilliseconds - 1);
+        clock.advance(limits.uploadLifetimeMilliseconds - 1);
         await sessions.append(kept.uploadId, 0, streamOf([Buffer.from('ab')]));
         await deps.staging.open('u_00000000000000000000000000000000.0', 0);
         clock.advance(1);
@@ -364,10 +364,10 @@ describe('upload sessions', () => {
         const { uploadId } = await sessions.create('name', 4);
         await sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]));
         await sessions.close();
-        clock.advance(7 * limits.uploadLifeMilliseconds);
+        clock.advance(7 * limits.uploadLifetimeMilliseconds);
         const later = new UploadSessions(deps);
         await later.sweep();
-        clock.advance(limits.uploadReturnMilliseconds - 1);
+        clock.advance(limits.uploadStartupGraceMilliseconds - 1);
         await later.sweep();
         expect(await later.info(uploadId)).toMatchObject({ offset: 2, expiresAt: clock.now() + 1 });
         clock.advance(1);

@@ -20,15 +20,15 @@ it('evicts only standalone blobs that no client of any node has used', async () 
     for (let i = 0; i < 3; i++)
       blobs.push((await first.write(random.bytes(100), i === 2 ? { collectable: true } : {})).digest.hash);
     used.push(blobs[0]!);
-    const prepared = await first.condemn(blobs, { unusedSeconds: 60 });
+    const prepared = await first.prepare(blobs, { unusedSeconds: 60 });
     expect(prepared.blobs).toEqual([blobs[1]]);
-    expect((await prepared.end(blobs)).deleted).toEqual([blobs[1]]);
+    expect((await prepared.commit(blobs)).deleted).toEqual([blobs[1]]);
     expect(await second.stat(blobs)).toEqual([{ size: 100 }, undefined, { size: 100 }]);
 
     // A node whose clients rely on every blob.
     await nodes.start();
     used.length = 0;
-    expect((await (await first.condemn(blobs, { unusedSeconds: 60 })).end(blobs)).deleted).toEqual([]);
+    expect((await (await first.prepare(blobs, { unusedSeconds: 60 })).commit(blobs)).deleted).toEqual([]);
   } finally {
     await nodes.close();
   }

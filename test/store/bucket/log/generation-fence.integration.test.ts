@@ -85,7 +85,7 @@ it('refuses writes with restored metadata from startup until a rebuild', () =>
     const command = await nodes.start({ isGuest: true });
     expect(await command.rebuild()).toMatchObject({ blobs: 2, lost: 1 });
     await command.close();
-    await sleep(clock, 2 * limits.bucketBeatMilliseconds);
+    await sleep(clock, 2 * limits.bucketHeartbeatMilliseconds);
     expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
     expect((await second.write(bytes)).existed).toBe(false);
     for (const each of [digest, ...later]) await readWhole(second, each);
@@ -100,7 +100,7 @@ it('collects nothing with a snapshot that is newer than the last generation, and
     await first.close();
     await nodes.restore(backup);
     const second = await nodes.start(maintained);
-    await expect(second.condemn([digest.hash], 'unneeded')).rejects.toMatchObject({ code: 'failed_precondition' });
+    await expect(second.prepare([digest.hash], 'unneeded')).rejects.toMatchObject({ code: 'failed_precondition' });
   }));
 
 it('resumes deleting after a crash, and keeps few generations', () =>
@@ -162,7 +162,7 @@ it.each(['its own writes', 'the writes of a server that is gone'])(
       const { digest } = await store.write(large(), { collectable: true });
       await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
       for (const { link } of [own, other]) link.isDelayingUpkeep = true;
-      await sleep(clock, limits.bucketBeatMilliseconds / 4);
+      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4);
       const restored = await cloneMetadata(nodes);
       const later = await writeSmall(writer, 3);
       await store.list({ limit: 1 });
@@ -172,8 +172,8 @@ it.each(['its own writes', 'the writes of a server that is gone'])(
       }
       Object.assign(own.link, { kv: restored, isDelayingUpkeep: false });
 
-      await sleep(clock, 2 * limits.bucketBeatMilliseconds);
-      const collecting = store.condemn([digest.hash], 'unneeded');
+      await sleep(clock, 2 * limits.bucketHeartbeatMilliseconds);
+      const collecting = store.prepare([digest.hash], 'unneeded');
       await expect(collecting).rejects.toMatchObject({ code: 'failed_precondition' });
       expect(store.difference.forgotten).toBeGreaterThanOrEqual(later.length);
       await store.rebuild();

@@ -79,12 +79,12 @@ describe('Packer', () => {
   });
 
   it('stores key records contiguously', async () => {
-    const note = (key: BlobHash, bytes: Uint8Array): LogItem => ({
+    const keyRecord = (key: BlobHash, bytes: Uint8Array): LogItem => ({
       entry: { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined },
       record: encodeKeyRecord(key, bytes),
     });
     for (const [i, key] of randomHashes(limits.bucketPackObjectsCountMin).entries()) {
-      await nodes.plant(`log/gone/${i}`, [blobItem(random.bytes(10)), note(key, random.bytes(100))]);
+      await nodes.plant(`log/gone/${i}`, [blobItem(random.bytes(10)), keyRecord(key, random.bytes(100))]);
     }
     await nodes.start({ maintenanceIntervalMilliseconds: 10 });
     const findPack = () => [...nodes.objects].find(([name]) => /\/p\d/.test(name));

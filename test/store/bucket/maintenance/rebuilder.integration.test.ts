@@ -7,7 +7,7 @@ import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
-import { nameAfter, orderPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { commitLogPrefix, nameAfter } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
@@ -64,8 +64,8 @@ it('recovers everything that restored metadata lacks, and deletes nothing before
     await first.close();
     await nodes.restore(backup);
 
-    const { items } = await nodes.kv.range(prefixRange(textKey(orderPrefix)));
-    const named = new Set(items.map(({ key }) => nameAfter(orderPrefix, key)));
+    const { items } = await nodes.kv.range(prefixRange(textKey(commitLogPrefix)));
+    const named = new Set(items.map(({ key }) => nameAfter(commitLogPrefix, key)));
     const forgotten = [...nodes.objects.keys()].filter((name) => name.startsWith('log/') && !named.has(name));
     const second = await nodes.start(maintained);
     await detectsLoss(second);

@@ -73,31 +73,31 @@ interface Bench {
   /** The store that opens blobs. */
   readonly store: BlobStore;
   /** The store that writes and deletes them. */
-  readonly owner: LocalStore;
+  readonly mainThread: LocalStore;
   readonly clock: ManualClock;
   /** Closes only `store`, if that is a worker's. */
   readonly files: WatchedFiles;
 }
 
-async function withStore(kind: 'owner' | 'beside', body: (bench: Bench) => Promise<void>): Promise<void> {
+async function withStore(kind: 'main' | 'beside', body: (bench: Bench) => Promise<void>): Promise<void> {
   await withDirectory(async (directory) => {
     const clock = new ManualClock();
     const files = new WatchedFiles();
-    const owner = await openStoreIn(directory, {
+    const mainThread = await openStoreIn(directory, {
       clock,
       durability: 'memory',
       segmentBytesTarget: 256 * 1024,
       maintenanceIntervalMilliseconds: 1,
-      ...(kind === 'owner' && { fs: files.fs }),
+      ...(kind === 'main' && { fs: files.fs }),
     });
     let beside: SharedStore | undefined;
     if (kind === 'beside') {
-      const { deps, owner: asked } = owner.share((change) => beside?.changed(change));
-      beside = new SharedStore({ shared: deps, owner: asked, fs: files.fs, clock, random: systemRandom });
+      const { deps, mainThread: asked } = mainThread.share((change) => beside?.changed(change));
+      beside = new SharedStore({ shared: deps, mainThread: asked, fs: files.fs, clock, random: systemRandom });
     }
-    await body({ directory, store: beside ?? owner, owner, clock, files });
+    await body({ directory, store: beside ?? mainThread, mainThread, clock, files });
     await beside?.close();
-    await owner.close();
+    await mainThread.close();
     expect(files.paths.filter(isLarge)).toEqual([]);
   });
 }
@@ -134,26 +134,26 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
   );
 }
 
-describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (kind) => {
+describe.each(['main', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (kind) => {
   it('opens a file once for all its readers', () =>
-    withStore(kind, async ({ store, owner, files }) => {
-      const { digest } = await owner.write(bytes);
+    withStore(kind, async ({ store, mainThread, files }) => {
+      const { digest } = await mainThread.write(bytes);
       await readOnce(store, digest);
       await Promise.all(Array.from({ length: 20 }, () => readOnce(store, digest)));
       expect(files).toMatchObject({ opened: 1, large: 1 });
     }));
 
   it('keeps one file after concurrent opens', () =>
-    withStore(kind, async ({ store, owner, files }) => {
-      const { digest } = await owner.write(bytes);
+    withStore(kind, async ({ store, mainThread, files }) => {
+      const { digest } = await mainThread.write(bytes);
       await Promise.all(Array.from({ length: 20 }, () => readOnce(store, digest)));
       expect(files.large).toBe(1);
     }));
 
   it('closes only the files that stay idle', () =>
-    withStore(kind, async ({ store, owner, clock, files }) => {
+    withStore(kind, async ({ store, mainThread, clock, files }) => {
       const idle = limits.openLargeFileIdleMilliseconds;
-      const [one, other] = [(await owner.write(bytes)).digest, (await owner.write(otherBytes)).digest];
+      const [one, other] = [(await mainThread.write(bytes)).digest, (await mainThread.write(otherBytes)).digest];
       await readOnce(store, one);
       const held = await opened(store, other);
       clock.advance(idle - 1);
@@ -174,25 +174,25 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 
   it('serves no deleted blob, and frees its file immediately', () =>
-    withStore(kind, async ({ directory, store, owner, files }) => {
-      const { digest } = await owner.write(bytes);
+    withStore(kind, async ({ directory, store, mainThread, files }) => {
+      const { digest } = await mainThread.write(bytes);
       await readOnce(store, digest);
-      expect(await owner.delete([digest.hash])).toEqual([true]);
+      expect(await mainThread.delete([digest.hash])).toEqual([true]);
       expect(await store.open(digest.hash)).toBeUndefined();
       await until(() => files.large === 0);
-      await owner.close();
+      await mainThread.close();
       expect(await filesOf(directory, digest.hash)).toEqual([]);
     }));
 
   it('lets a reader finish when the blob is deleted and stored again, but gives new readers the new file', () =>
-    withStore(kind, async ({ store, owner, files }) => {
-      const { digest } = await owner.write(bytes);
+    withStore(kind, async ({ store, mainThread, files }) => {
+      const { digest } = await mainThread.write(bytes);
       const held = await opened(store, digest);
       const reading = expectRange(held, bytes, 0, size);
-      await owner.delete([digest.hash]);
+      await mainThread.delete([digest.hash]);
       await reading;
       expect(await store.open(digest.hash)).toBeUndefined();
-      await owner.write(bytes);
+      await mainThread.write(bytes);
       const second = await opened(store, digest);
       expect(second.localPath).not.toBe(held.localPath);
       await expectRange(held, bytes, 100, size - 100);
@@ -204,12 +204,12 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 
   it('keeps no blob open that is deleted while it is being opened', () =>
-    withStore(kind, async ({ store, owner, files }) => {
+    withStore(kind, async ({ store, mainThread, files }) => {
       for (let round = 0; round < 20; round++) {
-        const { digest } = await owner.write(bytes);
+        const { digest } = await mainThread.write(bytes);
         const opening = store.open(digest.hash);
         for (let turns = 0; turns < round; turns++) await Promise.resolve();
-        await owner.delete([digest.hash]);
+        await mainThread.delete([digest.hash]);
         const handle = await opening;
         if (handle !== undefined) await expectRange(handle, bytes, 0, size);
         await handle?.close();
@@ -218,8 +218,8 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 
   it('detects damage that appears after a block was read, and reopens the file', () =>
-    withStore(kind, async ({ store, owner, files }) => {
-      const { digest } = await owner.write(bytes);
+    withStore(kind, async ({ store, mainThread, files }) => {
+      const { digest } = await mainThread.write(bytes);
       const handle = await opened(store, digest);
       const at = 2 * blockBytes + 3;
       await expectRange(handle, bytes, at, at + 1);
@@ -242,10 +242,10 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 
   it('keeps a file readable after its store closes, and closes it with its last reader', () =>
-    withStore(kind, async ({ store, owner, files }) => {
-      const { digest } = await owner.write(bytes);
+    withStore(kind, async ({ store, mainThread, files }) => {
+      const { digest } = await mainThread.write(bytes);
       const held = await opened(store, digest);
-      await readOnce(store, (await owner.write(otherBytes)).digest, otherBytes);
+      await readOnce(store, (await mainThread.write(otherBytes)).digest, otherBytes);
       await store.close();
       expect(files.large).toBe(1);
       await expectRange(held, bytes, 0, size);
@@ -254,14 +254,14 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 
   it('limits the number of cached files without refusing readers', () =>
-    withStore(kind, async ({ store, owner, files }) => {
+    withStore(kind, async ({ store, mainThread, files }) => {
       const count = limits.openLargeFilesCountMax + 3;
       const all = Array.from({ length: count }, (_, i) => {
         const one = bytes.slice(0, 2 * blockBytes + 7);
         new DataView(one.buffer).setUint32(0, i);
         return one;
       });
-      const digests = (await Promise.all(all.map((one) => owner.write(one)))).map(({ digest }) => digest);
+      const digests = (await Promise.all(all.map((one) => mainThread.write(one)))).map(({ digest }) => digest);
       const held: BlobHandle[] = [];
       for (const digest of digests) held.push(await opened(store, digest));
       expect(files.large).toBe(count);
@@ -279,21 +279,21 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
     }));
 
   it('pins no compacted segment, and finds the blob at its new location', () =>
-    withStore(kind, async ({ directory, store, owner, clock, files }) => {
-      const { digest } = await owner.write(bytes);
-      const { digest: other } = await owner.write(otherBytes);
+    withStore(kind, async ({ directory, store, mainThread, clock, files }) => {
+      const { digest } = await mainThread.write(bytes);
+      const { digest: other } = await mainThread.write(otherBytes);
       const small = seededRandom(3).bytes(4096);
       const dead: BlobHash[] = [];
       for (let i = 0; i < 200; i++) {
         small[0] = i;
-        dead.push((await owner.write(small)).digest.hash);
+        dead.push((await mainThread.write(small)).digest.hash);
       }
       await readOnce(store, digest);
       const handle = await opened(store, digest);
       await expectRange(handle, bytes, 0, 10);
       // Before the first read, its checksums are only in the log.
       await (await opened(store, other)).close();
-      await owner.delete(dead);
+      await mainThread.delete(dead);
       const log = join(directory, 'log');
       const [segment] = await readdir(log);
       await until(async () => {
@@ -313,22 +313,22 @@ describe.each(['owner', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (
 it('does not serve the old file of a blob that was stored again, even before it learns of the delete', () =>
   withDirectory(async (directory) => {
     const files = new WatchedFiles();
-    const owner = await openStoreIn(directory);
+    const mainThread = await openStoreIn(directory);
     const late: SharedChange[] = [];
-    const { deps, owner: asked } = owner.share((change) => void late.push(change));
+    const { deps, mainThread: asked } = mainThread.share((change) => void late.push(change));
     const clock = new ManualClock();
-    const store = new SharedStore({ shared: deps, owner: asked, fs: files.fs, clock, random: systemRandom });
-    const { digest } = await owner.write(bytes);
+    const store = new SharedStore({ shared: deps, mainThread: asked, fs: files.fs, clock, random: systemRandom });
+    const { digest } = await mainThread.write(bytes);
     await readOnce(store, digest);
-    await owner.delete([digest.hash]);
+    await mainThread.delete([digest.hash]);
     expect(await store.open(digest.hash)).toBeUndefined();
-    await owner.write(bytes);
+    await mainThread.write(bytes);
     await readOnce(store, digest);
     expect(files.opened).toBe(2);
     for (const change of late) store.changed(change);
     await readOnce(store, digest);
     await store.close();
-    await owner.close();
+    await mainThread.close();
     expect(files.large).toBe(0);
   }));
 

@@ -13,17 +13,17 @@ import { seededRandom } from '../../../support/random.js';
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;
-const note = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
+const keyRecord = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
 const read = async ({ keyRecords }: LocalStore, ...names: string[]) =>
   (await keyRecords.read(names.map(keyOf))).map(text);
 
 it('the last write of a key wins, even after a restart without the index', () =>
   withDirectory(async (directory) => {
     let store = await openStoreIn(directory);
-    await store.keyRecords.write([note('a', '1'), note('b', '1')]);
-    await store.keyRecords.write([note('a', '2')]);
+    await store.keyRecords.write([keyRecord('a', '1'), keyRecord('b', '1')]);
+    await store.keyRecords.write([keyRecord('a', '2')]);
     expect(await store.keyRecords.delete([keyOf('b'), keyOf('c')])).toEqual([true, false]);
-    await store.keyRecords.write([note('c', '3')]);
+    await store.keyRecords.write([keyRecord('c', '3')]);
     for (const derived of [[], ['index', 'table.clean']]) {
       expect(await read(store, 'a', 'b', 'c')).toEqual(['2', undefined, '3']);
       expect(store.keyRecords.count).toBe(2);
@@ -39,7 +39,7 @@ it('is invisible to blob operations', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     const { digest } = await store.write(Buffer.from('a blob'));
-    await store.keyRecords.write([note('a', 'a value')]);
+    await store.keyRecords.write([keyRecord('a', 'a value')]);
     const key = keyOf('a');
     expect(await store.stat([key])).toEqual([undefined]);
     expect(await store.open(key)).toBeUndefined();
@@ -77,7 +77,7 @@ it('keeps the newest value of a key that is overwritten during compaction', () =
         for (const name of names) {
           if (random.chance(0.5)) continue;
           latest.set(name, `${round}`);
-          await store.keyRecords.write([note(name, `${round}`)]);
+          await store.keyRecords.write([keyRecord(name, `${round}`)]);
         }
       };
       await writeAll();
@@ -96,12 +96,12 @@ it('keeps the newest value of a key that is overwritten during compaction', () =
 it('drops only key records that are unchanged and not held', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
-    await store.keyRecords.write([note('stale', '1'), note('held', '1'), note('new', '1')]);
+    await store.keyRecords.write([keyRecord('stale', '1'), keyRecord('held', '1'), keyRecord('new', '1')]);
     const found = await store.keyRecords.list(undefined, 10);
     expect(found.map(({ key }) => hashHex(key))).toEqual(
       ['stale', 'held', 'new'].map((name) => hashHex(keyOf(name))).sort(),
     );
-    await store.keyRecords.write([note('new', '2')]);
+    await store.keyRecords.write([keyRecord('new', '2')]);
     const held = hashHex(keyOf('held'));
     expect(await store.keyRecords.drop(found, (key) => hashHex(key) === held)).toBe(1);
     expect(await read(store, 'stale', 'held', 'new')).toEqual([undefined, '1', '2']);

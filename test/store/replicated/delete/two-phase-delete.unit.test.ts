@@ -22,36 +22,36 @@ afterEach(() => cluster.close());
 async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   const clock = new ManualClock();
   cluster = await MemoryCluster.open({ names, clock, placement: roundPlacement(names, 3, 0) });
-  const { behind, placement, silent } = cluster;
+  const { staleMarks, placement, silent } = cluster;
   const nodes = new Map<string, LocalReplica>();
   for (const name of names) {
-    const onDeleteLost = (blobs: readonly BlobHash[]) => behind.note(() => holdersOf(placement, blobs));
-    const own = new LocalReplica({ store: cluster.stores.get(name)!, map: cluster.mapAt(name), clock, onDeleteLost });
-    nodes.set(name, own);
+    const onDeleteLost = (blobs: readonly BlobHash[]) => staleMarks.mark(() => holdersOf(placement, blobs));
+    const local = new LocalReplica({ store: cluster.stores.get(name)!, map: cluster.mapAt(name), clock, onDeleteLost });
+    nodes.set(name, local);
   }
   const nodeOf = (name: string): DeleteParticipant => {
-    const own = nodes.get(name)!;
+    const local = nodes.get(name)!;
     const reached = <T>(call: () => Promise<T>) => {
       if (silent.has(name)) throw new CairnError('unavailable', `${name} does not respond`);
       return call();
     };
     return {
-      condemn: async (...transaction) => reached(() => own.condemn(...transaction)),
-      endSweep: async (...transaction) => reached(() => own.endSweep(...transaction)),
+      prepare: async (...transaction) => reached(() => local.prepare(...transaction)),
+      commit: async (...transaction) => reached(() => local.commit(...transaction)),
       findHeld: async (blobs) => reached(async () => (name === heldAt ? [...blobs] : [])),
     };
   };
   const deletes = new TwoPhaseDeletes({
-    ...{ map: cluster.mapAt('a'), behind, clock, random: seededRandom(1), nodeOf },
+    ...{ map: cluster.mapAt('a'), staleMarks, clock, random: seededRandom(1), nodeOf },
     ...{ tombstones: cluster.tombstones, changes: new InFlightChanges() },
     clientNodes: async () => names.filter((name) => !cluster.down.has(name)),
   });
   let hash: BlobHash | undefined;
-  for (const own of nodes.values()) hash = (await own.write(bytes, { collectable: true })).digest.hash;
+  for (const local of nodes.values()) hash = (await local.write(bytes, { collectable: true })).digest.hash;
   const collectable = hash!;
   const holders = async () => {
     const found = [];
-    for (const [name, own] of nodes) if ((await own.stat([collectable]))[0] !== undefined) found.push(name);
+    for (const [name, local] of nodes) if ((await local.stat([collectable]))[0] !== undefined) found.push(name);
     return found;
   };
   return { clock, nodes, deletes, collectable, holders };
@@ -59,33 +59,33 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
 
 it('deletes a collectable blob on all nodes', async () => {
   const { deletes, collectable, holders } = await begin();
-  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
+  const { blobs, commit } = await deletes.prepare([collectable], 'unneeded');
   expect(blobs).toEqual([collectable]);
   expect(await holders()).toEqual(names);
-  expect((await end(blobs)).deleted).toEqual([collectable]);
+  expect((await commit(blobs)).deleted).toEqual([collectable]);
   expect(await holders()).toEqual([]);
   expect(await cluster.readBehind()).toEqual([]);
 });
 
 it('skips a blob that a client of any node holds', async () => {
   const { deletes, collectable, holders } = await begin({ heldAt: 'c' });
-  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
-  expect([blobs, (await end(blobs)).deleted]).toEqual([[], []]);
+  const { blobs, commit } = await deletes.prepare([collectable], 'unneeded');
+  expect([blobs, (await commit(blobs)).deleted]).toEqual([[], []]);
   expect(await holders()).toEqual(names);
 });
 
 it('skips a blob that is standalone on one node', async () => {
   const { nodes, deletes, collectable } = await begin();
   await nodes.get('c')!.write(bytes);
-  expect((await deletes.condemn([collectable], 'unneeded')).blobs).toEqual([]);
+  expect((await deletes.prepare([collectable], 'unneeded')).blobs).toEqual([]);
 });
 
 it('marks a replica stale that misses the delete', async () => {
   const { deletes, collectable, holders } = await begin();
   cluster.down.add('c');
   cluster.silent.add('c');
-  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
-  expect((await end(blobs)).deleted).toEqual([collectable]);
+  const { blobs, commit } = await deletes.prepare([collectable], 'unneeded');
+  expect((await commit(blobs)).deleted).toEqual([collectable]);
   expect(await holders()).toEqual(['c']);
   expect(await cluster.readBehind()).toEqual(['c/0']);
 });
@@ -93,16 +93,16 @@ it('marks a replica stale that misses the delete', async () => {
 it('deletes nothing while a node with clients does not respond', async () => {
   const { deletes, collectable, nodes } = await begin();
   cluster.silent.add('c');
-  await expect(deletes.condemn([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(deletes.prepare([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
   expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
 });
 
 it('refuses an explicit delete without a quorum, and leaves nothing prepared', async () => {
   const { deletes, collectable, nodes, holders } = await begin();
   for (const name of ['b', 'c']) cluster.silent.add(name);
-  const { blobs, refused, end } = await deletes.condemn([collectable], 'ordered');
+  const { blobs, refused, commit } = await deletes.prepare([collectable], 'ordered');
   expect([blobs, refused?.get(hashKey(collectable))?.code]).toEqual([[], 'too_few_replicas']);
-  await end([]);
+  await commit([]);
   expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
   expect(await holders()).toEqual(names);
   expect(await cluster.readBehind()).toEqual([]);
@@ -114,7 +114,7 @@ it('knows in advance which blobs cannot be deleted', async () => {
   expect(code()).toBe(undefined);
   cluster.down.add('c');
   expect(code()).toBe(undefined);
-  cluster.withOldBlobs.add('c');
+  cluster.withPreexistingBlobs.add('c');
   expect(code()).toBe('unavailable');
   cluster.down.add('b');
   expect(code()).toBe('too_few_replicas');
@@ -125,28 +125,28 @@ it('knows in advance which blobs cannot be deleted', async () => {
 
 it('also deletes on a node that is no replica but may have the blob from before it joined', async () => {
   const { deletes, collectable, holders } = await begin();
-  cluster.placement = { bits: 0, groups: [{ replicas: ['a', 'b'], joining: [], leaving: [] }] };
-  cluster.withOldBlobs.add('c');
-  const { blobs, end } = await deletes.condemn([collectable], 'ordered');
-  expect((await end(blobs)).deleted).toEqual([collectable]);
+  cluster.placement = { bits: 0, partitions: [{ replicas: ['a', 'b'], joining: [], leaving: [] }] };
+  cluster.withPreexistingBlobs.add('c');
+  const { blobs, commit } = await deletes.prepare([collectable], 'ordered');
+  expect((await commit(blobs)).deleted).toEqual([collectable]);
   expect(await holders()).toEqual([]);
 });
 
 it('marks all replicas stale when the commit has no quorum', async () => {
   const { deletes, collectable, holders } = await begin();
-  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
+  const { blobs, commit } = await deletes.prepare([collectable], 'unneeded');
   for (const name of ['b', 'c']) cluster.silent.add(name);
-  expect((await end(blobs)).deleted).toEqual([]);
+  expect((await commit(blobs)).deleted).toEqual([]);
   expect(await holders()).toEqual(['b', 'c']);
   expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
 });
 
 it('aborts the delete of a blob that is written before the commit', async () => {
   const { nodes, deletes, collectable, holders } = await begin();
-  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
-  for (const own of nodes.values())
-    await own.write(bytes, { expect: { hash: collectable, size: bytes.length }, collectable: true });
-  expect((await end(blobs)).deleted).toEqual([]);
+  const { blobs, commit } = await deletes.prepare([collectable], 'unneeded');
+  for (const local of nodes.values())
+    await local.write(bytes, { expect: { hash: collectable, size: bytes.length }, collectable: true });
+  expect((await commit(blobs)).deleted).toEqual([]);
   expect(await holders()).toEqual(names);
   expect(await cluster.readBehind()).toEqual([]);
 });
@@ -154,21 +154,21 @@ it('aborts the delete of a blob that is written before the commit', async () => 
 it('makes a lookup that relies on a prepared blob wait for the outcome', async () => {
   const { nodes, deletes, collectable } = await begin();
   const order: string[] = [];
-  const { end } = await deletes.condemn([collectable], 'unneeded');
+  const { commit } = await deletes.prepare([collectable], 'unneeded');
   const asking = nodes
     .get('b')!
     .stat([collectable], { intent: 'hold' })
     .then(([stat]) => order.push(stat === undefined ? 'missing' : 'there'));
   await new Promise(setImmediate);
   order.push('aborted');
-  await end([]);
+  await commit([]);
   await asking;
   expect(order).toEqual(['aborted', 'there']);
 });
 
 it('aborts a transaction that times out, and marks the replicas stale', async () => {
   const { clock, nodes, deletes, collectable } = await begin();
-  const { end } = await deletes.condemn([collectable], 'unneeded');
+  const { commit } = await deletes.prepare([collectable], 'unneeded');
   const isThere = async () => {
     const asking = nodes.get('a')!.stat([collectable], { intent: 'hold' });
     await new Promise(setImmediate);
@@ -179,5 +179,5 @@ it('aborts a transaction that times out, and marks the replicas stale', async ()
   clock.advance(limits.pendingDeleteMilliseconds);
   await expect.poll(isThere).toBe(true);
   expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
-  expect((await end([collectable])).deleted).toEqual([]);
+  expect((await commit([collectable])).deleted).toEqual([]);
 });

@@ -10,9 +10,9 @@ import { PartitionKeyRecords } from '../../../../src/store/replicated/key-record
 import { ReplicaKeyRecords } from '../../../../src/store/replicated/key-records/replica-key-records.js';
 import { ReplicatedKeyRecords } from '../../../../src/store/replicated/key-records/replicated-key-records.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
-import type { PlacementGroup } from '../../../../src/store/replicated/placement/placement.js';
+import type { Partition } from '../../../../src/store/replicated/placement/placement.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
-import { MemoryNotes } from '../../../support/memory-notes.js';
+import { MemoryKeyRecords } from '../../../support/memory-notes.js';
 
 const { hash: key } = digestBlob(Buffer.from('key'));
 const blob = digestBlob(Buffer.from('blob')).hash;
@@ -23,35 +23,42 @@ let cluster: MemoryCluster;
 afterEach(() => cluster.close());
 
 interface Node {
-  readonly keyRecords: MemoryNotes;
-  readonly own: ReplicaKeyRecords;
+  readonly keyRecords: MemoryKeyRecords;
+  readonly local: ReplicaKeyRecords;
   readonly replicated: ReplicatedKeyRecords;
-  readonly groups: PartitionKeyRecords;
+  readonly partitions: PartitionKeyRecords;
 }
 
-async function open(names: string, group: Partial<PlacementGroup> = {}): Promise<Record<string, Node>> {
+async function open(names: string, partition: Partial<Partition> = {}): Promise<Record<string, Node>> {
   const replicas = [...names];
-  const placement = { bits: 0, groups: [{ replicas, joining: [], leaving: [], ...group }] };
+  const placement = { bits: 0, partitions: [{ replicas, joining: [], leaving: [], ...partition }] };
   cluster = await MemoryCluster.open({ names: replicas, placement });
   const nodes: Record<string, Node> = {};
   for (const self of names) {
     const map = cluster.mapAt(self);
-    const keyRecords = new MemoryNotes();
+    const keyRecords = new MemoryKeyRecords();
     const findReferences = async () => [{ blob, namespace: self, key: 'k' }];
-    const own = new ReplicaKeyRecords({ keyRecords, map, clock: systemClock, isLater, findReferences });
+    const local = new ReplicaKeyRecords({ keyRecords, map, clock: systemClock, isLater, findReferences });
     const of = (nodeId: string): NodeKeyRecords => {
       if (cluster.silent.has(nodeId)) throw new CairnError('unavailable', `${nodeId} does not respond`);
-      return nodes[nodeId]!.own;
+      return nodes[nodeId]!.local;
     };
     const stores = new NodeStores({ of, clock: systemClock });
     const written = keyRecords.written.bind(keyRecords);
-    const { behind } = cluster;
-    const replicated = new ReplicatedKeyRecords({ map, nodes: stores, behind, clock: systemClock, isLater, written });
+    const { staleMarks } = cluster;
+    const replicated = new ReplicatedKeyRecords({
+      map,
+      nodes: stores,
+      staleMarks,
+      clock: systemClock,
+      isLater,
+      written,
+    });
     nodes[self] = {
       keyRecords,
-      own,
+      local,
       replicated,
-      groups: new PartitionKeyRecords({ map, own, nodes: stores, replicated }),
+      partitions: new PartitionKeyRecords({ map, local, nodes: stores, replicated }),
     };
   }
   return nodes;
@@ -78,7 +85,7 @@ it('a replica that missed a write is not trusted until it has backfilled', async
   cluster.silent.add('b');
   expect([await heldBy(c!), await readAt(c!)]).toEqual(['A', 'B']);
   cluster.silent.clear();
-  await c!.groups.fill(0, ['a', 'b'], undefined);
+  await c!.partitions.backfill(0, ['a', 'b'], undefined);
   expect(await heldBy(c!)).toBe('B');
   expect(await heldBy(b!)).toBe('B');
 });
@@ -100,15 +107,15 @@ it('lists all records of the cluster, and backfills a joining node', async () =>
   await a!.replicated.write(keys.map((each) => ({ key: each, bytes: Buffer.from('A') })));
   const listed: string[] = [];
   for (let after: typeof key | undefined; ; ) {
-    const page = await d!.groups.list(after);
+    const page = await d!.partitions.list(after);
     if (page.length === 0) break;
     listed.push(...page.map((each) => hashKey(each.key)));
     after = page.at(-1)!.key;
   }
   expect(listed).toEqual(keys.map(hashKey));
-  const { groups, bits } = cluster.placement;
-  cluster.placement = { bits, groups: groups.map((group) => ({ ...group, joining: ['d'] })) };
-  for (const [index, { replicas }] of groups.entries()) await d!.groups.fill(index, replicas, undefined);
+  const { partitions, bits } = cluster.placement;
+  cluster.placement = { bits, partitions: partitions.map((partition) => ({ ...partition, joining: ['d'] })) };
+  for (const [index, { replicas }] of partitions.entries()) await d!.partitions.backfill(index, replicas, undefined);
   expect(d!.keyRecords.count).toBe(keys.length);
 });
 
@@ -125,8 +132,8 @@ it('without a quorum, writes fail and reads do not guess', async () => {
 
 it('a node that is disconnected during a write does not acknowledge it', async () => {
   const { a, b } = await open('abc');
-  const merge = b!.own.mergeNotes.bind(b!.own);
-  b!.own.mergeNotes = async (keyRecords) => {
+  const merge = b!.local.mergeNotes.bind(b!.local);
+  b!.local.mergeNotes = async (keyRecords) => {
     cluster.cutOff.add('a');
     await merge(keyRecords);
   };
@@ -136,9 +143,9 @@ it('a node that is disconnected during a write does not acknowledge it', async (
 it('a write also reaches a node that became a replica meanwhile', async () => {
   const { a, b } = await open('ab', { replicas: ['a'], joining: ['b'] });
   cluster.silent.add('b');
-  const { behind } = cluster;
-  const markStale = behind.note.bind(behind);
-  behind.note = async (missed) => {
+  const { staleMarks } = cluster;
+  const markStale = staleMarks.mark.bind(staleMarks);
+  staleMarks.mark = async (missed) => {
     cluster.placement = roundPlacement(['b', 'a'], 2, 0);
     cluster.silent.clear();
     await markStale(missed);
@@ -150,10 +157,10 @@ it('a write also reaches a node that became a replica meanwhile', async () => {
 it('finds references without a stalled node, unless it has pre-existing data', async () => {
   const { a, c } = await open('abc');
   const find = async () => (await a!.replicated.findReferences([blob])).map(({ namespace }) => namespace);
-  c!.own.findReferences = () => new Promise(() => {});
+  c!.local.findReferences = () => new Promise(() => {});
   expect(await find()).toEqual(['a', 'b']);
   cluster.silent.add('c');
-  cluster.withOldBlobs.add('c');
+  cluster.withPreexistingBlobs.add('c');
   await expect(find()).rejects.toMatchObject({ code: 'unavailable' });
 });
 
@@ -161,7 +168,7 @@ it('a leaving node hands off the records that only it has', async () => {
   const { a, b, c, d } = await open('abcd', { replicas: ['b', 'c', 'd'], leaving: ['a'] });
   await a!.keyRecords.write([keyRecord('A')]);
   expect(await readAt(b!)).toBe('undefined');
-  await a!.groups.leave(0, undefined);
+  await a!.partitions.leave(0, undefined);
   expect(await Promise.all([a!, b!, c!, d!].map(heldBy))).toEqual(['undefined', 'A', 'A', 'A']);
 });
 
@@ -173,9 +180,9 @@ it('drops a record unless it is written during the staleness check', async () =>
     await a!.replicated.keep([keyRecord('A')]);
     return new Set<string>();
   };
-  await a!.own.drop(found, writeAgain);
-  await a!.own.drop(found, async () => new Set([hashKey(key)]));
+  await a!.local.drop(found, writeAgain);
+  await a!.local.drop(found, async () => new Set([hashKey(key)]));
   expect(await heldBy(a!)).toBe('A');
-  await a!.own.drop(found, async () => new Set());
+  await a!.local.drop(found, async () => new Set());
   expect(await heldBy(a!)).toBe('undefined');
 });

@@ -17,7 +17,7 @@ describe('dataNodes', () => {
     ['that has just stopped', { isOnline: false, state: 'offline' }, 'kept'],
     [
       'that has been away for long',
-      { isOnline: false, state: 'offline', since: now - limits.nodeAwayMillisecondsMax },
+      { isOnline: false, state: 'offline', since: now - limits.nodeDownMillisecondsMax },
       'lost',
     ],
     ['in maintenance', { isOnline: false, state: 'maintenance', since: 0 }, 'kept'],

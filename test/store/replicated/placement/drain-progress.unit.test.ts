@@ -24,7 +24,7 @@ it.each<{ name: string; uses: Uses; replicas: string; leaving?: string; isOnline
   ],
 )('$name', ({ uses, replicas, leaving = '', isOnline = true, want }) => {
   const nodes = Object.entries(uses).map(([nodeId, use]) => ({ nodeId, use, zone: '', weight: 1 }));
-  const placement = { bits: 0, groups: [{ replicas: [...replicas], joining: [], leaving: [...leaving] }] };
+  const placement = { bits: 0, partitions: [{ replicas: [...replicas], joining: [], leaving: [...leaving] }] };
   expect(drainProgress({ nodeId: 'a', isOnline }, { placement, nodes, replicas: 3 })).toEqual({
     partitionsLeft: 1,
     waitsBecause: want && expect.stringMatching(want),

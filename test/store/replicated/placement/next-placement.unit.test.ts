@@ -12,28 +12,28 @@ import { type SeededRandom, seededRandom } from '../../../support/random.js';
 /** A model of a cluster, in which blobs are just numbers. */
 class ModelCluster {
   nodes: DataNode[];
-  copies: number;
+  replicationFactor: number;
   placement: Placement;
-  readonly behind = new Set<string>();
+  readonly staleMarks = new Set<string>();
   /** By the first 16 bits of their hashes. */
   readonly #acknowledged = new Map<number, number[]>();
   readonly #blobs = new Map<string, Set<number>>();
   #written = 0;
 
-  constructor(nodes: readonly DataNode[], copies: number, holders: readonly string[] = []) {
+  constructor(nodes: readonly DataNode[], replicationFactor: number, holders: readonly string[] = []) {
     this.nodes = [...nodes];
-    this.copies = copies;
-    this.placement = firstPlacement(this.aims, holders);
+    this.replicationFactor = replicationFactor;
+    this.placement = firstPlacement(this.target, holders);
   }
 
-  get aims() {
-    const isBehind = (nodeId: string, group: number) => this.behind.has(`${nodeId}/${group}`);
-    return { nodes: this.nodes, copies: this.copies, fillsPerNodeMax: 3, isBehind };
+  get target() {
+    const isStale = (nodeId: string, partition: number) => this.staleMarks.has(`${nodeId}/${partition}`);
+    return { nodes: this.nodes, replicationFactor: this.replicationFactor, backfillsPerNodeMax: 3, isStale };
   }
 
-  #acknowledgedIn(group: number): number[] {
+  #acknowledgedIn(partition: number): number[] {
     const width = 2 ** (16 - this.placement.bits);
-    return [...this.#acknowledged].flatMap(([bits, blobs]) => (Math.floor(bits / width) === group ? blobs : []));
+    return [...this.#acknowledged].flatMap(([bits, blobs]) => (Math.floor(bits / width) === partition ? blobs : []));
   }
 
   blobsOf(nodeId: string): Set<number> {
@@ -53,56 +53,56 @@ class ModelCluster {
 
   step(): boolean {
     const before = this.placement;
-    this.placement = nextPlacement(before, this.aims);
+    this.placement = nextPlacement(before, this.target);
     return this.placement !== before;
   }
 
   /** Offline nodes miss the write, and so do some random others. */
   write(random: SeededRandom, bits: number): void {
     const blob = this.#written++;
-    const group = bits >> (16 - this.placement.bits);
-    const { replicas, joining } = this.placement.groups[group]!;
+    const partition = bits >> (16 - this.placement.bits);
+    const { replicas, joining } = this.placement.partitions[partition]!;
     const reached = [...replicas, ...joining].filter((nodeId) => this.isUp(nodeId) && !random.chance(0.1));
     for (const nodeId of reached) this.blobsOf(nodeId).add(blob);
     if (replicas.filter((nodeId) => reached.includes(nodeId)).length < majority({ replicas })) return;
     for (const nodeId of [...replicas, ...joining]) {
-      if (!reached.includes(nodeId)) this.behind.add(`${nodeId}/${group}`);
+      if (!reached.includes(nodeId)) this.staleMarks.add(`${nodeId}/${partition}`);
     }
     this.#acknowledged.set(bits, [...(this.#acknowledged.get(bits) ?? []), blob]);
   }
 
   /** Backfills a node's replica of a partition. Returns false if the online replicas may lack blobs. */
-  fill(nodeId: string, group: number): boolean {
-    const { replicas } = this.placement.groups[group]!;
+  fill(nodeId: string, partition: number): boolean {
+    const { replicas } = this.placement.partitions[partition]!;
     const there = replicas.filter((other) => this.isUp(other));
     const isWhole =
-      there.length >= majority({ replicas }) || there.some((other) => !this.behind.has(`${other}/${group}`));
+      there.length >= majority({ replicas }) || there.some((other) => !this.staleMarks.has(`${other}/${partition}`));
     if (!this.isUp(nodeId) || !isWhole) return false;
-    for (const blob of this.#acknowledgedIn(group)) {
+    for (const blob of this.#acknowledgedIn(partition)) {
       if (there.some((other) => this.blobsOf(other).has(blob))) this.blobsOf(nodeId).add(blob);
     }
-    this.behind.delete(`${nodeId}/${group}`);
+    this.staleMarks.delete(`${nodeId}/${partition}`);
     return true;
   }
 
   /** Each node finishes and reports its moves with the given probability. */
   work(random: SeededRandom, probability: number): boolean {
     let isDone = false;
-    for (const [group, { replicas, joining, leaving }] of this.placement.groups.entries()) {
+    for (const [partition, { replicas, joining, leaving }] of this.placement.partitions.entries()) {
       for (const nodeId of replicas) {
-        if (!this.behind.has(`${nodeId}/${group}`) || !random.chance(probability)) continue;
-        isDone = this.fill(nodeId, group) || isDone;
+        if (!this.staleMarks.has(`${nodeId}/${partition}`) || !random.chance(probability)) continue;
+        isDone = this.fill(nodeId, partition) || isDone;
       }
       for (const nodeId of joining) {
-        if (!random.chance(probability) || !this.fill(nodeId, group)) continue;
-        this.placement = withFilled(this.placement, group, nodeId);
+        if (!random.chance(probability) || !this.fill(nodeId, partition)) continue;
+        this.placement = withFilled(this.placement, partition, nodeId);
         isDone = true;
       }
       for (const nodeId of leaving) {
         if (!random.chance(probability) || !this.isUp(nodeId)) continue;
-        for (const blob of this.#acknowledgedIn(group)) this.blobsOf(nodeId).delete(blob);
-        this.behind.delete(`${nodeId}/${group}`);
-        this.placement = withLeft(this.placement, group, nodeId);
+        for (const blob of this.#acknowledgedIn(partition)) this.blobsOf(nodeId).delete(blob);
+        this.staleMarks.delete(`${nodeId}/${partition}`);
+        this.placement = withLeft(this.placement, partition, nodeId);
         isDone = true;
       }
     }
@@ -120,8 +120,8 @@ class ModelCluster {
 
   /** The acknowledged blobs that are on fewer than a majority of their replicas. */
   lost(): number[] {
-    return this.placement.groups.flatMap(({ replicas }, group) =>
-      this.#acknowledgedIn(group).filter(
+    return this.placement.partitions.flatMap(({ replicas }, partition) =>
+      this.#acknowledgedIn(partition).filter(
         (blob) => replicas.filter((nodeId) => this.blobsOf(nodeId).has(blob)).length < majority({ replicas }),
       ),
     );
@@ -134,8 +134,8 @@ class ModelCluster {
       const { weight: fromWeight } = this.nodes.find((other) => other.nodeId === from)!;
       return (loads.get(from)! - 0.5) / fromWeight > (loads.get(nodeId)! + 0.5) / weight;
     };
-    return [...this.placement.groups.keys()].filter((group) => {
-      const { replicas } = this.placement.groups[group]!;
+    return [...this.placement.partitions.keys()].filter((partition) => {
+      const { replicas } = this.placement.partitions[partition]!;
       const others = this.nodes.filter(({ nodeId }) => !replicas.includes(nodeId));
       return replicas.some((from) => others.some((other) => canTake(other, from)));
     });
@@ -144,7 +144,7 @@ class ModelCluster {
   /** The number of partitions of each node. */
   loads(): Map<string, number> {
     const loads = new Map(this.nodes.map(({ nodeId }) => [nodeId, 0]));
-    for (const nodeId of this.placement.groups.flatMap(({ replicas }) => replicas)) {
+    for (const nodeId of this.placement.partitions.flatMap(({ replicas }) => replicas)) {
       loads.set(nodeId, loads.get(nodeId)! + 1);
     }
     return loads;
@@ -161,10 +161,10 @@ const racks = (...counts: number[]) => counts.flatMap((count, i) => nodes(count,
 /** Changes a stable cluster, lets it settle, and returns how many replicas that created. */
 function copiesMade(cluster: ModelCluster, change: () => void): number {
   cluster.settle(seededRandom(1));
-  const before = cluster.placement.groups;
+  const before = cluster.placement.partitions;
   change();
   cluster.settle(seededRandom(1));
-  const added = cluster.placement.groups.map(
+  const added = cluster.placement.partitions.map(
     ({ replicas }, i) => replicas.filter((nodeId) => !before[i]!.replicas.includes(nodeId)).length,
   );
   return added.reduce((sum, count) => sum + count, 0);
@@ -188,8 +188,8 @@ describe('a stable placement', () => {
     const cluster = new ModelCluster(given, 3);
     cluster.settle(seededRandom(1));
     const loads = cluster.loads();
-    const copies = 3 * cluster.placement.groups.length;
-    const strays = given.filter((each) => Math.abs(loads.get(each.nodeId)! - copies * share(each)) > 1);
+    const replicationFactor = 3 * cluster.placement.partitions.length;
+    const strays = given.filter((each) => Math.abs(loads.get(each.nodeId)! - replicationFactor * share(each)) > 1);
     expect(strays.map(({ nodeId }) => [nodeId, loads.get(nodeId)])).toEqual([]);
   });
 
@@ -198,7 +198,7 @@ describe('a stable placement', () => {
     const cluster = new ModelCluster(given, 3);
     cluster.settle(seededRandom(1));
     const rackOf = new Map(given.map(({ nodeId, zone }) => [nodeId, zone]));
-    const together = cluster.placement.groups.filter(
+    const together = cluster.placement.partitions.filter(
       ({ replicas }) => new Set(replicas.map((nodeId) => rackOf.get(nodeId))).size < 3,
     );
     expect(together).toEqual([]);
@@ -209,14 +209,14 @@ describe('moves no more than needed', () => {
   it('a new node gets its share, and nothing else moves', () => {
     const cluster = new ModelCluster(nodes(8), 3);
     const moved = copiesMade(cluster, () => cluster.nodes.push(node('new')));
-    const share = Math.floor((3 * cluster.placement.groups.length) / 9);
+    const share = Math.floor((3 * cluster.placement.partitions.length) / 9);
     expect([moved, cluster.loads().get('new')]).toEqual([share, share]);
   });
 
   it('the replicas of a lost node are recreated, and nothing else moves', () => {
     const cluster = new ModelCluster(nodes(8), 3);
     const moved = copiesMade(cluster, () => cluster.change('n-0', { use: 'lost' }));
-    expect(moved).toBe((3 * cluster.placement.groups.length) / 8);
+    expect(moved).toBe((3 * cluster.placement.partitions.length) / 8);
   });
 
   it('nothing moves while a node is briefly offline', () => {
@@ -238,12 +238,12 @@ describe('a step', () => {
     const cluster = new ModelCluster(nodes(6), 3);
     cluster.settle(seededRandom(1));
     const lostOf = (replicas: readonly string[]) => replicas.filter((each) => ['n-0', 'n-1'].includes(each)).length;
-    const mostLost = cluster.placement.groups.filter(({ replicas }) => lostOf(replicas) === 2).length;
+    const mostLost = cluster.placement.partitions.filter(({ replicas }) => lostOf(replicas) === 2).length;
     cluster.change('n-0', { use: 'lost' });
     cluster.change('n-1', { use: 'lost' });
     cluster.nodes.push(node('new'));
     cluster.step();
-    const begun = cluster.placement.groups.filter(({ joining }) => joining.length > 0);
+    const begun = cluster.placement.partitions.filter(({ joining }) => joining.length > 0);
     expect(begun.length).toBe(15);
     expect(begun.filter(({ replicas }) => lostOf(replicas) === 2).length).toBe(Math.min(15, mostLost));
   });
@@ -253,10 +253,10 @@ describe('a step', () => {
     cluster.settle(seededRandom(1));
     cluster.change('n-0', { use: 'lost' });
     expect(cluster.step()).toBe(true);
-    expect(cluster.placement.groups.every(({ replicas }) => replicas.at(-1) === 'n-0')).toBe(true);
+    expect(cluster.placement.partitions.every(({ replicas }) => replicas.at(-1) === 'n-0')).toBe(true);
     cluster.change('n-0', { use: 'draining' });
     cluster.settle(seededRandom(1));
-    expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 3)).toBe(true);
+    expect(cluster.placement.partitions.every(({ replicas }) => replicas.length === 3)).toBe(true);
   });
 
   it('splits the partitions if there are too few, once no move is in progress', () => {
@@ -264,16 +264,16 @@ describe('a step', () => {
     cluster.nodes.push(...nodes(30, { zone: 'more' }));
     cluster.settle(seededRandom(1));
     expect(cluster.placement.bits).toBe(9);
-    expect(cluster.placement.groups.length).toBe(512);
+    expect(cluster.placement.partitions.length).toBe(512);
   });
 
   it('merges the blobs that nodes had before the first placement', () => {
     const cluster = new ModelCluster(nodes(3), 3, ['n-0', 'n-1']);
-    for (const { replicas, leaving } of cluster.placement.groups) {
+    for (const { replicas, leaving } of cluster.placement.partitions) {
       expect([...replicas, ...leaving].sort()).toEqual(['n-0', 'n-1']);
     }
     cluster.settle(seededRandom(1));
-    expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 3)).toBe(true);
+    expect(cluster.placement.partitions.every(({ replicas }) => replicas.length === 3)).toBe(true);
   });
 });
 
@@ -289,16 +289,16 @@ describe('the invariant', () => {
     );
     const written = Array.from({ length: 6 }, () => random.below(2 ** 16));
     const isNeeded = (nodeId: string) =>
-      cluster.placement.groups.some(({ replicas }, group) => {
+      cluster.placement.partitions.some(({ replicas }, partition) => {
         const others = replicas.filter((other) => other !== nodeId && cluster.isUp(other));
-        return replicas.includes(nodeId) && !others.some((other) => !cluster.behind.has(`${other}/${group}`));
+        return replicas.includes(nodeId) && !others.some((other) => !cluster.staleMarks.has(`${other}/${partition}`));
       });
     for (let turn = 0; turn < 60; turn++) {
       const { nodeId, use } = random.pick(cluster.nodes);
       const event = random.below(24);
       if (event === 0) cluster.nodes.push(fresh(count + turn));
       else if (event === 1) cluster.change(nodeId, { use: use === 'draining' ? 'open' : 'draining' });
-      else if (event === 2) cluster.copies = random.between(1, 5);
+      else if (event === 2) cluster.replicationFactor = random.between(1, 5);
       else if (event === 3) cluster.change(nodeId, { weight: random.between(1, 4) });
       else if (event === 4 && cluster.nodes.length > 1 && !isNeeded(nodeId)) {
         cluster.nodes = cluster.nodes.filter((each) => each.nodeId !== nodeId);
@@ -313,8 +313,8 @@ describe('the invariant', () => {
     cluster.nodes = cluster.nodes.map((each) => ({ ...each, use: 'open' }));
     cluster.settle(random);
     expect(cluster.lost()).toEqual([]);
-    for (const { replicas, joining, leaving } of cluster.placement.groups) {
-      expect([new Set(replicas).size, joining, leaving]).toEqual([possibleReplicas(cluster.aims), [], []]);
+    for (const { replicas, joining, leaving } of cluster.placement.partitions) {
+      expect([new Set(replicas).size, joining, leaving]).toEqual([possibleReplicas(cluster.target), [], []]);
     }
     if (zones === 1) expect(cluster.unevenGroups()).toEqual([]);
   });

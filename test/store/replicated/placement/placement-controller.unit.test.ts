@@ -10,8 +10,8 @@ import type { MoveOutcome, MoveReport } from '../../../../src/store/replicated/p
 import {
   decodePlacement,
   encodePlacement,
+  type Partition,
   type Placement,
-  type PlacementGroup,
   placementKey,
 } from '../../../../src/store/replicated/placement/placement.js';
 import { PlacementController } from '../../../../src/store/replicated/placement/placement-controller.js';
@@ -23,18 +23,18 @@ interface Change {
   readonly placement: Placement;
   readonly reports: readonly MoveReport[];
   readonly nodes: readonly DataNode[];
-  readonly copies?: number;
+  readonly replicationFactor?: number;
   /** Nodes that have just been marked stale, which the controller has not seen yet. */
   readonly stale?: readonly string[];
 }
 
 /** Runs a step, and returns the partitions and the stale marks. */
-async function afterChange({ placement, reports, nodes, copies = 3, stale = [] }: Change) {
+async function afterChange({ placement, reports, nodes, replicationFactor = 3, stale = [] }: Change) {
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
-  const { kv, behind } = cluster;
+  const { kv, staleMarks } = cluster;
   const key = textKey(placementKey);
   const left = reports.filter(({ outcome }) => outcome === 'left');
-  await behind.note(() => [...left, ...stale.map((nodeId) => ({ nodeId, group: 0 }))]);
+  await staleMarks.mark(() => [...left, ...stale.map((nodeId) => ({ nodeId, partition: 0 }))]);
   await kv.txn({ success: [{ kind: 'put', key, value: encodePlacement(placement) }] });
   const row = await kv.get(key);
   const controller = new PlacementController({
@@ -42,27 +42,33 @@ async function afterChange({ placement, reports, nodes, copies = 3, stale = [] }
     clock: systemClock,
     state: () => ({
       ...{ row, placement, holders: [], reports },
-      aims: { nodes, copies, bits: placement.bits, fillsPerNodeMax: placement.groups.length, isBehind: () => false },
+      target: {
+        nodes,
+        replicationFactor,
+        bits: placement.bits,
+        backfillsPerNodeMax: placement.partitions.length,
+        isStale: () => false,
+      },
     }),
     compare: () => absent(textKey(coordinatorKey)),
     beginsPlacing: async () => {},
     onFailed: () => {},
   });
-  controller.look();
+  controller.reconcile();
   await controller.close();
-  const { groups } = decodePlacement((await kv.get(key))!.value);
+  const { partitions } = decodePlacement((await kv.get(key))!.value);
   const staleNodes = await cluster.readBehind();
   await cluster.close();
-  return { groups, staleNodes };
+  return { partitions, staleNodes };
 }
 
 /** The same for a single partition, after the departing node b has sent this report. */
-function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
+function afterReport(partition: Partition, outcome: MoveOutcome) {
   const node = { zone: '', weight: 1 };
   return afterChange({
-    placement: { bits: 0, groups: [group] },
-    reports: [{ nodeId: 'b', group: 0, outcome }],
-    copies: 1,
+    placement: { bits: 0, partitions: [partition] },
+    reports: [{ nodeId: 'b', partition: 0, outcome }],
+    replicationFactor: 1,
     nodes: [
       { ...node, nodeId: 'a', use: 'open' },
       { ...node, nodeId: 'b', use: 'draining' },
@@ -71,22 +77,22 @@ function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
 }
 
 it('removes a node that has left its last partition', async () => {
-  const group = { replicas: ['a'], joining: [], leaving: ['b'] };
-  expect(await afterReport(group, 'left')).toEqual({ groups: [{ ...group, leaving: [] }], staleNodes: [] });
+  const partition = { replicas: ['a'], joining: [], leaving: ['b'] };
+  expect(await afterReport(partition, 'left')).toEqual({ partitions: [{ ...partition, leaving: [] }], staleNodes: [] });
 });
 
 it('marks a node with stray blobs as stale', async () => {
-  const group = { replicas: ['a'], joining: [], leaving: [] };
-  expect(await afterReport(group, 'stray')).toEqual({
-    groups: [{ ...group, leaving: ['b'] }],
+  const partition = { replicas: ['a'], joining: [], leaving: [] };
+  expect(await afterReport(partition, 'stray')).toEqual({
+    partitions: [{ ...partition, leaving: ['b'] }],
     staleNodes: ['b/0'],
   });
 });
 
 it('does not wait for a lost node that has been replaced', async () => {
-  const { groups, staleNodes } = await afterChange({
-    placement: { bits: 0, groups: [{ replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] }] },
-    reports: [{ nodeId: 'a', group: 0, outcome: 'filled' }],
+  const { partitions, staleNodes } = await afterChange({
+    placement: { bits: 0, partitions: [{ replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] }] },
+    reports: [{ nodeId: 'a', partition: 0, outcome: 'filled' }],
     nodes: ['a', 'b', 'c', 'd'].map((nodeId) => ({
       nodeId,
       zone: '',
@@ -94,7 +100,7 @@ it('does not wait for a lost node that has been replaced', async () => {
       use: nodeId === 'd' ? 'lost' : 'open',
     })),
   });
-  expect(groups).toEqual([{ replicas: ['a', 'b', 'c'], joining: [], leaving: ['d'] }]);
+  expect(partitions).toEqual([{ replicas: ['a', 'b', 'c'], joining: [], leaving: ['d'] }]);
   expect(staleNodes).toEqual(['d/0']);
 });
 
@@ -102,23 +108,23 @@ it.each([
   { stale: [], replicas: ['a', 'b'] },
   { stale: ['b'], replicas: ['a', 'b', 'c'] },
 ])('removes a replica only while the others are current: $stale', async ({ stale, replicas }) => {
-  const { groups } = await afterChange({
-    ...{ placement: { bits: 0, groups: [{ replicas: ['a', 'b', 'c'], joining: [], leaving: [] }] }, reports: [] },
+  const { partitions } = await afterChange({
+    ...{ placement: { bits: 0, partitions: [{ replicas: ['a', 'b', 'c'], joining: [], leaving: [] }] }, reports: [] },
     nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
-    ...{ copies: 2, stale },
+    ...{ replicationFactor: 2, stale },
   });
-  expect(groups[0]!.replicas).toEqual(replicas);
+  expect(partitions[0]!.replicas).toEqual(replicas);
 });
 
 it('loses no report when more joins are due than fit into one transaction', async () => {
   const bits = Math.ceil(Math.log2(limits.joinsPerChangeCountMax + 2));
   const groupsCount = 2 ** bits;
   const alone = { replicas: ['a'], joining: [], leaving: [] };
-  const groups: PlacementGroup[] = Array(groupsCount).fill(alone);
-  const placement = { bits, groups: groups.with(-1, { ...alone, joining: ['c'] }) };
-  const { groups: changed } = await afterChange({
+  const partitions: Partition[] = Array(groupsCount).fill(alone);
+  const placement = { bits, partitions: partitions.with(-1, { ...alone, joining: ['c'] }) };
+  const { partitions: changed } = await afterChange({
     placement,
-    reports: [{ nodeId: 'c', group: groupsCount - 1, outcome: 'filled' }],
+    reports: [{ nodeId: 'c', partition: groupsCount - 1, outcome: 'filled' }],
     nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
   });
   expect(changed.at(-1)!.replicas).toContain('c');
@@ -128,18 +134,22 @@ it('lets readers call a blob absent after two former replicas are lost during th
   const nodes = [...'abcde'].map(
     (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: 'de'.includes(nodeId) ? 'draining' : 'open' }),
   );
-  const placement = { bits: 0, groups: [{ replicas: [...'abcde'], joining: [], leaving: [] }] };
-  const { groups, staleNodes } = await afterChange({ placement, reports: [], nodes });
-  expect(groups[0]!.leaving).toEqual(['d', 'e']);
-  const isBehind = (nodeId: string) => staleNodes.includes(`${nodeId}/0`);
-  expect(mayHideWrite({ placement: { bits: 0, groups }, isBehind, withOldBlobs: [] }, 0, ['d', 'e'])).toBe(false);
+  const placement = { bits: 0, partitions: [{ replicas: [...'abcde'], joining: [], leaving: [] }] };
+  const { partitions, staleNodes } = await afterChange({ placement, reports: [], nodes });
+  expect(partitions[0]!.leaving).toEqual(['d', 'e']);
+  const isStale = (nodeId: string) => staleNodes.includes(`${nodeId}/0`);
+  expect(mayHideWrite({ placement: { bits: 0, partitions }, isStale, withPreexistingBlobs: [] }, 0, ['d', 'e'])).toBe(
+    false,
+  );
 });
 
 it('keeps the replicas of draining nodes that no other node can take', async () => {
   const nodes = [...'abc'].map(
     (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: nodeId === 'a' ? 'open' : 'draining' }),
   );
-  const placement = { bits: 0, groups: [{ replicas: [...'abc'], joining: [], leaving: [] }] };
-  expect((await afterChange({ placement, reports: [], nodes })).groups).toEqual(placement.groups);
-  expect((await afterChange({ placement, reports: [], nodes, copies: 2 })).groups[0]!.leaving).toEqual(['c']);
+  const placement = { bits: 0, partitions: [{ replicas: [...'abc'], joining: [], leaving: [] }] };
+  expect((await afterChange({ placement, reports: [], nodes })).partitions).toEqual(placement.partitions);
+  expect((await afterChange({ placement, reports: [], nodes, replicationFactor: 2 })).partitions[0]!.leaving).toEqual([
+    'c',
+  ]);
 });

@@ -19,9 +19,9 @@ it.each([0, 1, 8, 13, 16])('every hash sorts after lastBefore of its partition, 
   const random = seededRandom(bits);
   for (let i = 0; i < 100; i++) {
     const hash = toHash(random.bytes(32));
-    const group = partitionOf({ bits }, hash);
-    const before = lastBefore({ bits }, group);
-    expect(before === undefined ? 0 : partitionOf({ bits }, before)).toBe(Math.max(0, group - 1));
+    const partition = partitionOf({ bits }, hash);
+    const before = lastBefore({ bits }, partition);
+    expect(before === undefined ? 0 : partitionOf({ bits }, before)).toBe(Math.max(0, partition - 1));
     expect(Buffer.compare(before ?? new Uint8Array(0), hash)).toBe(-1);
   }
 });
@@ -29,20 +29,20 @@ it.each([0, 1, 8, 13, 16])('every hash sorts after lastBefore of its partition, 
 it('round-trips, and fits into one transaction for a thousand nodes', () => {
   const random = seededRandom(1);
   const some = (count: number) => Array.from({ length: count }, () => `node-${random.below(1000)}`);
-  const groups = Array.from({ length: 2 ** 14 }, () => ({
+  const partitions = Array.from({ length: 2 ** 14 }, () => ({
     replicas: some(3),
     joining: some(random.below(2)),
     leaving: some(random.below(2)),
   }));
-  const placement: Placement = { bits: 14, groups };
+  const placement: Placement = { bits: 14, partitions };
   const value = encodePlacement(placement);
   expect(isDeepStrictEqual(decodePlacement(value), placement)).toBe(true);
   expect(() => checkTxn({ success: [{ kind: 'put', key: textKey(placementKey), value }] })).not.toThrow();
 });
 
 it('is rejected if it has the wrong number of partitions', () => {
-  const group = { replicas: ['a'], joining: [], leaving: [] };
-  expect(() => decodePlacement(encodePlacement({ bits: 1, groups: [group] }))).toThrow(
+  const partition = { replicas: ['a'], joining: [], leaving: [] };
+  expect(() => decodePlacement(encodePlacement({ bits: 1, partitions: [partition] }))).toThrow(
     expect.objectContaining({ code: 'corrupt' }),
   );
 });

@@ -7,12 +7,12 @@ import { draw, nameSeed } from '../../../../src/store/replicated/placement/rende
 it('chooses nodes in proportion to their weights', () => {
   const nodes = Array.from({ length: 10 }, (_, i) => ({ seed: nameSeed(`node-${i}`), weight: i < 5 ? 1 : 3 }));
   const chosen = new Array<number>(nodes.length).fill(0);
-  const groups = 20_000;
-  for (let group = 0; group < groups; group++) {
-    const draws = nodes.map(({ seed, weight }) => draw(seed, group, weight));
+  const partitions = 20_000;
+  for (let partition = 0; partition < partitions; partition++) {
+    const draws = nodes.map(({ seed, weight }) => draw(seed, partition, weight));
     chosen[draws.indexOf(Math.min(...draws))]!++;
   }
-  const shares = chosen.map((count, i) => (20 * count) / (groups * nodes[i]!.weight));
+  const shares = chosen.map((count, i) => (20 * count) / (partitions * nodes[i]!.weight));
   // Five standard deviations of the lighter nodes.
   expect(shares.filter((share) => Math.abs(share - 1) > 0.16)).toEqual([]);
 });

@@ -10,7 +10,7 @@ import { countStale, StaleMarks } from '../../../../src/store/replicated/placeme
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
 it('a failed transaction fails all marks of its batch', async () => {
-  const behind = new StaleMarks({
+  const staleMarks = new StaleMarks({
     kv: {
       async txn() {
         throw new CairnError('unavailable', 'there is no leader');
@@ -19,15 +19,15 @@ it('a failed transaction fails all marks of its batch', async () => {
     map: { placementRevision: 0, onChange: () => () => {} },
     clock: systemClock,
   });
-  const marking = [0, 1, 2].map((group) => behind.note(() => [{ nodeId: 'a', group }]));
+  const marking = [0, 1, 2].map((partition) => staleMarks.mark(() => [{ nodeId: 'a', partition }]));
   const outcomes = await Promise.allSettled(marking);
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
 });
 
 it('counts stale replicas and joining nodes, but not leaving nodes', async () => {
-  const placement = { bits: 0, groups: [{ replicas: ['a', 'b'], joining: ['c'], leaving: ['d'] }] };
-  const { kv, behind } = await MemoryCluster.open({ names: [], placement });
-  await behind.note(() => ['a', 'c', 'd'].map((nodeId) => ({ nodeId, group: 0 })));
+  const placement = { bits: 0, partitions: [{ replicas: ['a', 'b'], joining: ['c'], leaving: ['d'] }] };
+  const { kv, staleMarks } = await MemoryCluster.open({ names: [], placement });
+  await staleMarks.mark(() => ['a', 'c', 'd'].map((nodeId) => ({ nodeId, partition: 0 })));
   await kv.txn({ success: [{ kind: 'put', key: textKey(placementKey), value: encodePlacement(placement) }] });
   const rows = await FollowedRows.open({ kv, clock: systemClock, prefix: 'cluster/', onFailed: () => {} });
   expect(countStale(rows)).toBe(2);

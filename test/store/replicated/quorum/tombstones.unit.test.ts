@@ -40,7 +40,7 @@ it('keeps the newest of each kind, so that evictions do not push out explicit de
 });
 
 it('keeps more explicit deletes while a node is stale', async () => {
-  await cluster.behind.note(() => [{ nodeId: 'c', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'c', partition: 0 }]);
   await cluster.readBehind();
   await cluster.tombstones.record(hashes(0, 4 * kept), 'deleted');
   expect(await countRows()).toBe(4 * kept);

@@ -11,13 +11,13 @@ import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.j
 const names = ['a', 'b', 'c'];
 
 /** Backfills node a. */
-async function fill(
+async function backfill(
   cluster: MemoryCluster,
-  known?: Parameters<MemoryCluster['movePartsAt']>[1],
+  known?: Parameters<MemoryCluster['moveDepsAt']>[1],
 ): Promise<LocalReplica> {
-  const deps = cluster.movePartsAt('a', known);
+  const deps = cluster.moveDepsAt('a', known);
   for await (const _ of backfillPartition(deps, 0));
-  return deps.own;
+  return deps.local;
 }
 
 it('stores a blob as standalone if any other node does', async () => {
@@ -29,17 +29,17 @@ it('stores a blob as standalone if any other node does', async () => {
   await near!.write(lacking!, { collectable: true });
   await far!.write(lacking!);
   for (const store of [near!, far!]) await store.write(collectable!, { collectable: true });
-  const own = await fill(cluster);
+  const local = await backfill(cluster);
   const hashes = [missed, lacking, collectable].map((bytes) => digestBlob(bytes!).hash);
-  const kept = await own.stat(hashes, { intent: 'keep' });
+  const kept = await local.stat(hashes, { intent: 'keep' });
   expect(kept.map((stat) => stat !== undefined)).toEqual([true, true, false]);
-  expect(await own.stat([hashes[2]!])).toEqual([{ size: collectable!.length }]);
+  expect(await local.stat([hashes[2]!])).toEqual([{ size: collectable!.length }]);
   await cluster.close();
 });
 
 it('does not resurrect a blob whose delete one node missed, even if another node is lost', async () => {
-  const group = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
-  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, partitions: [partition] } });
   const { down, silent } = cluster;
   const [deleted, stored] = ['deleted', 'stored'].map((text) => Buffer.from(text));
   const hashes = [deleted, stored].map((bytes) => digestBlob(bytes!).hash);
@@ -51,29 +51,32 @@ it('does not resurrect a blob whose delete one node missed, even if another node
   for (const nodes of [down, silent]) nodes.delete('c');
   expect(await cluster.readBehind()).toEqual(['c/0']);
   down.add('d');
-  cluster.placement = { bits: 0, groups: [{ ...group, joining: ['a'] }] };
+  cluster.placement = { bits: 0, partitions: [{ ...partition, joining: ['a'] }] };
   // Only d could confirm whether b has lost the blob or the others have deleted it.
-  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
-  const own = await fill(cluster, { isExpected: () => false });
-  expect((await own.stat(hashes)).map((stat) => stat !== undefined)).toEqual([false, true]);
+  await expect(backfill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  const local = await backfill(cluster, { isExpected: () => false });
+  expect((await local.stat(hashes)).map((stat) => stat !== undefined)).toEqual([false, true]);
   await cluster.close();
 });
 
 it('keeps a blob that a crashed writer left on a majority, once a client relies on it', async () => {
-  const group = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
-  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, partitions: [partition] } });
   const bytes = Buffer.from('uploaded once more');
   const { hash } = digestBlob(bytes);
   await cluster.tombstones.record([hash], 'deleted');
   // No stale mark records that d missed the write.
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
   expect(await cluster.storeAt('c').stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
-  await cluster.behind.note(() => [{ nodeId: 'c', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'c', partition: 0 }]);
   await cluster.readBehind();
   cluster.down.add('b with a lost disk');
-  cluster.placement = { bits: 0, groups: [{ ...group, replicas: ['b with a lost disk', 'c', 'd'], joining: ['a'] }] };
-  const own = await fill(cluster, { isExpected: () => false });
-  expect(await own.stat([hash])).toEqual([{ size: bytes.length }]);
+  cluster.placement = {
+    bits: 0,
+    partitions: [{ ...partition, replicas: ['b with a lost disk', 'c', 'd'], joining: ['a'] }],
+  };
+  const local = await backfill(cluster, { isExpected: () => false });
+  expect(await local.stat([hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
 
@@ -83,17 +86,17 @@ it.each([
 ])('keeps a blob that $what during the comparison', async ({ replicas, joining, holder }) => {
   const cluster = await MemoryCluster.open({
     names,
-    placement: { bits: 0, groups: [{ replicas, joining, leaving: [] }] },
+    placement: { bits: 0, partitions: [{ replicas, joining, leaving: [] }] },
   });
   cluster.down.add('lost');
   const bytes = Buffer.from('slow');
   const { hash } = digestBlob(bytes);
-  const { behind, stores } = cluster;
+  const { staleMarks, stores } = cluster;
   await stores.get(holder)!.write(bytes);
   await cluster.tombstones.record([hash], 'deleted');
-  await behind.note(() => [{ nodeId: holder, group: 0 }]);
+  await staleMarks.mark(() => [{ nodeId: holder, partition: 0 }]);
   await cluster.readBehind();
-  const deps = cluster.movePartsAt('a', {
+  const deps = cluster.moveDepsAt('a', {
     isExpected: () => false,
     writesSettled: async () => void (await stores.get('b')!.write(bytes)),
   });
@@ -102,43 +105,43 @@ it.each([
     await stores.get('c')!.write(bytes);
     return undefined;
   };
-  const rows: typeof deps.behind = {
+  const rows: typeof deps.staleMarks = {
     staleSince,
-    note: (missed) => behind.note(missed),
-    beginBackfill: (...fill) => behind.beginBackfill(...fill),
-    endBackfill: (...fill) => behind.endBackfill(...fill),
+    mark: (missed) => staleMarks.mark(missed),
+    beginBackfill: (...backfill) => staleMarks.beginBackfill(...backfill),
+    endBackfill: (...backfill) => staleMarks.endBackfill(...backfill),
   };
-  for await (const _ of backfillPartition({ ...deps, behind: rows }, 0));
-  expect(await deps.own.stat([hash])).toEqual([{ size: bytes.length }]);
+  for await (const _ of backfillPartition({ ...deps, staleMarks: rows }, 0));
+  expect(await deps.local.stat([hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
 
 it('does not treat a partition as empty while its only replica is offline', async () => {
-  const group = { replicas: ['b'], joining: ['a'], leaving: [] };
-  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, partitions: [partition] } });
   const bytes = Buffer.from('from before there were others');
   await cluster.stores.get('b')!.write(bytes);
   cluster.down.add('b');
-  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(backfill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
   cluster.down.delete('b');
-  const own = await fill(cluster);
-  expect(await own.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
+  const local = await backfill(cluster);
+  expect(await local.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
 
 it('does not resurrect a blob that was deleted while the joining node was offline', async () => {
-  const group = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
-  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, partitions: [partition] } });
   const { down, silent } = cluster;
   const bytes = Buffer.from('deleted');
   const { hash } = digestBlob(bytes);
   const store = cluster.storeAt('b');
   await store.write(bytes);
-  await fill(cluster);
+  await backfill(cluster);
   for (const nodes of [down, silent]) nodes.add('a');
   await store.delete([hash]);
   for (const nodes of [down, silent]) nodes.delete('a');
-  await fill(cluster);
+  await backfill(cluster);
   for (const each of cluster.stores.values()) expect(await each.stat([hash])).toEqual([undefined]);
   await cluster.close();
 });
@@ -149,10 +152,10 @@ it('drops deleted blobs without waiting for a long upload of another blob', asyn
   const { hash } = digestBlob(deleted);
   await cluster.stores.get('a')!.write(deleted);
   await cluster.tombstones.record([hash], 'deleted');
-  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
   const asked: string[] = [];
-  const deps = cluster.movePartsAt('a', {
+  const deps = cluster.moveDepsAt('a', {
     writesSettled: async (blobs) => void asked.push(...blobs.map(hashHex)),
   });
   const ending = new AbortController();
@@ -160,9 +163,9 @@ it('drops deleted blobs without waiting for a long upload of another blob', asyn
     yield Buffer.from('the first of many bytes');
     await new Promise(() => {});
   }
-  const uploading = deps.own.write(upload(), { signal: ending.signal });
+  const uploading = deps.local.write(upload(), { signal: ending.signal });
   for await (const _ of backfillPartition(deps, 0));
-  expect(await deps.own.stat([hash])).toEqual([undefined]);
+  expect(await deps.local.stat([hash])).toEqual([undefined]);
   expect(asked).toEqual([hashHex(hash)]);
   ending.abort();
   await expect(uploading).rejects.toMatchObject({ code: 'canceled' });
@@ -170,14 +173,14 @@ it('drops deleted blobs without waiting for a long upload of another blob', asyn
 });
 
 it('backfills a joining node only once all nodes know about the join', async () => {
-  const group = { replicas: ['b'], joining: ['a'], leaving: [] };
-  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, partitions: [partition] } });
   const late = Buffer.from('written by a node with an old placement');
-  const deps = cluster.movePartsAt('a', {
+  const deps = cluster.moveDepsAt('a', {
     writesSettled: async () => void (await cluster.stores.get('b')!.write(late)),
   });
   for await (const _ of backfillPartition(deps, 0));
-  expect(await deps.own.stat([digestBlob(late).hash])).toEqual([{ size: late.length }]);
+  expect(await deps.local.stat([digestBlob(late).hash])).toEqual([{ size: late.length }]);
   await cluster.close();
 });
 
@@ -186,7 +189,7 @@ it('fetches small blobs in batches, and falls back to other nodes', async () => 
   const blobs = Array.from({ length: 50 }, (_, i) => Buffer.from(`small ${i}`));
   const large = Buffer.alloc(limits.packedBlobBytesMax + 1);
   for (const name of ['b', 'c']) for (const bytes of [...blobs, large]) await cluster.stores.get(name)!.write(bytes);
-  const deps = cluster.movePartsAt('a');
+  const deps = cluster.moveDepsAt('a');
   const asked: number[] = [];
   const readMany: typeof deps.readMany = async (nodeId, digests) => {
     asked.push(digests.length);
@@ -195,18 +198,18 @@ it('fetches small blobs in batches, and falls back to other nodes', async () => 
   for await (const _ of backfillPartition({ ...deps, readMany }, 0));
   expect(asked).toEqual([50]);
   const all = [...blobs, large];
-  const stats = await deps.own.stat(all.map((bytes) => digestBlob(bytes).hash));
+  const stats = await deps.local.stat(all.map((bytes) => digestBlob(bytes).hash));
   expect(stats).toEqual(all.map(({ length }) => ({ size: length })));
   await cluster.close();
 });
 
 it('pushes the pre-existing blobs of a joining node to the replicas', async () => {
-  const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
-  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, partitions: [partition] } });
   const [bytes, shared] = [Buffer.from('old'), Buffer.from('old, and a part')];
   for (const each of [bytes, shared]) await cluster.stores.get('a')!.write(each);
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(shared, { collectable: true });
-  await fill(cluster, { hasOldBlobs: () => true });
+  await backfill(cluster, { hasPreexistingBlobs: () => true });
   const hashes = [bytes, shared].map((each) => digestBlob(each).hash);
   for (const each of cluster.stores.values()) {
     expect(await each.stat(hashes, { intent: 'keep' })).toEqual([{ size: bytes.length }, { size: shared.length }]);
@@ -215,26 +218,26 @@ it('pushes the pre-existing blobs of a joining node to the replicas', async () =
 });
 
 it('stops immediately, even while it is throttled', async () => {
-  const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
-  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, partitions: [partition] } });
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(Buffer.from('lacking'));
   const stopping = new AbortController();
-  const pace = () => {
+  const throttle = () => {
     stopping.abort();
     return new Promise<void>(() => {});
   };
-  const filling = backfillPartition({ ...cluster.movePartsAt('a'), pace }, 0, stopping.signal).next();
+  const filling = backfillPartition({ ...cluster.moveDepsAt('a'), throttle }, 0, stopping.signal).next();
   await expect(filling).rejects.toMatchObject({ code: 'canceled' });
   await cluster.close();
 });
 
 it('starts again if a node became a replica during the comparison', async () => {
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: roundPlacement(names, 3, 0) });
-  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
-  const deps = cluster.movePartsAt('a');
+  const deps = cluster.moveDepsAt('a');
   const begin = async (during: () => void) => {
-    const keyRecords = { ...deps.keyRecords, fill: async () => during() };
+    const keyRecords = { ...deps.keyRecords, backfill: async () => during() };
     const filling = backfillPartition({ ...deps, keyRecords }, 0);
     for (;;) {
       const { done, value } = await filling.next();
@@ -243,7 +246,7 @@ it('starts again if a node became a replica during the comparison', async () => 
   };
   const moved = { replicas: ['d', 'a', 'b'], joining: [], leaving: ['c'] };
   const move = () => {
-    cluster.placement = { bits: 0, groups: [moved] };
+    cluster.placement = { bits: 0, partitions: [moved] };
   };
   expect(await begin(move)).toBeUndefined();
   expect(await cluster.readBehind()).toEqual(['a/0']);
@@ -259,9 +262,9 @@ it.each([
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   cluster.recordsDeletions = recordsDeletions;
   const { digest } = await cluster.stores.get('a')!.write(Buffer.from('the last copy'));
-  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
-  const [stat] = await (await fill(cluster)).stat([digest.hash]);
+  const [stat] = await (await backfill(cluster)).stat([digest.hash]);
   expect([stat !== undefined, await cluster.readBehind()]).toEqual(want);
   await cluster.close();
 });
@@ -277,7 +280,7 @@ it('fetches a blob that was deleted and stored again, although one of its two ho
   cluster.down.delete('a');
   await cluster.stores.get('c')!.delete([hash]);
   await cluster.readBehind();
-  expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
+  expect(await (await backfill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
   expect(await cluster.readBehind()).toEqual(['c/0']);
   await cluster.close();
 });
@@ -292,9 +295,9 @@ it('keeps the last copy of a blob that was stored again, although it has become 
   await store.write(bytes);
   cluster.down.delete('b');
   await cluster.stores.get('c')!.delete([hash]);
-  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
-  expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
+  expect(await (await backfill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
 
@@ -304,23 +307,23 @@ it.each([
 ])('catches up while another replica is down, $name', async ({ replicas, joining }) => {
   const cluster = await MemoryCluster.open({
     names,
-    placement: { bits: 0, groups: [{ replicas, joining, leaving: [] }] },
+    placement: { bits: 0, partitions: [{ replicas, joining, leaving: [] }] },
   });
   const { digest } = await cluster.stores.get('b')!.write(Buffer.from('missed'));
-  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
   for (const name of ['lost', 'c']) cluster.down.add(name);
-  expect(await (await fill(cluster)).stat([digest.hash])).toEqual([{ size: digest.size }]);
+  expect(await (await backfill(cluster)).stat([digest.hash])).toEqual([{ size: digest.size }]);
   expect(await cluster.readBehind()).toEqual([]);
   await cluster.close();
 });
 
 it('does not rely on a single replica that the metadata has just marked as stale', async () => {
-  const group = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
-  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, partitions: [partition] } });
   for (const name of ['c', 'd']) cluster.down.add(name);
-  await cluster.behind.note(() => [{ nodeId: 'b', group: 0 }]);
-  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  await cluster.staleMarks.mark(() => [{ nodeId: 'b', partition: 0 }]);
+  await expect(backfill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
   await cluster.close();
 });
 
@@ -328,8 +331,8 @@ it('repairs a stale replica at full speed while a rebalance is throttled', async
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const bytes = Buffer.from('lacking');
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
-  const pace = () => Promise.reject(new Error('a repair was throttled'));
-  for await (const _ of backfillPartition({ ...cluster.movePartsAt('a'), pace }, 0));
+  const throttle = () => Promise.reject(new Error('a repair was throttled'));
+  for await (const _ of backfillPartition({ ...cluster.moveDepsAt('a'), throttle }, 0));
   expect(await cluster.stores.get('a')!.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });

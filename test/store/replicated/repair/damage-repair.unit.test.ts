@@ -22,7 +22,7 @@ it.each([
   { name: 'keeps a copy that no other node has', replicas: 'bc', holders: 'a', isDeleted: false, isKept: true },
 ])('$name', async ({ replicas, holders, isDeleted, isKept }) => {
   const clock = new TurnClock(500);
-  const placement = { bits: 0, groups: [{ replicas: [...replicas], joining: [], leaving: [] }] };
+  const placement = { bits: 0, partitions: [{ replicas: [...replicas], joining: [], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: [...'abc'], placement, clock });
   for (const name of holders) await cluster.stores.get(name)!.write(bytes);
   if (isDeleted) await cluster.tombstones.record([digest.hash], 'deleted');
@@ -30,7 +30,7 @@ it.each([
   const errors: unknown[] = [];
   const store = { damagedCount: 1, listDamaged: async () => [digest] };
   const onFailed = (error: unknown) => errors.push(error);
-  const repairing = repairDamage({ ...cluster.movePartsAt('a'), store, onFailed }, stopping.signal);
+  const repairing = repairDamage({ ...cluster.moveDepsAt('a'), store, onFailed }, stopping.signal);
   await sleep(clock, 3 * limits.damageCheckMilliseconds);
   stopping.abort();
   await repairing;

@@ -6,12 +6,12 @@ import { handOffPartition } from '../../../../src/store/replicated/repair/hand-o
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
 it('makes a blob standalone on replicas that have it as collectable', async () => {
-  const group = { replicas: ['b'], joining: [], leaving: ['a'] };
-  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
+  const partition = { replicas: ['b'], joining: [], leaving: ['a'] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, partitions: [partition] } });
   const bytes = Buffer.from('stored by its digest, and a part of a file');
   await cluster.stores.get('a')!.write(bytes);
   await cluster.stores.get('b')!.write(bytes, { collectable: true });
-  for await (const _ of handOffPartition(cluster.movePartsAt('a'), 0));
+  for await (const _ of handOffPartition(cluster.moveDepsAt('a'), 0));
   expect(await cluster.stores.get('b')!.stat([digestBlob(bytes).hash], { intent: 'keep' })).toEqual([
     { size: bytes.length },
   ]);
@@ -21,26 +21,34 @@ it('makes a blob standalone on replicas that have it as collectable', async () =
 it.each([
   {
     name: 'hands off a pre-existing blob even if it has a tombstone',
-    hasOldBlobs: true,
+    hasPreexistingBlobs: true,
     isDeleted: true,
     isLeft: true,
   },
   {
     name: 'does not resurrect a blob that was deleted while the node was offline',
-    hasOldBlobs: false,
+    hasPreexistingBlobs: false,
     isDeleted: true,
     isLeft: false,
   },
-  { name: 'hands off what the replicas lack without a tombstone', hasOldBlobs: false, isDeleted: false, isLeft: true },
-])('$name', async ({ hasOldBlobs, isDeleted, isLeft }) => {
-  const group = { replicas: ['b'], joining: [], leaving: ['a'] };
-  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
+  {
+    name: 'hands off what the replicas lack without a tombstone',
+    hasPreexistingBlobs: false,
+    isDeleted: false,
+    isLeft: true,
+  },
+])('$name', async ({ hasPreexistingBlobs, isDeleted, isLeft }) => {
+  const partition = { replicas: ['b'], joining: [], leaving: ['a'] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, partitions: [partition] } });
   const bytes = Buffer.from('only here');
   await cluster.stores.get('a')!.write(bytes);
   if (isDeleted) await cluster.tombstones.record([digestBlob(bytes).hash], 'deleted');
-  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
-  for await (const _ of handOffPartition(cluster.movePartsAt('a', { hasOldBlobs: () => hasOldBlobs }), 0));
+  for await (const _ of handOffPartition(
+    cluster.moveDepsAt('a', { hasPreexistingBlobs: () => hasPreexistingBlobs }),
+    0,
+  ));
   const stats = await Promise.all(['a', 'b'].map((name) => cluster.stores.get(name)!.stat([digestBlob(bytes).hash])));
   expect(stats.map(([stat]) => stat !== undefined)).toEqual([false, isLeft]);
   await cluster.close();

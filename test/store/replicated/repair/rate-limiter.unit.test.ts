@@ -7,9 +7,9 @@ import { TurnClock } from '../../../support/turn-clock.js';
 it('keeps to the rate, and releases the waiting callers when the rate ends', async () => {
   const clock = new TurnClock(100);
   let rate: number | undefined = 1000;
-  const pace = new RateLimiter(clock, () => rate);
+  const throttle = new RateLimiter(clock, () => rate);
   let takenCount = 0;
-  for (let i = 0; i < 10; i++) void pace.take(10_000).then(() => takenCount++);
+  for (let i = 0; i < 10; i++) void throttle.take(10_000).then(() => takenCount++);
   await sleep(clock, 25_000);
   expect(takenCount).toBe(3);
   rate = undefined;

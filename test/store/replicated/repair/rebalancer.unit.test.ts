@@ -20,12 +20,12 @@ it.each([
   },
 ])('$name', async ({ replicas, leaving, isNotified }) => {
   const clock = new TurnClock(limits.antiEntropyPauseMillisecondsMax / 2);
-  const placement = { bits: 0, groups: [{ replicas, joining: [], leaving }] };
+  const placement = { bits: 0, partitions: [{ replicas, joining: [], leaving }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
   cluster.down.add('b');
   let notifiedCount = 0;
   const mover = new Rebalancer({
-    ...cluster.movePartsAt('a'),
+    ...cluster.moveDepsAt('a'),
     kv: cluster.kv,
     onInPlace: async () => void notifiedCount++,
     onFailed: () => {},
@@ -40,13 +40,13 @@ it.each([
 
 it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the first placement', async (what) => {
   const clock = new TurnClock(limits.strayScanMilliseconds / 2);
-  const nowhere = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
+  const nowhere = { bits: 0, partitions: [{ replicas: [], joining: [], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: nowhere, clock });
   if (what === 'blobs') await cluster.stores.get('a')!.write(Buffer.from('from before'));
-  const deps = cluster.movePartsAt('a', { hasOldBlobs: () => true });
+  const deps = cluster.moveDepsAt('a', { hasPreexistingBlobs: () => true });
   const mover = new Rebalancer({
     ...deps,
-    keyRecords: { ...deps.keyRecords, hasOwn: async () => what === 'key records' },
+    keyRecords: { ...deps.keyRecords, hasLocal: async () => what === 'key records' },
     kv: cluster.kv,
     onInPlace: async () => {},
     onFailed: () => {},
@@ -55,7 +55,7 @@ it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the 
   const readReports = async () => (await cluster.kv.range(prefixRange(textKey(movedPrefix)))).items.length;
   await sleep(clock, 3 * limits.strayScanMilliseconds);
   expect(await readReports()).toBe(0);
-  cluster.placement = { bits: 0, groups: [{ replicas: ['b'], joining: [], leaving: [] }] };
+  cluster.placement = { bits: 0, partitions: [{ replicas: ['b'], joining: [], leaving: [] }] };
   await sleep(clock, 3 * limits.strayScanMilliseconds);
   expect(await readReports()).toBe(1);
   await mover.close();
@@ -64,10 +64,10 @@ it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the 
 });
 
 it('moves a partition only once, even if the map shows other changes first', async () => {
-  const placement = { bits: 0, groups: [{ replicas: ['b'], joining: ['a'], leaving: [] }] };
+  const placement = { bits: 0, partitions: [{ replicas: ['b'], joining: ['a'], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
-  const { behind } = cluster;
-  const deps = cluster.movePartsAt('a');
+  const { staleMarks } = cluster;
+  const deps = cluster.moveDepsAt('a');
   let notifyChange = () => {};
   let [begunCount, endedCount] = [0, 0];
   const mover = new Rebalancer({
@@ -79,14 +79,14 @@ it('moves a partition only once, even if the map shows other changes first', asy
         return () => {};
       },
     },
-    behind: {
-      staleSince: (missed) => behind.staleSince(missed),
-      note: (missed) => behind.note(missed),
+    staleMarks: {
+      staleSince: (missed) => staleMarks.staleSince(missed),
+      mark: (missed) => staleMarks.mark(missed),
       beginBackfill(...fill) {
         begunCount++;
-        return behind.beginBackfill(...fill);
+        return staleMarks.beginBackfill(...fill);
       },
-      endBackfill: (...fill) => behind.endBackfill(...fill).finally(() => endedCount++),
+      endBackfill: (...fill) => staleMarks.endBackfill(...fill).finally(() => endedCount++),
     },
     kv: cluster.kv,
     onInPlace: async () => {},
@@ -105,14 +105,14 @@ it.each([
   { name: 'all partitions while the disk is full', code: 'no_space', attemptsPerMinute: 8 * 4 },
 ] as const)('leaves $name alone for a while, and longer each time', async ({ code, attemptsPerMinute }) => {
   const clock = new TurnClock(500);
-  const placement = { bits: 3, groups: Array(8).fill({ replicas: ['b'], joining: ['a'], leaving: [] }) };
+  const placement = { bits: 3, partitions: Array(8).fill({ replicas: ['b'], joining: ['a'], leaving: [] }) };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
   for (let i = 0; i < 100; i++) await cluster.stores.get('b')!.write(Buffer.from(`blob ${i}`));
   let attempts = 0;
   let isPossible = false;
   const mover = new Rebalancer({
-    ...cluster.movePartsAt('a'),
-    async pace() {
+    ...cluster.moveDepsAt('a'),
+    async throttle() {
       attempts++;
       if (!isPossible) throw new CairnError(code, 'not now');
     },

@@ -49,7 +49,7 @@ async function openCluster(): Promise<(silent?: string) => ReturnType<typeof rep
       return cluster.stores.get(nodeId)!;
     };
     const nodes = new NodeStores({ of, clock: systemClock });
-    return repairBlob({ map: cluster.mapAt('a'), nodes, behind: cluster.behind }, hash, signal);
+    return repairBlob({ map: cluster.mapAt('a'), nodes, staleMarks: cluster.staleMarks }, hash, signal);
   };
 }
 
@@ -70,10 +70,10 @@ it.each([true, undefined] as const)(
     const repair = await openCluster();
     for (const name of ['b', 'c']) await storeOf(name).write(bytes, { collectable });
     storeOf('c').isDamaged = true;
-    expect(await repair()).toEqual({ isWhole: true, mendedCopies: 2 });
+    expect(await repair()).toEqual({ isIntact: true, mendedCopies: 2 });
     expect(storeOf('c').isDamaged).toBe(false);
     expect(await isKept()).toEqual(names.map(() => collectable === undefined));
-    expect(await repair()).toEqual({ isWhole: true, mendedCopies: 0 });
+    expect(await repair()).toEqual({ isIntact: true, mendedCopies: 0 });
   },
 );
 
@@ -86,7 +86,7 @@ it.each([
     const repair = await openCluster();
     await storeOf(standalone).write(bytes);
     await storeOf(collectable).write(bytes, { collectable: true });
-    expect(await repair()).toEqual({ isWhole: true, mendedCopies: 1 });
+    expect(await repair()).toEqual({ isIntact: true, mendedCopies: 1 });
     expect((await isKept())[0]).toBe(true);
   },
 );
@@ -95,7 +95,7 @@ it('a blob is lost when no replica is intact', async () => {
   const repair = await openCluster();
   await storeOf('b').write(bytes);
   storeOf('b').isDamaged = true;
-  expect(await repair()).toEqual({ isWhole: false, mendedCopies: 0 });
+  expect(await repair()).toEqual({ isIntact: false, mendedCopies: 0 });
   expect(await isKept()).toEqual([undefined, true, undefined]);
 });
 
@@ -106,7 +106,7 @@ it('a node that accepts no writes is marked stale, and an unresponsive one is sk
   storeOf('a').write = async () => {
     throw new CairnError('no_space', 'the disk is full');
   };
-  expect(await repair('c')).toEqual({ isWhole: true, mendedCopies: 0 });
+  expect(await repair('c')).toEqual({ isIntact: true, mendedCopies: 0 });
   expect(await cluster.readBehind()).toEqual(['a/0']);
 });
 

@@ -11,16 +11,16 @@ import { ReplicaRebalancing } from '../../../../src/store/replicated/repair/repl
 import { ManualClock } from '../../../support/manual-clock.js';
 
 const node = (nodeId: string): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' });
-const aims = (...names: readonly string[]): PlacementTarget => ({
-  ...{ nodes: names.map(node), copies: 2, bits: 4, isBehind: () => false, fillsPerNodeMax: 2 },
+const target = (...names: readonly string[]): PlacementTarget => ({
+  ...{ nodes: names.map(node), replicationFactor: 2, bits: 4, isStale: () => false, backfillsPerNodeMax: 2 },
 });
 
 it('reports progress until a new node has its share, and then removes the rate limit', async () => {
   const clock = new ManualClock();
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'meta');
   const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: () => {} });
-  let placement = firstPlacement(aims('a', 'b'), []);
-  let wanted = aims('a', 'b', 'c', 'd');
+  let placement = firstPlacement(target('a', 'b'), []);
+  let wanted = target('a', 'b', 'c', 'd');
   let isHandingOff = true;
   const rebalancing = new ReplicaRebalancing({
     ...{ kv, rows, clock },
@@ -34,13 +34,13 @@ it('reports progress until a new node has its share, and then removes the rate l
   await expect.poll(() => rebalancing.bytesPerSecond).toBe(5000);
   clock.advance(60_000);
   placement = nextPlacement(placement, wanted);
-  for (const [index, { joining }] of placement.groups.entries()) {
+  for (const [index, { joining }] of placement.partitions.entries()) {
     for (const nodeId of joining) placement = withFilled(placement, index, nodeId);
   }
   const { migratedChunks, estimatedCompletion } = rebalancing.info();
   expect(migratedChunks).toBe(40);
   expect(estimatedCompletion).toBe(clock.now() + 3 * 60_000);
-  [placement, wanted] = [firstPlacement(aims('a', 'b'), []), aims('a', 'b')];
+  [placement, wanted] = [firstPlacement(target('a', 'b'), []), target('a', 'b')];
   await rebalancing.endIfDone();
   expect([rebalancing.info().state, rebalancing.bytesPerSecond]).toEqual(['running', 5000]);
   isHandingOff = false;

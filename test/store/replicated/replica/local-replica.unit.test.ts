@@ -21,9 +21,9 @@ const theirs = { replicas: ['b'], joining: [], leaving: [] };
 
 /** Node `a` of two. By its placement, the second half of the blobs belongs to the other node. */
 function open() {
-  let placement: Placement = { bits: 1, groups: [mine, theirs] };
+  let placement: Placement = { bits: 1, partitions: [mine, theirs] };
   const listeners = new Set<() => void>();
-  const own = new LocalReplica({
+  const local = new LocalReplica({
     ...{ store: new MemoryStore(), clock: systemClock, onDeleteLost: async () => {} },
     map: {
       self: 'a',
@@ -37,34 +37,34 @@ function open() {
     },
   });
   const learn = () => {
-    placement = { bits: 1, groups: [mine, mine] };
+    placement = { bits: 1, partitions: [mine, mine] };
     for (const listener of listeners) listener();
   };
-  return { own, learn };
+  return { local, learn };
 }
 
 const codesOf = (results: Awaited<ReturnType<LocalReplica['writeMany']>>) =>
   results.map((result) => (result instanceof CairnError ? result.code : 'stored'));
 
 it('admits all blobs except those of other partitions', async () => {
-  const { own } = open();
-  const results = await own.writeMany(blobs);
+  const { local } = open();
+  const results = await local.writeMany(blobs);
   expect(codesOf(results)).toEqual(blobs.map((blob) => (isOfSecond(blob) ? 'conflict' : 'stored')));
 });
 
 it('admits all blobs except those that are being deleted', async () => {
-  const { own } = open();
+  const { local } = open();
   const [first, ...others] = blobs.filter((blob) => !isOfSecond(blob));
   async function* stalled() {
     yield first!.bytes.subarray(0, 1);
     await new Promise(() => {});
   }
   const ending = new AbortController();
-  const writing = own.write(stalled(), { expect: first!.digest, signal: ending.signal });
+  const writing = local.write(stalled(), { expect: first!.digest, signal: ending.signal });
   await new Promise(setImmediate);
-  const dropping = own.drop([first!.digest.hash], { written: new Set() });
-  expect(codesOf(await own.writeMany([first!, ...others]))).toEqual(['conflict', ...others.map(() => 'stored')]);
-  const waiting = own.writeMany([first!]);
+  const dropping = local.drop([first!.digest.hash], { written: new Set() });
+  expect(codesOf(await local.writeMany([first!, ...others]))).toEqual(['conflict', ...others.map(() => 'stored')]);
+  const waiting = local.writeMany([first!]);
   ending.abort();
   await expect(writing).rejects.toMatchObject({ code: 'canceled' });
   await dropping;
@@ -72,8 +72,8 @@ it('admits all blobs except those that are being deleted', async () => {
 });
 
 it('receives deferred blobs separately once it has the new placement', async () => {
-  const { own, learn } = open();
-  const nodes = new NodeStores({ of: () => own, clock: systemClock });
+  const { local, learn } = open();
+  const nodes = new NodeStores({ of: () => local, clock: systemClock });
   const writes = new NodeWrites('b', nodes);
   const [late, early] = [true, false].map((isLate) => {
     const some = blobs.filter((blob) => isOfSecond(blob) === isLate);

@@ -10,7 +10,7 @@ it('lets many lookups wait for one transaction without a listener warning', asyn
   const pendingDeletes = new PendingDeletes({ clock, onLost: async () => {} });
   const { hash } = digestBlob(new Uint8Array(1));
   pendingDeletes.begin('delete', 'unneeded');
-  pendingDeletes.condemn('delete', [hash]);
+  pendingDeletes.prepare('delete', [hash]);
 
   const calls = Array.from({ length: 50 }, () => pendingDeletes.decided([hash]));
   expect(clock.waiting).toBeGreaterThan(calls.length);

@@ -39,7 +39,7 @@ it('drops a reader that stalls the others', async () => {
   const quickPieces = quick.pieces[Symbol.asyncIterator]();
   await Promise.all([slowPieces.next(), quickPieces.next()]);
   const next = quickPieces.next();
-  for (let collectable = 0; collectable < 4; collectable++) clock.advance(limits.copyStallMillisecondsMax / 4);
+  for (let collectable = 0; collectable < 4; collectable++) clock.advance(limits.replicaStallMillisecondsMax / 4);
   expect((await next).value).toEqual(Uint8Array.of(1));
   expect(slow.left.aborted).toBe(true);
   await expect(slowPieces.next()).rejects.toMatchObject({ code: 'timeout' });
