@@ -18,7 +18,7 @@ import { createLogger, listenerLogFields } from './config/logger.js';
 import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainListeners } from './drain.js';
-import { StartupListeners } from './health/starting-ports.js';
+import { StartupListeners } from './health/startup-listeners.js';
 import { listenOn } from './listen-on.js';
 import { openTracing, type Tracing, tracedListeners } from './open/open-tracing.js';
 import { RequestWorkers } from './request-workers.js';

@@ -3,7 +3,7 @@ import { type BlobReader, copyBlobs } from '../../src/backup/copy-blobs.js';
 import type { Digest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { seededRandom } from '../support/random.js';
 
 const random = seededRandom(1);

@@ -2,8 +2,8 @@ import { expect } from 'vitest';
 import { encodePage, pagesOf } from '../../src/backup/metadata-pages.js';
 import { SnapshotRows } from '../../src/backup/snapshot-rows.js';
 import { everyKey, textKey } from '../../src/meta/keys.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { itRandom } from '../support/it-random.js';
+import { MemoryStore } from '../support/memory-store.js';
 import type { SeededRandom } from '../support/random.js';
 import { openMemoryKv } from '../support/retained.js';
 

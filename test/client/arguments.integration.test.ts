@@ -6,7 +6,7 @@ import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as browser from '../../src/client/browser.js';
 import { type CairnClient, connect, digestBlob, FileClient, formatHash } from '../../src/client/client.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { type Served, serve } from '../support/served.js';
 import { uploadTree } from '../support/upload-tree.js';
 

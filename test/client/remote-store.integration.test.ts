@@ -5,9 +5,9 @@ import { errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
 import { connect } from '../../src/client/client.js';
 import { RemoteStore } from '../../src/client/remote-store.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { blobStoreSuite } from '../conformance/blob-store.js';
 import type { OpenedStore } from '../conformance/blob-store-kit.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { serve } from '../support/served.js';
 
 async function openRemote(): Promise<OpenedStore> {

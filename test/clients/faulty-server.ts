@@ -13,10 +13,10 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { parseChunking } from '../../src/server/config/parse-settings.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { basic } from '../support/accounts.js';
 import type { CertificateFile } from '../support/certificates.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { serve } from '../support/served.js';
 import { silentAddress } from '../support/silent-address.js';
 

@@ -3,8 +3,8 @@
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { useAuthority } from '../support/certificates.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { installed, madeDirectory, run } from './toolchains.js';

@@ -1,8 +1,8 @@
 // The clients for TypeScript, Python and Go do the same steps, with servers that fail as `sdk/cases.json` says, and must see the same.
 
 import { expect, it } from 'vitest';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { useAuthority } from '../support/certificates.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { readProjectFile } from '../support/source-tree.js';

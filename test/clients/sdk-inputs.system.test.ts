@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { projectRoot } from '../support/project-root.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';

@@ -1,6 +1,6 @@
 // The metadata suite over MetaService, end to end from a client to a server's store.
 
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { serve } from '../support/served.js';
 import { kvSuite } from './kv.js';
 import { openRemoteKv } from './kv-kit.js';

@@ -12,8 +12,8 @@ import type { PlacedRecord } from '../../src/names/stream/stream-reader.js';
 import type { StreamRecord } from '../../src/names/stream/stream-record.js';
 import { streamKeys } from '../../src/names/stream/stream-rows.js';
 import type { StreamWriter } from '../../src/names/stream/stream-writer.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { itRandom } from '../support/it-random.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { openRetained } from '../support/retained.js';
 
 const opened: LiveStreams[] = [];

@@ -12,12 +12,12 @@ import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { Channel } from '../../src/server/threads/channel.js';
 import { type StoreService, storeProxy, storeService } from '../../src/server/threads/store-proxy.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { MeteredStore } from '../../src/store/cas/metered-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
 import { openStoreIn } from '../support/local-store.js';
 import { MemoryCluster, roundPlacement } from '../support/memory-cluster.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { VerifyingStore } from '../support/verifying-store.js';
 import type { OpenedStore, StoreSupports } from './blob-store-kit.js';
 

@@ -11,7 +11,7 @@ import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import type { Digest as DigestMessage } from '../../src/gen/zako/v1/digest/digest_pb.js';
 import { Transport } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, type TestBlob, uploadMessages } from './wire-blobs.js';
-import type { WireProtocol } from './wire-faces.js';
+import type { WireProtocol } from './wire-protocols.js';
 
 export class WireCaller {
   readonly cas: Client<typeof ContentAddressableStorage>;

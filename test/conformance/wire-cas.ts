@@ -6,7 +6,7 @@ import { emptyDigest } from '../../src/base/digest.js';
 import { Protocol } from '../../src/gen/zako/v1/net/net_pb.js';
 import { collect, freshBlob, sequence } from './wire-blobs.js';
 import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
-import type { WireProtocol } from './wire-faces.js';
+import type { WireProtocol } from './wire-protocols.js';
 
 export function casSuite(protocol: WireProtocol, caller: () => WireCaller): void {
   describe('NegotiateBlobs', () => {

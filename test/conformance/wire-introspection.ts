@@ -8,7 +8,7 @@ import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, sequence } from './wire-blobs.js';
 import { expectCode, type WireCaller } from './wire-caller.js';
-import type { WireProtocol } from './wire-faces.js';
+import type { WireProtocol } from './wire-protocols.js';
 
 export function introspectionSuite(protocol: WireProtocol, caller: () => WireCaller): void {
   describe('Health', () => {

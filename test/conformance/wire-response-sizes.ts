@@ -6,8 +6,8 @@ import { limits } from '../../src/base/limits.js';
 import { file, sorted } from '../support/trees.js';
 import { freshBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';
-import type { WireProtocol } from './wire-faces.js';
 import { plantTree } from './wire-plant.js';
+import type { WireProtocol } from './wire-protocols.js';
 
 export function responseSizesSuite(protocol: WireProtocol, caller: () => WireCaller): void {
   it('ListTree respects the response size limit', async () => {

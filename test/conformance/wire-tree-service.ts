@@ -10,8 +10,8 @@ import type { VirtualFsItem } from '../../src/gen/zako/v1/fs/fs_pb.js';
 import { emptyDirectory, file, link, sorted } from '../support/trees.js';
 import { freshBlob, namedBlob, type TestBlob } from './wire-blobs.js';
 import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
-import type { WireProtocol } from './wire-faces.js';
 import { type BuiltTree, builtTree, keepBlobs, plantTree } from './wire-plant.js';
+import type { WireProtocol } from './wire-protocols.js';
 
 const many = Array.from({ length: 2500 }, (_, i) => file(`d${i % 7}/f${i}`, i));
 const changed = many.filter((_, i) => i % 5 !== 0).map((item, i) => (i % 50 ? item : { ...item, executable: true }));

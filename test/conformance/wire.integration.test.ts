@@ -1,7 +1,7 @@
 // The wire suite with the two clients that differ most. The system tests beside this file have the other clients and servers.
 
 import { composedWireSuite } from './wire-composed.js';
-import { grpcProtocol, jsonProtocol } from './wire-faces.js';
+import { grpcProtocol, jsonProtocol } from './wire-protocols.js';
 
 const protocols = [grpcProtocol, jsonProtocol];
 

@@ -1,7 +1,7 @@
 // The wire suite against servers in which other code handles a request. Each gets only the requests that reach that code.
 
 import { composedWireSuite } from './wire-composed.js';
-import { grpcProtocol, jsonProtocol, mainProtocols } from './wire-faces.js';
+import { grpcProtocol, jsonProtocol, mainProtocols } from './wire-protocols.js';
 
 const encodings = [grpcProtocol, jsonProtocol];
 

@@ -3,8 +3,8 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-copies.js';
 import { ClusterLoad } from '../support/cluster-load.js';
+import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
 import { clusterTroubles, type Trouble } from '../support/cluster-troubles.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';

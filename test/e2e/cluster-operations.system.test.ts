@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn } from '../support/cairn-process.js';
-import { countUnsettled } from '../support/cluster-copies.js';
+import { countUnsettled } from '../support/cluster-replicas.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 

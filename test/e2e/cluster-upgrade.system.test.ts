@@ -12,8 +12,8 @@ import type { AccountClient } from '../../src/client/services/account-client.js'
 import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
-import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-copies.js';
 import { ClusterLoad, type Ledger, newLedger, sha256Of } from '../support/cluster-load.js';
+import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
 import { withDirectory } from '../support/local-store.js';
 import { withPeerClient } from '../support/peer-client.js';
 import { RaftProcesses } from '../support/raft-processes.js';

@@ -6,8 +6,8 @@ import { parseChunkId } from '../../src/format/chunk/chunk.js';
 import { ManifestBuilder } from '../../src/format/chunk/manifest-builder.js';
 import { decodeManifestNode, encodeBranch, encodeLeaf } from '../../src/format/chunk/manifest-node.js';
 import { checkFileName } from '../../src/names/file/file-name.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { itRandom } from '../support/it-random.js';
+import { MemoryStore } from '../support/memory-store.js';
 import type { SeededRandom } from '../support/random.js';
 import { answerOf, mutateBytes, mutateText } from './fuzzing.js';
 

@@ -21,7 +21,7 @@ import {
   trustMetadata,
   writeLarge,
 } from './common-actions.js';
-import { blake3Of } from './doors.js';
+import { blake3Of } from './interfaces.js';
 import type { Operator, Setup } from './operator.js';
 import { ServerProcess } from './server-process.js';
 import { diskSize } from './single-node.js';

@@ -4,7 +4,7 @@
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { interfaces, type PublicInterface } from './doors.js';
+import { interfaces, type PublicInterface } from './interfaces.js';
 import type { Item, Ledger } from './ledger.js';
 import type { Operator, Setup } from './operator.js';
 import type { ServerProcess } from './server-process.js';

@@ -1,7 +1,7 @@
 // The operator test's model of the store: for each item, whether it must exist, must be gone, or may be either.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { PublicInterface } from './doors.js';
+import type { PublicInterface } from './interfaces.js';
 
 export interface Item {
   readonly via: PublicInterface;

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Condition } from '../../src/base/health.js';
 import { type Finished, type RunOptions, runCairn } from '../support/cairn-process.js';
 import type { SeededRandom } from '../support/random.js';
-import { blake3Of, interfaces, type PublicInterface } from './doors.js';
+import { blake3Of, interfaces, type PublicInterface } from './interfaces.js';
 import { type Item, Ledger, type Tolerance } from './ledger.js';
 import { ServerProcess } from './server-process.js';
 

@@ -12,7 +12,7 @@ import { compileRelease, findRelease } from '../support/released-program.js';
 import { describeWith } from '../support/shared.js';
 import { smallDisks } from '../support/small-disk.js';
 import { type Actions, rollingRestart } from './common-actions.js';
-import { interfaces } from './doors.js';
+import { interfaces } from './interfaces.js';
 import { Operator, type Setup } from './operator.js';
 
 export function describeOperator<S extends Setup>(

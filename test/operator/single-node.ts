@@ -17,7 +17,7 @@ import {
   trustMetadata,
   writeLarge,
 } from './common-actions.js';
-import { blake3Of } from './doors.js';
+import { blake3Of } from './interfaces.js';
 import type { Setup } from './operator.js';
 import { ServerProcess } from './server-process.js';
 

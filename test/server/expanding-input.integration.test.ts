@@ -31,10 +31,10 @@ import { readFile } from '../../src/names/file/read-file.js';
 import { storedManifest } from '../../src/names/file/stored-manifest.js';
 import { encodeVersion, treeNameKeys } from '../../src/names/tree/tree-name-rows.js';
 import { findReferencedDamage } from '../../src/server/offline/fsck/check-metadata.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { memoryKv } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { type Served, serve } from '../support/served.js';
 import { all, branch, file, leaf, link } from '../support/trees.js';
 

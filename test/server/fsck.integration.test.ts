@@ -14,11 +14,11 @@ import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { Finding } from '../../src/server/offline/fsck/finding.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { saveLeases } from '../../src/server/open/leases-file.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { shareLeases } from '../../src/store/gc/leases.js';
 import { fillStore, film, letter, serveDirectory } from '../support/full-store.js';
 import { openStoreIn } from '../support/local-store.js';
+import { MemoryStore } from '../support/memory-store.js';
 import { seededRandom } from '../support/random.js';
 
 let root: string;

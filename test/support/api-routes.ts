@@ -8,8 +8,8 @@ import { createProtocolListener } from '../../src/api/listener/protocol-listener
 import { createMetrics } from '../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
+import { MemoryStore } from './memory-store.js';
 import { listenerDeps, streamMemory } from './stream-memory.js';
 
 export interface ServedRoutes {

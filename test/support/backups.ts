@@ -13,7 +13,7 @@ import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from './memory-store.js';
 import { openMemoryKv, openRetained } from './retained.js';
 
 export type Original = Awaited<ReturnType<typeof openOriginal>>;

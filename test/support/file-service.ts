@@ -7,8 +7,8 @@ import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { FileService, type FileServiceDeps } from '../../src/names/file/file-service.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { withDirectory } from './local-store.js';
+import { MemoryStore } from './memory-store.js';
 import { withoutDeletions } from './without-deletions.js';
 
 export interface ServedFiles {

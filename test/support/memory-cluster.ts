@@ -11,7 +11,6 @@ import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { NodeStores } from '../../src/store/replicated/peers/node-stores.js';
 import type { ClusterMap } from '../../src/store/replicated/placement/cluster-map.js';
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
@@ -20,6 +19,7 @@ import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
 import type { MoveDeps } from '../../src/store/replicated/repair/backfill.js';
 import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
+import { MemoryStore } from './memory-store.js';
 import { seededRandom } from './random.js';
 
 export interface MemoryClusterOptions {

@@ -1,7 +1,7 @@
 // A store that serves one small blob synchronously through `readNow`, while `isReady` is set.
 
 import { type BlobHash, hashesEqual } from '../../src/base/digest.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from './memory-store.js';
 
 export class ReadyStore extends MemoryStore {
   isReady = true;

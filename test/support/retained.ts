@@ -22,7 +22,6 @@ import { streamKeys } from '../../src/names/stream/stream-rows.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import { MemoryStaging } from '../../src/store/cas/memory-staging.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Collector, type CollectorDeps } from '../../src/store/gc/collector.js';
 import { Holds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
 import {
@@ -34,6 +33,7 @@ import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';
 import { UsageMeter } from '../../src/store/gc/usage.js';
+import { MemoryStore } from './memory-store.js';
 
 /** Chunks are small, so that small files have many. */
 const smallChunks = { kind: 'fastcdc', averageBytes: 1024 } as const;

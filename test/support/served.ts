@@ -5,7 +5,7 @@ import type { BlobHash } from '../../src/base/digest.js';
 import type { ByteRange } from '../../src/base/range.js';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from './memory-store.js';
 
 /** Counts open handles. Tests can delay reads, or make them fail. */
 export class WatchedStore extends MemoryStore {

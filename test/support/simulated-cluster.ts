@@ -16,7 +16,6 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { pinRoots } from '../../src/names/pin/pin-roots.js';
 import { Pins } from '../../src/names/pin/pins.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Holds, shareHolds } from '../../src/store/gc/holds.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
@@ -36,6 +35,7 @@ import type { DeleteParticipant } from '../../src/store/replicated/replica/delet
 import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
 import { readEach } from './memory-cluster.js';
+import { MemoryStore } from './memory-store.js';
 import { randomSplit, type SeededRandom } from './random.js';
 import { TurnClock } from './turn-clock.js';
 

@@ -7,7 +7,7 @@ import { toDigest } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
 import type { ByteRange } from '../../src/base/range.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { MemoryStore } from './memory-store.js';
 import { randomSplit, seededRandom } from './random.js';
 import { VerifyingStore } from './verifying-store.js';
 

@@ -3,8 +3,8 @@
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { diffTrees, type TreeChange } from '../../format/tree/diff-trees.js';
-import { type ResolvedPath, resolvePath } from '../../format/tree/find-place.js';
 import { listDirectoryItems } from '../../format/tree/list-directory.js';
+import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { type ItemsOptions, TreeReader } from '../../format/tree/tree-reader.js';
 import type { ReadOptions } from '../transport/read-options.js';

@@ -23,7 +23,7 @@ import {
   noFiles,
   type VersionRow,
 } from './file-rows.js';
-import { ListCursors } from './list-marks.js';
+import { ListCursors } from './list-cursors.js';
 import type { FoundVersion } from './open-file.js';
 import { readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';

@@ -13,7 +13,7 @@ import type { ByteRange } from '../../base/range.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
-import { type CutPiece, ReadAheadPiece } from './piece-ahead.js';
+import { type CutPiece, ReadAheadPiece } from './read-ahead-piece.js';
 
 export interface ReadFileDeps {
   readonly store: Pick<BlobStore, 'open'>;

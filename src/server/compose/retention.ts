@@ -27,7 +27,7 @@ import type { Closers } from '../open/closers.js';
 import type { NodeView } from '../open/follow-nodes.js';
 import type { Cache, CacheDeps } from '../open/open-cache.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
-import { composeMetadataGuard } from './collector.js';
+import { composeMetadataGuard } from './metadata-guard.js';
 import { storeStack } from './store-stack.js';
 
 export interface RetentionDeps extends CacheDeps {

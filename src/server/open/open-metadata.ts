@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Tracer } from '../../base/tracer.js';
-import { convertToCluster } from '../../cluster/first-of-many.js';
+import { convertToCluster } from '../../cluster/convert-to-cluster.js';
 import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { compactRegularly } from '../../meta/compact-regularly.js';

@@ -5,8 +5,8 @@ import { GrpcWebClientBase, MethodDescriptor } from 'grpc-web';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 import { XmlHttpRequest } from '../../support/xml-http-request.js';
 

@@ -7,7 +7,7 @@ import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { Health } from '../../../src/gen/grpc/health/v1/health_pb.js';
 import { ContentAddressableStorage } from '../../../src/gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
-import { allProtocols } from '../../conformance/wire-faces.js';
+import { allProtocols } from '../../conformance/wire-protocols.js';
 import { type GivenDeps, startRpcServer } from './rpc-server.js';
 
 /** Call once at the top of a test file. Returns the setup function for one test. */

@@ -9,8 +9,8 @@ import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { HealthCheckResponse_ServingStatus } from '../../../src/gen/grpc/health/v1/health_pb.js';
 import { Protocol } from '../../../src/gen/zako/v1/net/net_pb.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { collect, freshBlob, uploadMessages } from '../../conformance/wire-blobs.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { useRpcServer } from './rpc-clients.js';
 import { WatchedStore } from './watched-store.js';
 

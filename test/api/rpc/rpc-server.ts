@@ -19,8 +19,8 @@ import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
+import { MemoryStore } from '../../support/memory-store.js';
 
 export interface RpcServer {
   readonly baseUrl: string;

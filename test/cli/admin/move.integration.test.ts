@@ -5,10 +5,10 @@ import type { BlobHash } from '../../../src/base/digest.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 import { serve } from '../../support/served.js';
 

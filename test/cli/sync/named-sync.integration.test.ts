@@ -13,9 +13,9 @@ import { type CairnClient, connect } from '../../../src/client/client.js';
 import { NamedTreeClient } from '../../../src/client/services/named-tree-client.js';
 import { RetentionClient } from '../../../src/client/services/retention-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { startCairnServer } from '../../support/cairn-process.js';
 import { freePorts } from '../../support/free-ports.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 import { all } from '../../support/trees.js';
 

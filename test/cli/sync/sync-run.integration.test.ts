@@ -28,7 +28,7 @@ import { openNodeTransport } from '../../../src/client/node-transport.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 import { all } from '../../support/trees.js';
 

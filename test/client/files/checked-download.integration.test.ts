@@ -11,9 +11,9 @@ import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { FileClient as BrowserFileClient } from '../../../src/client/browser.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { parseChunking } from '../../../src/server/config/parse-settings.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 

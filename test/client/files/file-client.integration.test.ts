@@ -13,9 +13,9 @@ import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { fileHeaders } from '../../support/file-headers.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 

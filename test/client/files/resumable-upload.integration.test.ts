@@ -7,8 +7,8 @@ import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { itRandom } from '../../support/it-random.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 

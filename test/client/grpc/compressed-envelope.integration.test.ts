@@ -6,8 +6,8 @@ import { connect } from '../../../src/client/client.js';
 import { decompressed } from '../../../src/client/grpc/compressed-envelope.js';
 import type { ConnectOptions } from '../../../src/client/transport/connect-options.js';
 import { textKey } from '../../../src/meta/keys.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 
 const key = textKey('key');

@@ -6,8 +6,8 @@ import type { AddressInfo, Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { everyKey, textKey } from '../../../src/meta/keys.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { iterate, putOne, take } from '../../conformance/kv-kit.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 

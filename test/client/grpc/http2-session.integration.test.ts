@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/client.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { serve } from '../../support/served.js';
 
 it('passes through an HTTP/1.1 proxy even with retries disabled', async () => {

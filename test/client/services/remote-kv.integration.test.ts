@@ -13,9 +13,9 @@ import { RemoteKv } from '../../../src/client/services/remote-kv.js';
 import { MetaService, WatchKeysResponseSchema } from '../../../src/gen/cairn/v1/meta_service_pb.js';
 import { everyKey, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { expectCode, iterate, putOne, take } from '../../conformance/kv-kit.js';
 import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-proxy.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 
 let served: Served;

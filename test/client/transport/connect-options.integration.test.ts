@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { authorizationOf, type ConnectOptions } from '../../../src/client/transport/connect-options.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { password } from '../../support/accounts.js';
 import { useAuthority } from '../../support/certificates.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 
 const authority = useAuthority();

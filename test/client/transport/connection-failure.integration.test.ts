@@ -4,8 +4,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Server } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, FileClient } from '../../../src/client/client.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { useAuthority } from '../../support/certificates.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 import { silentUrl } from '../../support/silent-address.js';
 

@@ -8,7 +8,7 @@ import { type Manifest, ManifestBuilder } from '../../../src/format/chunk/manife
 import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../../src/format/chunk/manifest-reader.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
 
 function randomChunk(random: SeededRandom): Chunk {

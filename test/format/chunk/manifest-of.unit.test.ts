@@ -4,7 +4,7 @@ import { limits } from '../../../src/base/limits.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { manifestOf } from '../../../src/format/chunk/manifest-of.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 
 const rows = limits.manifestRowsCountMax;

@@ -5,7 +5,7 @@ import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { all, projectItems } from '../../support/trees.js';
 
 describe('nodesOf', () => {

@@ -9,10 +9,10 @@ import { formatChecksum } from '../../../src/format/chunk/chunk.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
 import { FileService } from '../../../src/names/file/file-service.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { bytesOf, streamOf, withFiles } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { randomSplit, seededRandom } from '../../support/random.js';
 
 const text = (value: string) => new TextEncoder().encode(value);

@@ -5,7 +5,7 @@ import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-nod
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { pinnedKind } from '../../../src/names/pin/pinned-kind.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { file, leaf } from '../../support/trees.js';
 
 const hash = hashBytes(Buffer.from('content'));

@@ -5,7 +5,7 @@ import { encodeReference } from '../../../src/names/reference/reference.js';
 import { StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/reference/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryKeyRecords } from '../../support/memory-notes.js';
+import { MemoryKeyRecords } from '../../support/memory-key-records.js';
 import { seededRandom } from '../../support/random.js';
 
 const random = seededRandom(1);

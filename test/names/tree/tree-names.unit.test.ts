@@ -10,8 +10,8 @@ import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import { type NewNamedTree, TreeNames } from '../../../src/names/tree/tree-names.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { withoutDeletions } from '../../support/without-deletions.js';
 
 /** A blob check that always passes. */

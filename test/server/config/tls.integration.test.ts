@@ -8,8 +8,8 @@ import { type ConnectionOptions, connect as tlsConnect } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { encodeHeader } from '../../../src/api/lmof/header.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { useAuthority } from '../../support/certificates.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
 
 const authority = useAuthority();

@@ -6,9 +6,9 @@ import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { collectionCheck } from '../../../src/server/health/retention-checks.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { Collector } from '../../../src/store/gc/collector.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { MemoryStore } from '../../support/memory-store.js';
 
 const reported = [{ code: 'gc_fails', state: 'degraded', message: expect.stringContaining('the cause') }];
 

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { serve } from '../../support/served.js';
 import { TraceCollector } from '../../support/trace-collector.js';
 

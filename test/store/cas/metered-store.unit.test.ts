@@ -5,8 +5,8 @@ import type { BlobStore } from '../../../src/base/blob-store.js';
 import type { Clock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { MeteredStore, type StoreOperation } from '../../../src/store/cas/metered-store.js';
+import { MemoryStore } from '../../support/memory-store.js';
 
 /** A clock that advances by 5 ms with each reading. */
 function steppingClock(): Clock {

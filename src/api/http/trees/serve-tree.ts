@@ -8,7 +8,7 @@ import { extname } from 'node:path/posix';
 import { contentType } from 'mime-types';
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { resolvePath } from '../../../format/tree/find-place.js';
+import { resolvePath } from '../../../format/tree/resolve-path.js';
 import type { FileItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';

@@ -16,8 +16,8 @@ import { firstAborted, untilAborted } from '../call/until-aborted.js';
 import { untilDraining } from '../call/until-draining.js';
 import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-messages.js';
 import { positionAfter, sendEvent, sendMark } from './event-source.js';
+import { type EventProgressDeps, eventsWithProgress } from './events-with-progress.js';
 import { messageStream } from './message-stream.js';
-import { type EventProgressDeps, eventsWithProgress } from './placed-events.js';
 
 export interface EventDeps extends EventProgressDeps {
   readonly member: Pick<ClusterMember, 'known'>;

@@ -12,7 +12,7 @@ import { mergeStreams } from '../call/merge-streams.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { isOfKind, kindsIn } from './event-messages.js';
 import { type EventPosition, positionAfter } from './event-source.js';
-import { type EventProgressDeps, eventsWithProgress } from './placed-events.js';
+import { type EventProgressDeps, eventsWithProgress } from './events-with-progress.js';
 
 type ResponseMessage = MessageInitShape<typeof MessageStreamResponseSchema>;
 type Payload = NonNullable<ResponseMessage['payload']>;

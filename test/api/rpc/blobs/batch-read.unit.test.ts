@@ -5,8 +5,8 @@ import { batchRead } from '../../../../src/api/rpc/blobs/batch-read.js';
 import { limits } from '../../../../src/base/limits.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
 import { BatchReadRequestSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 
 it('yields to other calls between the reads of a synchronous store', async () => {
   const store = new MemoryStore();

@@ -5,8 +5,8 @@ import type { BlobHash } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
 import { DigestSchema } from '../../../../src/gen/zako/v1/digest/digest_pb.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 
 const never = new AbortController().signal;
 const lookups = new TurnBudget(limits.lookupSliceCountMax);

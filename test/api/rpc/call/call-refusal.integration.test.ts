@@ -5,8 +5,8 @@ import { Code, ConnectError, createClient } from '@connectrpc/connect';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MemberService } from '../../../../src/gen/cairn/v1/member_service_pb.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
-import { allProtocols } from '../../../conformance/wire-faces.js';
+import { allProtocols } from '../../../conformance/wire-protocols.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 import { type Served, serve } from '../../../support/served.js';
 
 let served: Served;

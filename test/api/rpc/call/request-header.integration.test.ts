@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { boundedDeadline } from '../../../../src/api/rpc/call/deadline.js';
 import { normalizeHeaders } from '../../../../src/api/rpc/call/request-header.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { ask } from '../../../support/http-client.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 import { serve } from '../../../support/served.js';
 
 it.each([

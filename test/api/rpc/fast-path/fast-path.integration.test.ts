@@ -17,9 +17,9 @@ import {
   DownloadResponseSchema,
   UploadRequestSchema,
 } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../../conformance/wire-blobs.js';
 import { ManualClock } from '../../../support/manual-clock.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 import { type GivenDeps, startRpcServer } from '../rpc-server.js';
 
 const cleanUps: (() => void | Promise<void>)[] = [];

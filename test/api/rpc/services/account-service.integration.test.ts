@@ -11,7 +11,7 @@ import { Health } from '../../../../src/gen/grpc/health/v1/health_pb.js';
 import { ContentAddressableStorage } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, freshBlob, type TestBlob, uploadMessages } from '../../../conformance/wire-blobs.js';
-import { mainProtocols as protocols } from '../../../conformance/wire-faces.js';
+import { mainProtocols as protocols } from '../../../conformance/wire-protocols.js';
 import { basic, password, type TestAccounts, testAccounts } from '../../../support/accounts.js';
 import { type RpcServer, startRpcServer } from '../rpc-server.js';
 

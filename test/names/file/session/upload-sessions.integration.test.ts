@@ -15,11 +15,11 @@ import { FileService } from '../../../../src/names/file/file-service.js';
 import { UploadSessions, type UploadSessionsDeps } from '../../../../src/names/file/session/upload-sessions.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
 import { MemoryStaging } from '../../../../src/store/cas/memory-staging.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { bytesOf, streamOf } from '../../../support/file-service.js';
 import { itRandom } from '../../../support/it-random.js';
 import { withDirectory } from '../../../support/local-store.js';
 import { ManualClock } from '../../../support/manual-clock.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 import { randomSplit, seededRandom } from '../../../support/random.js';
 import { withoutDeletions } from '../../../support/without-deletions.js';
 

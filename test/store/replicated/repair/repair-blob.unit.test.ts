@@ -7,10 +7,10 @@ import type { BlobHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { ForwardingStore } from '../../../../src/base/forwarding-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import { repairBlob } from '../../../../src/store/replicated/repair/repair-blob.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 
 /** A store whose blob is damaged until it is written again. */
 class DamagedStore extends ForwardingStore {

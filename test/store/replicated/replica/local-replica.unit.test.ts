@@ -5,11 +5,11 @@ import type { NamedBlob } from '../../../../src/base/blob-store.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import type { Placement } from '../../../../src/store/replicated/placement/placement.js';
 import { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { NodeWrites } from '../../../../src/store/replicated/write/node-writes.js';
+import { MemoryStore } from '../../../support/memory-store.js';
 
 const blobs = Array.from({ length: 40 }, (_, i): NamedBlob => {
   const bytes = Buffer.from(`blob ${i}`);

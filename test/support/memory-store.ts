@@ -1,6 +1,6 @@
 // A `BlobStore` in memory, for tests and as the simplest implementation of the interface.
 
-import { Interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
+import { Interruptible, throwIfCanceled } from '../../src/base/async/interruptible.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -14,16 +14,16 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { concatBytes } from '../../base/bytes.js';
-import { type BlobHash, type Digest, emptyDigest, hashHex } from '../../base/digest.js';
-import { assert, CairnError } from '../../base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
-import { limits } from '../../base/limits.js';
-import type { ByteRange } from '../../base/range.js';
-import { refuseMoreReplicas } from '../../base/replicas-min.js';
-import { writeEach } from '../../base/write-each.js';
-import { digestBlob } from '../../lib/blake3/hasher.js';
+} from '../../src/base/blob-store.js';
+import { concatBytes } from '../../src/base/bytes.js';
+import { type BlobHash, type Digest, emptyDigest, hashHex } from '../../src/base/digest.js';
+import { assert, CairnError } from '../../src/base/errors.js';
+import { checkExpected, type ExpectedBlob } from '../../src/base/expected-blob.js';
+import { limits } from '../../src/base/limits.js';
+import type { ByteRange } from '../../src/base/range.js';
+import { refuseMoreReplicas } from '../../src/base/replicas-min.js';
+import { writeEach } from '../../src/base/write-each.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 
 interface Held {
   readonly digest: Digest;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
-import { resolvePath } from '../../../src/format/tree/find-place.js';
+import { resolvePath } from '../../../src/format/tree/resolve-path.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { emptyDirectory, file, link, NodeShelf, projectItems, sorted } from '../../support/trees.js';

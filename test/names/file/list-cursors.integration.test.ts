@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import type { KvStore } from '../../../src/meta/kv.js';
-import { ListCursors } from '../../../src/names/file/list-marks.js';
+import { ListCursors } from '../../../src/names/file/list-cursors.js';
 import { withFiles } from '../../support/file-service.js';
 
 const key = Uint8Array.of(7);

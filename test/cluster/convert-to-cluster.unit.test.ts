@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { convertToCluster } from '../../src/cluster/first-of-many.js';
+import { convertToCluster } from '../../src/cluster/convert-to-cluster.js';
 import { encodeSettings } from '../../src/cluster/settings.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { memoryKv } from '../support/accounts.js';

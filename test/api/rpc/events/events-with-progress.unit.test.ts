@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
 import { positionAfter, sendEvent } from '../../../../src/api/rpc/events/event-source.js';
-import { eventsWithProgress } from '../../../../src/api/rpc/events/placed-events.js';
+import { eventsWithProgress } from '../../../../src/api/rpc/events/events-with-progress.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
