@@ -77,12 +77,12 @@ it('records nothing for background work or untraced requests', async () => {
   await ask();
   expect(await serve(undefined, ask)).toBe('untraced');
   let resume = () => {};
-  const isAnswered = new Promise<void>((resolve) => {
+  const finished = new Promise<void>((resolve) => {
     resume = resolve;
   });
   let later: Promise<void> | undefined;
   await serve({}, () => {
-    later = isAnswered.then(ask);
+    later = finished.then(ask);
   });
   resume();
   await later;

@@ -36,9 +36,9 @@ async function passOn(receive: (socket: Socket, tag: number) => void): Promise<(
 
 describe('a socket pipe', () => {
   it('passes connections with all their data and their endpoints', async () => {
-    const seen: { note: number; port: number | undefined }[] = [];
+    const seen: { tag: number; port: number | undefined }[] = [];
     const open = await passOn((socket, tag) => {
-      seen.push({ note: tag, port: socket.remotePort });
+      seen.push({ tag, port: socket.remotePort });
       socket.on('data', (piece: Buffer) => socket.write(piece.toString().toUpperCase()));
       socket.on('end', () => socket.end(' and out'));
     });
@@ -54,7 +54,7 @@ describe('a socket pipe', () => {
       }),
     );
     expect(replies.map(({ text }) => text)).toEqual(replies.map((_, index) => `OVER ${index} and out`));
-    expect(seen.map(({ note: tag }) => tag)).toEqual(Array.from({ length: 100 }, (_, index) => index));
+    expect(seen.map(({ tag }) => tag)).toEqual(Array.from({ length: 100 }, (_, index) => index));
   });
 
   it('leaves a connection to its receiver, so that it closes when the receiver destroys it', async () => {
