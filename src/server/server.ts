@@ -10,16 +10,16 @@ import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { commandName } from '../base/node/command-name.js';
+import { listenFailure } from '../base/node/listen-failure.js';
 import { systemRandom } from '../base/random.js';
 import { refuseGateways } from './compose/gateways.js';
 import { type Composition, compose } from './compose/main-thread.js';
-import type { Protocol, ServerConfig } from './config/config.js';
+import type { ListenAddress, Protocol, ServerConfig } from './config/config.js';
 import { createLogger, listenerLogFields } from './config/logger.js';
 import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainListeners } from './drain.js';
 import { StartupListeners } from './health/startup-listeners.js';
-import { listenOn } from './listen-on.js';
 import { openTracing, type Tracing, tracedListeners } from './open/open-tracing.js';
 import { RequestWorkers } from './request-workers.js';
 import { type ForwardingSockets, openForwardingSockets } from './threads/forwarding-sockets.js';
@@ -212,4 +212,16 @@ async function stop(
   await http.settled();
   await composition.close();
   await tracing?.close();
+}
+
+/**
+ * Binds a listener to a configured address. Returns the bound port. Throws `unavailable` if the address cannot be
+ * bound.
+ */
+async function listenOn(listener: Pick<Listener, 'listen'>, address: ListenAddress): Promise<number> {
+  try {
+    return (await listener.listen({ host: address.host, port: address.port })).port;
+  } catch (cause) {
+    throw listenFailure(cause, address, '--listen');
+  }
 }

@@ -1,13 +1,13 @@
 // cairn serve: runs the server until SIGTERM or Ctrl-C, then drains requests in flight. A second signal exits
 // immediately.
 
+import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/server.js';
 import { addCommand } from '../command/help.js';
-import { keepProcessAlive } from '../command/keep-process-alive.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { addServerFlags, configOf } from './server-flags.js';
@@ -97,4 +97,17 @@ function hint({ listeners }: RunningServer, { ui }: Pick<ServerConfig, 'ui'>): s
   ];
   const page = http === undefined || !ui ? '' : `Or open ${http} in a browser.\n`;
   return `Try, from another terminal:\n${lines.filter(Boolean).join('\n')}\n${page}`;
+}
+
+/**
+ * Keeps the event loop alive for a command that runs until a signal; a signal handler alone does not. Returns a
+ * function that allows the process to exit.
+ */
+function keepProcessAlive(): () => void {
+  const { port1, port2 } = new MessageChannel();
+  port1.ref();
+  return () => {
+    port1.close();
+    port2.close();
+  };
 }

@@ -13,14 +13,13 @@ import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { unreadable } from '../terminal/file-chunks.js';
-import { formatBytes } from '../terminal/format.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
 import { syncWithName } from './named-sync.js';
 import { RestlessFiles } from './restless-files.js';
 import { saveExcludes } from './saved-excludes.js';
 import { statCachePath } from './stat-cache.js';
 import { addExcludeOptions, type ExcludeFlags, type Excludes, readExcludes } from './sync-excludes.js';
-import { previewSync } from './sync-preview.js';
 import { SyncReader } from './sync-reader.js';
 import { SyncReports } from './sync-reports.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
@@ -204,4 +203,27 @@ function realDirectory(name: string): string {
     throw unreadable(name, error);
   }
   throw new CairnError('failed_precondition', `${name} is not a directory`);
+}
+
+/** cairn sync --dry-run: hashes the files and queries the server for missing blobs, but uploads nothing. */
+async function previewSync(
+  { json, output, log }: CommandContext,
+  deps: Omit<SyncDeps, keyof Progress>,
+  { watch = false }: { readonly watch?: boolean },
+): Promise<void> {
+  if (watch) throw new CairnError('invalid_argument', '--dry-run and --watch are mutually exclusive');
+  let uploads = 0;
+  let uploadBytes = 0;
+  const { files } = await syncDirectory({
+    ...deps,
+    expect: () => {},
+    advance: () => {},
+    onPreview: (path, bytes) => {
+      uploads++;
+      uploadBytes += bytes;
+      output.line(json ? JSON.stringify({ action: 'upload', path, size: bytes }) : `upload ${formatPath(path)}`);
+    },
+  });
+  const most = `${uploads} of ${count(files, 'file', 'files')}`;
+  log(`would upload ${most} (${formatBytes(uploadBytes)})`, { files, uploads, uploadBytes });
 }

@@ -4,7 +4,6 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Cutter } from './cutter.js';
 import { FastCdcCutter, fastCdcSizes } from './fastcdc.js';
-import { FixedCutter } from './fixed-cutter.js';
 
 export type Chunking =
   | { readonly kind: 'fastcdc'; readonly averageBytes: number }
@@ -29,4 +28,27 @@ export function createCutter(chunking: Chunking): Cutter {
 /** The largest file that is always a single chunk, whatever its content. */
 export function uncutBytesMax(chunking: Chunking): number {
   return chunking.kind === 'fastcdc' ? fastCdcSizes(chunking.averageBytes).min : chunking.chunkBytes;
+}
+
+/** Fixed-size chunking. The last chunk may be shorter. */
+class FixedCutter implements Cutter {
+  readonly #chunkBytes: number;
+  #length = 0;
+  #ended = false;
+
+  constructor(chunkBytes: number) {
+    this.#chunkBytes = chunkBytes;
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  advance(bytes: Uint8Array): number {
+    const taken = Math.min(bytes.length, this.#chunkBytes - this.#length);
+    this.#length += taken;
+    this.#ended = this.#length === this.#chunkBytes;
+    if (this.#ended) this.#length = 0;
+    return taken;
+  }
 }

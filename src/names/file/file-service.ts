@@ -2,6 +2,7 @@
 // is committed only after all its blobs are durable, so readers never see an incomplete one. Deleting a file deletes
 // its rows, and GC then deletes the chunks that are no longer reachable.
 
+import { hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
@@ -12,6 +13,7 @@ import { CairnError } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
 import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
@@ -28,7 +30,6 @@ import { type FolderPage, type FolderRequest, listFolder } from './list-folder.j
 import { MinReplicasStore } from './min-replicas-store.js';
 import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
 import { resolvePage } from './page.js';
-import { storeWhole } from './store-whole.js';
 import { storedManifest } from './stored-manifest.js';
 import type { Condition } from './version-adder.js';
 
@@ -272,4 +273,23 @@ function wrongSize(expected: number, size: number): CairnError {
   return new CairnError('invalid_argument', `expected a file of ${expected} bytes, but received ${came}`, {
     subject: { kind: 'parameter', id: 'file_size' },
   });
+}
+
+/**
+ * The fast path for an in-memory file that is too short to split: at most one chunk, and its manifest. Resolves when
+ * both are durable.
+ */
+async function storeWhole(
+  store: Pick<BlobStore, 'write'>,
+  builder: ManifestBuilder,
+  bytes: Uint8Array,
+): Promise<Manifest> {
+  if (bytes.length === 0) return builder.finish();
+  const chunk: Chunk = { digest: digestChunk(bytes), sha256: hash('sha256', bytes, 'buffer') };
+  await builder.add(chunk);
+  const [manifest] = await Promise.all([
+    builder.finish(),
+    store.write(bytes, { expect: chunk.digest, collectable: true }),
+  ]);
+  return manifest;
 }

@@ -1,19 +1,22 @@
 // This node's identity in its cluster, and its view of the other nodes.
 
+import { join } from 'node:path';
 import { NodeToken, type NodeTokenDeps } from '../../api/auth/node-tokens.js';
 import type { Clock } from '../../base/clock.js';
+import { crc32Text } from '../../base/node/crc32.js';
 import type { Random } from '../../base/random.js';
 import type { Tracer } from '../../base/tracer.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
 import type { KvStore } from '../../meta/kv.js';
+import { readSmallFile } from '../../meta/raft/small-file.js';
 import { readStoreId } from '../../store/cas/store-file.js';
 import { recordStoreId } from '../../store/replicated/placement/lost-store.js';
-import { StoreGeneration } from '../../store/replicated/placement/store-generation.js';
+import { type GenerationFile, StoreGeneration } from '../../store/replicated/placement/store-generation.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { followNodes, type NodeView } from './follow-nodes.js';
-import { generationFile } from './generation-file.js';
 
 export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId'> {
   readonly config: Pick<ServerConfig, 'data' | 'nodeId' | 'meta' | 'durability' | 'raft' | 'bucket'>;
@@ -58,4 +61,25 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
     token: () => token.text(),
   });
   return { ...nodes, token, generation };
+}
+
+const format =
+  /^(cluster (\S+)\ngeneration (\d{1,15})\nclean (true|false)\nreplica (true|false)\n)crc ([0-9a-f]{8})\n$/;
+
+/** The file `generation` in a data directory: see `store/replicated/placement/store-generation.ts`. */
+function generationFile(directory: string): GenerationFile {
+  const path = join(directory, 'generation');
+  return {
+    async read() {
+      const text = (await readSmallFile(nodeFileSystem, path))?.toString() ?? '';
+      const [, lines, clusterId, generation, clean, replica, checksum] = format.exec(text) ?? [];
+      if (lines === undefined || clusterId === undefined || checksum !== crc32Text(Buffer.from(lines)))
+        return undefined;
+      return { clusterId, generation: Number(generation), isClean: clean === 'true', isReplica: replica === 'true' };
+    },
+    write({ clusterId, generation, isClean, isReplica }) {
+      const lines = `cluster ${clusterId}\ngeneration ${generation}\nclean ${isClean}\nreplica ${isReplica}\n`;
+      return replaceFile(nodeFileSystem, path, Buffer.from(`${lines}crc ${crc32Text(Buffer.from(lines))}\n`));
+    },
+  };
 }

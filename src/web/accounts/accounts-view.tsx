@@ -2,9 +2,9 @@
 
 import { PageHead } from '../components/page-head.js';
 import { useTexts } from '../state/preferences.js';
-import { useSession } from '../state/session.js';
+import { logIn, useSession } from '../state/session.js';
 import { AccountList } from './account-list.js';
-import { FirstAccount } from './first-account.js';
+import { NewAccountForm } from './new-account-form.js';
 import { Tokens } from './tokens.js';
 
 export function AccountsView() {
@@ -14,6 +14,27 @@ export function AccountsView() {
     <>
       <PageHead title={texts.sections.accounts} />
       {account === undefined ? <FirstAccount /> : may('admin') ? <AccountList /> : <Tokens account={account} />}
+    </>
+  );
+}
+
+/** Shown while the server has no accounts: a warning, and the form that creates the first admin. */
+function FirstAccount() {
+  const texts = useTexts();
+  const { blobs } = useSession();
+  return (
+    <>
+      <p>
+        <strong>{texts.sentence(texts.accounts.open)}</strong>
+        {texts.accounts.openAdvice}
+      </p>
+      <NewAccountForm
+        action={texts.accounts.first}
+        onSubmit={async ({ name, password }) => {
+          await (await blobs.accounts()).addAccount({ name, password, roles: ['admin'] });
+          await logIn(name, password);
+        }}
+      />
     </>
   );
 }

@@ -16,10 +16,9 @@ import { type Session, useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
 import { ChooseFiles } from '../uploads/choose-files.js';
 import { DropTarget } from '../uploads/drop-target.js';
-import { filesRevision } from '../uploads/uploads.js';
+import { filesRevision, forgetInterrupted, interrupted } from '../uploads/uploads.js';
 import { DeleteFolder } from './delete-folder.js';
 import { foldersAbove, lastName } from './folders.js';
-import { InterruptedUpload } from './interrupted-upload.js';
 
 type Entry = FileEntry | { readonly folder_name: string };
 
@@ -110,4 +109,22 @@ async function* entriesBelow({ files }: Session, prefix: string): AsyncGenerator
 
 function nameOf(entry: Entry): string {
   return 'folder_name' in entry ? entry.folder_name : entry.file_name;
+}
+
+/** Reports an upload that closing the tab interrupted. The browser cannot reopen files, so the user must reselect them. */
+function InterruptedUpload() {
+  const texts = useTexts();
+  const left = useCell(interrupted);
+  if (left === undefined) return null;
+  return (
+    <div class="notice" role="status">
+      <p>
+        <strong>{texts.sentence(texts.uploads.interrupted(left.count, left.folder))}</strong>
+        {texts.uploads.interruptedAdvice}
+      </p>
+      <button type="button" class="link" onClick={forgetInterrupted}>
+        {texts.uploads.forget}
+      </button>
+    </div>
+  );
 }

@@ -2,6 +2,7 @@
 // OpenAPI document are both generated from these declarations, so they cannot diverge.
 
 import { type Static, type TObject, type TSchema, Type } from '@sinclair/typebox';
+import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../../../base/errors.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { Permission } from '../../auth/principal.js';
@@ -9,8 +10,8 @@ import { blobTag, checkConditions, conditionOf, requireConditions } from '../con
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
+import { checkShape, invalidParameter } from './check-shape.js';
 import { readJson } from './json-body.js';
-import { readQuery } from './read-query.js';
 
 export interface ApiCall<Query, Body> {
   readonly exchange: Exchange;
@@ -124,4 +125,25 @@ export function decodePart(part: string): string {
   } catch (cause) {
     throw new CairnError('invalid_argument', `${JSON.stringify(part)} is not percent-encoded UTF-8`, { cause });
   }
+}
+
+/**
+ * Parses and validates a URL's query: integers and strings, each at most once. Unknown parameters are ignored. Throws
+ * `invalid_argument` naming the invalid parameter.
+ */
+function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: Shape): Static<Shape> {
+  const values: Record<string, string | number> = {};
+  for (const [name, { type }] of Object.entries(shape.properties)) {
+    const [value, ...more] = sent.getAll(name);
+    if (value === undefined) continue;
+    if (more.length > 0) throw invalidParameter(name, 'must not be repeated');
+    values[name] = type === 'integer' ? wholeNumber(name, value) : value;
+  }
+  return checkShape(Value.Default(shape, values), shape);
+}
+
+function wholeNumber(name: string, text: string): number {
+  const number = /^[-+]?\d+$/.test(text) ? Number(text) : Number.NaN;
+  if (!Number.isSafeInteger(number)) throw invalidParameter(name, 'must be an integer');
+  return number;
 }

@@ -6,7 +6,6 @@ import { limits } from '../../../base/limits.js';
 import { MultipartReader, type Part } from '../../../base/node/multipart-reader.js';
 import type { Exchange } from '../exchange.js';
 import { decodedBody } from './decoded-body.js';
-import { headerParameters } from './header-parameters.js';
 
 export interface FilePart extends Pick<Part, 'whole' | 'body'> {
   /** The form field's name; empty if it has none. */
@@ -113,4 +112,30 @@ function fileOf({ headers, whole, body }: Part): FilePart | undefined {
  */
 function unescaped(fileName: string): string {
   return fileName.replace(/%(22|0D|0A)/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+}
+
+const parameter = /;\s*([^\s;=]+?)(\*?)\s*=\s*(?:"((?:[^"\\]|\\.)*)"?|([^;]*))/gs;
+
+/**
+ * Parses header parameters, as in `form-data; name="file"; filename="a.txt"`. Returns the parameters by lower-case
+ * name. In quotes, a backslash is literal unless a quote or a backslash follows, because some clients send Windows
+ * paths unescaped. An extended parameter (RFC 8187) is decoded, and keeps the `*` in its name, since the plain one may
+ * be present too.
+ */
+function headerParameters(header: string): Map<string, string> {
+  const parameters = new Map<string, string>();
+  // `matchAll` would clone the regular expression on every call.
+  for (let found = parameter.exec(header); found !== null; found = parameter.exec(header)) {
+    const [, name, star, quoted, plain = ''] = found;
+    const value = quoted === undefined ? plain.trim() : quoted.replace(/\\(["\\])/g, '$1');
+    parameters.set(`${name!.toLowerCase()}${star}`, star === '' ? value : decoded(value));
+  }
+  return parameters;
+}
+
+function decoded(value: string): string {
+  const [, charset, encoded] = /^([^']*)'[^']*'(.*)$/s.exec(value) ?? [];
+  if (charset === undefined) return value;
+  const bytes = encoded!.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  return Buffer.from(bytes, 'latin1').toString(/^utf-?8$/i.test(charset) ? 'utf8' : 'latin1');
 }
