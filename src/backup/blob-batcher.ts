@@ -7,13 +7,10 @@ import { digestBlob } from '../lib/blake3/hasher.js';
 import { storeAll } from './copy-blobs.js';
 
 export class BlobBatcher {
-  readonly #store: Pick<BlobStore, 'writeMany'>;
   #blobs: NamedBlob[] = [];
   #bytes = 0;
 
-  constructor(store: Pick<BlobStore, 'writeMany'>) {
-    this.#store = store;
-  }
+  constructor(private readonly store: Pick<BlobStore, 'writeMany'>) {}
 
   /** The caller must not modify `bytes` afterwards. The blob is stored once `finish` resolves. */
   async add(bytes: Uint8Array, digest: Digest = digestBlob(bytes)): Promise<Digest> {
@@ -28,6 +25,6 @@ export class BlobBatcher {
     const blobs = this.#blobs;
     this.#blobs = [];
     this.#bytes = 0;
-    if (blobs.length > 0) await storeAll(this.#store, blobs, true);
+    if (blobs.length > 0) await storeAll(this.store, blobs, true);
   }
 }

@@ -53,15 +53,13 @@ export interface BackupRepositoryDeps extends RepositoryStore {
 
 export class BackupRepository {
   readonly store: BlobStore;
-  readonly #deps: BackupRepositoryDeps;
   readonly #names: TreeNames;
   /** An earlier run was interrupted and may have left blobs that no snapshot references. */
   #hasOrphans = false;
 
-  private constructor(deps: BackupRepositoryDeps) {
+  private constructor(private readonly deps: BackupRepositoryDeps) {
     const { kv } = deps;
     this.store = deps.store;
-    this.#deps = deps;
     // No GC barrier is needed, because this process is the only writer and the only collector.
     const retention: Retention = {
       deletedCount: 0,
@@ -94,7 +92,7 @@ export class BackupRepository {
 
   /** Binds the repository to `cluster`. Throws `failed_precondition` if it is bound to another one. */
   async belongTo(cluster: string): Promise<void> {
-    const { kv } = this.#deps;
+    const { kv } = this.deps;
     const found = await kv.get(ownerKey);
     const owner = found && (decodeJsonRow(found.value) as { readonly cluster: string }).cluster;
     if (owner === cluster) return;
@@ -109,7 +107,7 @@ export class BackupRepository {
 
   /** The number of a snapshot with data that later snapshots lack, because the server was rolled back. */
   async newerBackup(): Promise<number | undefined> {
-    const row = await this.#deps.kv.get(newerKey);
+    const row = await this.deps.kv.get(newerKey);
     return row && Number(Buffer.from(row.value).toString());
   }
 
@@ -119,12 +117,12 @@ export class BackupRepository {
       version === undefined
         ? ({ kind: 'delete', range: { start: newerKey } } as const)
         : ({ kind: 'put', key: newerKey, value: textKey(String(version)) } as const);
-    await this.#deps.kv.txn({ success: [operation] });
+    await this.deps.kv.txn({ success: [operation] });
   }
 
   /** Call before copying blobs. */
   async begin(): Promise<void> {
-    const { kv } = this.#deps;
+    const { kv } = this.deps;
     this.#hasOrphans = (await kv.get(unfinishedKey)) !== undefined;
     if (!this.#hasOrphans) await kv.txn({ success: [{ kind: 'put', key: unfinishedKey, value: new Uint8Array(0) }] });
   }
@@ -132,7 +130,7 @@ export class BackupRepository {
   /** Call after adding the snapshot and pruning. Deletes the orphans of interrupted runs. */
   async finish(): Promise<void> {
     if (this.#hasOrphans) await this.deleteOrphans();
-    await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
+    await this.deps.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
   }
 
   /** Deletes unreachable blobs and returns their count. Deletes none while a snapshot's references are unreadable. */
@@ -150,7 +148,7 @@ export class BackupRepository {
   async verifySome(signal: AbortSignal): Promise<Digest[]> {
     const { store } = this;
     const known = await this.#knownDamaged();
-    if (this.#deps.isRemote) return known;
+    if (this.deps.isRemote) return known;
     const needed = Math.ceil((await store.usage()).bytes / limits.backupVerifiedBytes);
     const sharesCount = Math.max(1, Math.min(needed, limits.backupVerifyRoundsCountMax));
     const share = ((await this.list().next()).value?.version ?? 0) % sharesCount;
@@ -160,7 +158,7 @@ export class BackupRepository {
 
   /** Verifies every blob. Returns the damaged ones, one error that lists them, and one for each incomplete snapshot. */
   async check(signal: AbortSignal, progress: CopyProgress): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
-    const { store, kv, kinds } = this.#deps;
+    const { store, kv, kinds } = this.deps;
     progress.expect((await store.usage()).bytes);
     const [listed, unusable] = [new HashSet(), new HashSet()];
     const known = await this.#knownDamaged();
@@ -181,7 +179,7 @@ export class BackupRepository {
   }
 
   async #knownDamaged(): Promise<Digest[]> {
-    const { listDamaged: list } = this.#deps;
+    const { listDamaged: list } = this.deps;
     const damaged: Digest[] = [];
     if (list !== undefined) for await (const digest of allBlobs({ list })) damaged.push(digest);
     return damaged;
@@ -199,7 +197,7 @@ export class BackupRepository {
 
   /** Yields the snapshots, newest first. */
   async *list(): AsyncGenerator<NamedTree> {
-    if ((await this.#deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
+    if ((await this.deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
     let before: number | undefined;
     for (let more = true; more; ) {
       const page = await this.#names.versions(backupName, { before, limit: limits.filesPageCountMax });
@@ -222,13 +220,13 @@ export class BackupRepository {
   /** Prunes now what the rule would prune after the next backup. Always keeps the newest snapshot. */
   async makeSpace(rule: KeepRule): Promise<number> {
     for await (const { version } of this.list()) {
-      return this.prune(rule, { before: version, next: this.#deps.clock.now() });
+      return this.prune(rule, { before: version, next: this.deps.clock.now() });
     }
     return 0;
   }
 
   async #collect(): Promise<number> {
-    const { store, kv, kinds, compact } = this.#deps;
+    const { store, kv, kinds, compact } = this.deps;
     const present = new HashSet();
     for await (const { hash } of allBlobs(store)) present.add(hash);
     const unreadable: Root[] = [];
@@ -261,6 +259,6 @@ export class BackupRepository {
   }
 
   close(): Promise<void> {
-    return this.#deps.close();
+    return this.deps.close();
   }
 }

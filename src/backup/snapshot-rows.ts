@@ -11,16 +11,14 @@ import type { KeyRange, KeyValue, KvStore, RangeOptions, RangePage } from '../me
 import { decodePage, type MetadataRow } from './metadata-pages.js';
 
 export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
-  readonly #store: Pick<BlobStore, 'open'>;
-  readonly #pages: readonly Digest[];
   /** Caches the last page read, since adjacent rows are usually read in sequence. */
   #latest: { readonly index: number; readonly rows: readonly MetadataRow[] } | undefined;
 
   /** `pages` must be sorted by key. */
-  constructor(store: Pick<BlobStore, 'open'>, pages: readonly Digest[]) {
-    this.#store = store;
-    this.#pages = pages;
-  }
+  constructor(
+    private readonly store: Pick<BlobStore, 'open'>,
+    private readonly pages: readonly Digest[],
+  ) {}
 
   async get(key: Uint8Array): Promise<KeyValue | undefined> {
     return (await this.range({ start: key }, { limit: 1 })).items[0];
@@ -31,7 +29,7 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
     const { start, end } = spanOf(range, after);
     const items: KeyValue[] = [];
     let bytes = 0;
-    for (let index = await this.#pageWith(start); index < this.#pages.length; index++) {
+    for (let index = await this.#pageWith(start); index < this.pages.length; index++) {
       for (const { key, value } of await this.#read(index)) {
         if (compareKeys(key, start) < 0) continue;
         if (end !== undefined && compareKeys(key, end) >= 0) return { items, more: false, revision: 1 };
@@ -45,7 +43,7 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
 
   /** Binary search for the last page whose first key is at most `key`. */
   async #pageWith(key: Uint8Array): Promise<number> {
-    let [from, to] = [0, this.#pages.length];
+    let [from, to] = [0, this.pages.length];
     while (to - from > 1) {
       const middle = (from + to) >> 1;
       const [first] = await this.#read(middle);
@@ -57,8 +55,8 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
 
   async #read(index: number): Promise<readonly MetadataRow[]> {
     if (this.#latest?.index === index) return this.#latest.rows;
-    const { hash } = this.#pages[index]!;
-    const handle = await this.#store.open(hash);
+    const { hash } = this.pages[index]!;
+    const handle = await this.store.open(hash);
     if (handle === undefined) throw new CairnError('corrupt', `metadata page ${formatHash(hash)} is missing`);
     try {
       const pieces: Uint8Array[] = [];

@@ -6,15 +6,12 @@ import type { ByteBudget } from './async/byte-budget.js';
 import { limits } from './limits.js';
 
 export class PieceSize {
-  readonly #budget: ByteBudget;
   #bytes: number = limits.firstReadBytes;
   #grantedBytes = 0;
   /** Bytes consumed since the last `shrink`. */
   #takenBytes = 0;
 
-  constructor(budget: ByteBudget) {
-    this.#budget = budget;
-  }
+  constructor(private readonly budget: ByteBudget) {}
 
   /** Length of the next piece. */
   get bytes(): number {
@@ -32,7 +29,7 @@ export class PieceSize {
     const grown = Math.min(2 * this.#bytes, proven ? limits.readBytesMax : limits.unprovenReadBytesMax);
     // Two pieces are held: one is being sent while the next is read.
     const more = 2 * (grown - this.#bytes);
-    if (more <= 0 || !this.#budget.take(more, proven ? undefined : limits.unprovenBudgetBytes)) return;
+    if (more <= 0 || !this.budget.take(more, proven ? undefined : limits.unprovenBudgetBytes)) return;
     this.#grantedBytes += more;
     this.#bytes = grown;
   }
@@ -40,7 +37,7 @@ export class PieceSize {
   /** Resets the size after the reader has stalled. The piece that it still holds stays charged to the budget. */
   shrink(): void {
     const heldBytes = Math.min(this.#grantedBytes, this.#bytes - limits.firstReadBytes);
-    this.#budget.give(this.#grantedBytes - heldBytes);
+    this.budget.give(this.#grantedBytes - heldBytes);
     this.#grantedBytes = heldBytes;
     this.#bytes = limits.firstReadBytes;
     this.#takenBytes = 0;
@@ -48,7 +45,7 @@ export class PieceSize {
 
   /** Call when the reader no longer holds any piece. */
   giveBack(): void {
-    this.#budget.give(this.#grantedBytes);
+    this.budget.give(this.#grantedBytes);
     this.#grantedBytes = 0;
   }
 }

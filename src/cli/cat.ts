@@ -6,7 +6,7 @@ import { limits } from '../base/limits.js';
 import { treeSource } from '../client/blobs/tree-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
 import { TreeReader } from '../format/tree/tree-reader.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { notInTree } from './ls-tree.js';
 import { formatPath } from './terminal/format.js';
@@ -20,9 +20,7 @@ export function addCatCommand(program: Command): void {
     .showHelpAfterError('(cat takes a tree and a path; `cairn get` reads a blob, `cairn file get` a named file)')
     .argument('<tree>', treeHelp)
     .argument('<path>', 'path of the file in the tree')
-    .action((tree: string, path: string, _flags: object, command: Command) =>
-      runCommand(command, (context) => cat(context, tree, path)),
-    );
+    .action(withContext((context, tree: string, path: string) => cat(context, tree, path)));
 }
 
 async function cat(context: CommandContext, text: string, path: string): Promise<void> {

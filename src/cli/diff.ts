@@ -6,7 +6,7 @@ import { treeSource } from '../client/blobs/tree-source.js';
 import { diffTrees, type TreeChange, timesDiffer } from '../format/tree/diff-trees.js';
 import type { TreeItem } from '../format/tree/tree-item.js';
 import type { Difference } from './checkout/entry-worker.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { itemJson } from './ls-tree.js';
 import { exitCodes } from './terminal/exit-codes.js';
@@ -23,9 +23,7 @@ export function addDiffCommand(program: Command): void {
   })
     .argument('<before>', treeHelp)
     .argument('<after>', 'the tree to compare it with')
-    .action((before: string, after: string, _flags: object, command: Command) =>
-      runCommand(command, (context) => diff(context, before, after)),
-    );
+    .action(withContext((context, before: string, after: string) => diff(context, before, after)));
 }
 
 async function diff(context: CommandContext, before: string, after: string): Promise<void> {

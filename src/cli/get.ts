@@ -6,7 +6,7 @@ import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { resolveRange } from '../base/range.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
 import { parseRange, rangeHelp } from './command/range-argument.js';
 import { downloadToFile } from './files/download-file.js';
@@ -33,9 +33,7 @@ export function addGetCommand(program: Command): void {
     .option('--file', 'treat the digest as a file manifest (see "cairn file info") and download that file, verified')
     .option('--jobs <count>', 'number of concurrent range requests; requires -o (default: 1)')
     .option('-o, --output <file>', 'write to this file instead of standard output')
-    .action((text: string, flags: GetFlags, command: Command) =>
-      runCommand(command, (context) => get(context, text, flags)),
-    );
+    .action(withContext(get));
 }
 
 async function get(context: CommandContext, text: string, flags: GetFlags): Promise<void> {

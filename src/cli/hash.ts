@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { digestJson, formatDigest, formatPath } from './terminal/format.js';
@@ -14,9 +14,7 @@ export function addHashCommand(program: Command): void {
     examples: ['cairn hash README.md LICENSE'],
   })
     .argument('<file...>', 'local files, or - for standard input')
-    .action((names: string[], _flags: object, command: Command) =>
-      runCommand(command, (context) => hash(context, names)),
-    );
+    .action(withContext((context, names: string[]) => hash(context, names)));
 }
 
 async function hash(context: CommandContext, names: readonly string[]): Promise<void> {

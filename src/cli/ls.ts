@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { treeHelp } from './command/tree-argument.js';
 import { type LsTreeFlags, lsTree } from './ls-tree.js';
 import { digestJson, formatDigest } from './terminal/format.js';
@@ -18,8 +18,10 @@ export function addLsCommand(program: Command): void {
     .argument('[tree]', treeHelp)
     .argument('[path]', 'list only the entries at or below this path')
     .option('--times', 'print modification times before the paths, if the tree records them')
-    .action((tree: string | undefined, path: string | undefined, flags: LsTreeFlags, command: Command) =>
-      runCommand(command, (context) => (tree === undefined ? ls(context, flags) : lsTree(context, tree, path, flags))),
+    .action(
+      withContext((context, tree: string | undefined, path: string | undefined, flags: LsTreeFlags) =>
+        tree === undefined ? ls(context, flags) : lsTree(context, tree, path, flags),
+      ),
     );
 }
 

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashKey, toDigest } from '../base/digest.js';
 import type { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { parseCount, parseDigest } from './terminal/format.js';
 import { readLines, standardInput, wrongLine } from './terminal/read-lines.js';
 
@@ -23,7 +23,7 @@ export function addMissingCommand(program: Command): void {
       'Reads lines from standard input as printed by hash, put, ls or b3sum, and prints those whose blobs are missing.',
     ],
     examples: ['cairn hash *.jpg | cairn missing'],
-  }).action((_flags: object, command: Command) => runCommand(command, missing));
+  }).action(withContext(missing));
 }
 
 async function missing(context: CommandContext): Promise<void> {

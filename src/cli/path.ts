@@ -5,7 +5,7 @@ import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { commandName } from '../base/node/command-name.js';
 import { absent } from './command/absent.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 export function addPathCommand(program: Command): void {
@@ -15,9 +15,7 @@ export function addPathCommand(program: Command): void {
     examples: ['cairn path 3f7a9c21'],
   })
     .argument('<digest...>', digestHelp)
-    .action((texts: string[], _flags: object, command: Command) =>
-      runCommand(command, (context) => path(context, texts)),
-    );
+    .action(withContext((context, texts: string[]) => path(context, texts)));
 }
 
 async function path(context: CommandContext, texts: readonly string[]): Promise<void> {

@@ -7,7 +7,7 @@ import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
 import { copyFile, warnChanged } from './files/changed-file.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
@@ -53,9 +53,7 @@ export function addPutCommand(program: Command): void {
     .argument('[file...]', 'local files, or - for standard input')
     .option('--files-from <list>', 'read file names from this file, one per line; - for standard input')
     .option('-0, --null', 'names in the list are separated by NUL instead of newline')
-    .action((files: string[], flags: PutFlags, command: Command) =>
-      runCommand(command, (context) => put(context, files, flags)),
-    );
+    .action(withContext(put));
 }
 
 async function put(context: CommandContext, names: readonly string[], flags: PutFlags): Promise<void> {

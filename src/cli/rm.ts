@@ -6,7 +6,7 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { absent } from './command/absent.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 interface RmFlags {
@@ -14,9 +14,7 @@ interface RmFlags {
   readonly dryRun?: boolean;
 }
 
-/**
- * Deletes blobs, or simulates that, and returns whether each existed. Rejects without deleting if any is referenced.
- */
+/** Deletes blobs, or simulates that, and returns whether each existed. Rejects without deleting if any is referenced. */
 type Deletion = (hashes: readonly BlobHash[]) => Promise<boolean[]>;
 
 export function addRmCommand(program: Command): void {
@@ -28,9 +26,7 @@ export function addRmCommand(program: Command): void {
     .argument('<digest...>', digestHelp)
     .option('-f, --force', 'also delete blobs that files, named trees or other data reference; ignore missing blobs')
     .option('--dry-run', 'report what would be deleted or refused, without deleting')
-    .action((texts: string[], flags: RmFlags, command: Command) =>
-      runCommand(command, (context) => rm(context, texts, flags)),
-    );
+    .action(withContext(rm));
 }
 
 async function rm(context: CommandContext, texts: readonly string[], flags: RmFlags): Promise<void> {

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { resolveRange } from '../base/range.js';
 import { sliceBytes } from '../lib/blake3/slice/slice-walk.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
 import { parseRange, rangeHelp } from './command/range-argument.js';
 import { writePieces } from './files/write-pieces.js';
@@ -24,9 +24,7 @@ export function addSliceCommand(program: Command): void {
     .argument('<digest>', digestHelp)
     .option('--range <start:length>', rangeHelp)
     .option('-o, --output <file>', 'write to this file instead of standard output')
-    .action((text: string, flags: SliceFlags, command: Command) =>
-      runCommand(command, (context) => slice(context, text, flags)),
-    );
+    .action(withContext(slice));
 }
 
 async function slice(context: CommandContext, text: string, flags: SliceFlags): Promise<void> {

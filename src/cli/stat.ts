@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { toDigest } from '../base/digest.js';
 import { absent } from './command/absent.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 import { digestJson, formatDigest } from './terminal/format.js';
 
@@ -20,9 +20,7 @@ export function addStatCommand(program: Command): void {
   })
     .argument('<digest...>', digestHelp)
     .option('--checked', 'also print the time since which each blob has been verified, or "-" if it has not been')
-    .action((texts: string[], flags: StatFlags, command: Command) =>
-      runCommand(command, (context) => stat(context, texts, flags)),
-    );
+    .action(withContext(stat));
 }
 
 async function stat(context: CommandContext, texts: readonly string[], { checked }: StatFlags): Promise<void> {

@@ -3,7 +3,7 @@
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, mayBeDigest } from './command/digest-argument.js';
 import { parseRange } from './command/range-argument.js';
 import { treeHelp } from './command/tree-argument.js';
@@ -30,9 +30,7 @@ export function addVerifyCommand(program: Command): void {
     .argument('<directory|digest>', 'directory to compare with the tree, or expected digest of the file')
     .option('--slice <start:length>', 'the file is a "cairn slice" of this range: verify it and output its bytes')
     .option('-o, --output <file>', 'with --slice, write to this file instead of standard output')
-    .action((what: string, against: string, flags: VerifyFlags, command: Command) =>
-      runCommand(command, (context) => verify(context, what, against, flags)),
-    );
+    .action(withContext(verify));
 }
 
 async function verify(context: CommandContext, what: string, against: string, flags: VerifyFlags): Promise<void> {

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { absent } from './command/absent.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 export function addWhyCommand(program: Command): void {
@@ -16,9 +16,7 @@ export function addWhyCommand(program: Command): void {
     examples: ['cairn why ea8f163d'],
   })
     .argument('<digest...>', digestHelp)
-    .action((texts: string[], _flags: object, command: Command) =>
-      runCommand(command, (context) => why(context, texts)),
-    );
+    .action(withContext((context, texts: string[]) => why(context, texts)));
 }
 
 async function why(context: CommandContext, texts: readonly string[]): Promise<void> {

@@ -29,7 +29,6 @@ export interface KnownNode extends ClusterNode {
 }
 
 export class ClusterMember implements CoordinatorCalls {
-  readonly #deps: ClusterMemberDeps;
   readonly #election: CoordinatorElection;
   readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
@@ -45,8 +44,7 @@ export class ClusterMember implements CoordinatorCalls {
   /** The coordinator's latest reports, by node id. */
   #reports: ReadonlyMap<string, NodeReport> = new Map();
 
-  constructor(deps: ClusterMemberDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: ClusterMemberDeps) {
     this.#election = new CoordinatorElection(deps);
   }
 
@@ -94,13 +92,13 @@ export class ClusterMember implements CoordinatorCalls {
     this.#stopping.abort();
     const gone = new AbortController();
     void this.#leave().then(() => gone.abort());
-    await sleep(this.#deps.clock, limits.leaveMillisecondsMax, gone.signal);
+    await sleep(this.deps.clock, limits.leaveMillisecondsMax, gone.signal);
   }
 
   /** Never rejects. */
   async #leave(): Promise<void> {
     await this.#running;
-    const { nodes, nodeId, isAlone, onTrouble } = this.#deps;
+    const { nodes, nodeId, isAlone, onTrouble } = this.deps;
     if (!this.#hasJoined || isAlone) return;
     await this.#election.resign().catch(onTrouble);
     await nodes.setOnline(nodeId, false).catch(onTrouble);
@@ -109,7 +107,7 @@ export class ClusterMember implements CoordinatorCalls {
   /** Lists all nodes. If the coordinator is unreachable, uses its last reports. */
   async known(): Promise<readonly KnownNode[]> {
     const reports = await this.#cachedReports();
-    return this.#deps.nodes.list().map((node) => {
+    return this.deps.nodes.list().map((node) => {
       const { isSuspect = false, heartbeat } = reports.get(node.nodeId) ?? {};
       return { ...node, heartbeat, state: isSuspect && node.state === 'online' ? 'suspect' : node.state };
     });
@@ -118,7 +116,7 @@ export class ClusterMember implements CoordinatorCalls {
   /** Like `Nodes.register`, but fails with `already_exists` if a live node has the same id at another URL. */
   async register(node: NodeDescription): Promise<void> {
     const { nodeId, url } = node;
-    const before = this.#deps.nodes.find(nodeId);
+    const before = this.deps.nodes.find(nodeId);
     if (before?.isOnline && before.url !== url) {
       const report = (await this.#cachedReports()).get(nodeId);
       if (report?.heartbeat !== undefined && !report.isSuspect) {
@@ -127,21 +125,21 @@ export class ClusterMember implements CoordinatorCalls {
         throw new CairnError('already_exists', message, { subject });
       }
     }
-    await this.#deps.nodes.register(node);
+    await this.deps.nodes.register(node);
   }
 
   async heartbeat(term: number, nodeId: string, stats: NodeStats): Promise<number> {
     const heartbeats = this.#heartbeatsOf(term);
-    const node = this.#deps.nodes.find(nodeId);
+    const node = this.deps.nodes.find(nodeId);
     if (node === undefined) throw noNode(nodeId);
     heartbeats.record(nodeId, stats);
-    if (!node.isOnline) await this.#deps.nodes.setOnline(nodeId, true, [this.compare()]);
+    if (!node.isOnline) await this.deps.nodes.setOnline(nodeId, true, [this.compare()]);
     return heartbeats.intervalMilliseconds;
   }
 
   async reports(term: number): Promise<readonly NodeReport[]> {
     const heartbeats = this.#heartbeatsOf(term);
-    return this.#deps.nodes.list().flatMap(({ nodeId }) => heartbeats.report(nodeId) ?? []);
+    return this.deps.nodes.list().flatMap(({ nodeId }) => heartbeats.report(nodeId) ?? []);
   }
 
   /** Sends a heartbeat to the current coordinator. Fails with `unavailable` if there is none. */
@@ -151,10 +149,10 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   #coordinator(): { readonly term: number; readonly calls: CoordinatorCalls } {
-    const { nodes, callOf } = this.#deps;
+    const { nodes, callOf } = this.deps;
     if (this.term !== undefined) return { term: this.term, calls: this };
     const { nodeId = '', term = 0 } = this.#election.coordinator ?? {};
-    const node = nodeId === this.#deps.nodeId ? undefined : nodes.find(nodeId);
+    const node = nodeId === this.deps.nodeId ? undefined : nodes.find(nodeId);
     if (node === undefined) throw new CairnError('unavailable', 'the cluster has no coordinator at present');
     return { term, calls: callOf(node.url) };
   }
@@ -163,7 +161,7 @@ export class ClusterMember implements CoordinatorCalls {
     if (this.term !== term) throw new CairnError('unavailable', 'this node is no longer the coordinator');
     if (this.#received?.term !== term) {
       const known = this.#hasResignedBefore(term) ? this.#received?.heartbeats : undefined;
-      this.#received = { term, heartbeats: known ?? new Heartbeats(this.#deps.clock) };
+      this.#received = { term, heartbeats: known ?? new Heartbeats(this.deps.clock) };
     }
     return this.#received.heartbeats;
   }
@@ -175,7 +173,7 @@ export class ClusterMember implements CoordinatorCalls {
 
   /** Caches the reports for `nodeReportsMilliseconds`. Never rejects: on failure it returns the previous reports. */
   async #cachedReports(): Promise<ReadonlyMap<string, NodeReport>> {
-    const now = this.#deps.clock.monotonic();
+    const now = this.deps.clock.monotonic();
     const isFresh = this.#reportsRequest && now - this.#reportsRequest.sentAt < limits.nodeReportsMilliseconds;
     if (!isFresh) this.#reportsRequest = { sentAt: now, settled: this.#fetchReports().catch(() => {}) };
     await this.#reportsRequest?.settled;
@@ -189,7 +187,7 @@ export class ClusterMember implements CoordinatorCalls {
 
   /** Never rejects. */
   async #run(self: LocalNodeDescription, onAttempt: () => void): Promise<void> {
-    const { clock, onTrouble } = this.#deps;
+    const { clock, onTrouble } = this.deps;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       let pause: number = limits.heartbeatMilliseconds;
@@ -208,7 +206,7 @@ export class ClusterMember implements CoordinatorCalls {
 
   /** Sends one heartbeat, and returns the delay until the next. */
   async #sendHeartbeat(self: LocalNodeDescription): Promise<number> {
-    const { nodes, nodeId, stats: measure } = this.#deps;
+    const { nodes, nodeId, stats: measure } = this.deps;
     const stats = await measure();
     const registered = nodes.find(nodeId);
     if (registered === undefined && this.#hasJoined) {
@@ -228,12 +226,12 @@ export class ClusterMember implements CoordinatorCalls {
   /** Whether this node has just resigned, and is giving the other nodes time to take over. */
   #isYielding(): boolean {
     const since = this.#resigned?.at ?? Number.NEGATIVE_INFINITY;
-    return this.#deps.clock.monotonic() - since < limits.coordinatorSilenceMillisecondsMax;
+    return this.deps.clock.monotonic() - since < limits.coordinatorSilenceMillisecondsMax;
   }
 
   /** Runs the failure detector, and records offline nodes and changed capacities in the metadata. */
   async #detectFailures(term: number): Promise<void> {
-    const { nodes } = this.#deps;
+    const { nodes } = this.deps;
     const heartbeats = this.#heartbeatsOf(term);
     heartbeats.expect(nodes.list().map(({ nodeId }) => nodeId));
     await this.#resignIfIsolated(term, heartbeats);
@@ -251,7 +249,7 @@ export class ClusterMember implements CoordinatorCalls {
 
   /** If no peer is heard, this node is probably isolated and resigns. Only if re-elected does it mark them offline. */
   async #resignIfIsolated(term: number, heartbeats: Heartbeats): Promise<void> {
-    const { nodes, nodeId, clock } = this.#deps;
+    const { nodes, nodeId, clock } = this.deps;
     const others = nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     const isHeard = (node: ClusterNode) =>
       heartbeats.report(node.nodeId)?.heartbeat !== undefined && !heartbeats.isSilent(node.nodeId);

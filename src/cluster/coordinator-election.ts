@@ -35,26 +35,23 @@ export const coordinatorKey = 'cluster/steward';
 const key = textKey(coordinatorKey);
 
 export class CoordinatorElection {
-  readonly #deps: CoordinatorElectionDeps;
   /** The row that this node wrote, while it is the coordinator. */
   #held: { readonly term: number; readonly value: Uint8Array; readonly renewedAt: number } | undefined;
   /** The latest revision of the row, and when this node first saw it. */
   #seen: { readonly revision: number; readonly at: number } | undefined;
 
-  constructor(deps: CoordinatorElectionDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: CoordinatorElectionDeps) {}
 
   /** The coordinator according to the metadata; undefined before the first election. */
   get coordinator(): Coordinator | undefined {
-    const row = this.#deps.rows.get(coordinatorKey);
+    const row = this.deps.rows.get(coordinatorKey);
     return row && decodeCoordinator(row.value);
   }
 
   /** Undefined unless this node is the coordinator. */
   get term(): number | undefined {
     const held = this.#held;
-    const isFresh = held && this.#deps.clock.monotonic() - held.renewedAt < limits.coordinatorSilenceMillisecondsMax;
+    const isFresh = held && this.deps.clock.monotonic() - held.renewedAt < limits.coordinatorSilenceMillisecondsMax;
     return isFresh ? held.term : undefined;
   }
 
@@ -66,7 +63,7 @@ export class CoordinatorElection {
 
   /** Renews the row, or takes over if it has expired. Call this with every heartbeat, and never concurrently. */
   async tick(): Promise<void> {
-    const { kv, rows, clock, nodeId, isAlone } = this.#deps;
+    const { kv, rows, clock, nodeId, isAlone } = this.deps;
     const now = clock.monotonic();
     if (this.#held !== undefined) {
       const { term, value } = this.#held;
@@ -100,7 +97,7 @@ export class CoordinatorElection {
     const value = encodeCoordinator({ nodeId: '', term: this.#held.term });
     const compares = [this.compare()];
     this.#held = undefined;
-    await this.#deps.kv.txn({ compares, success: [{ kind: 'put', key, value }] });
+    await this.deps.kv.txn({ compares, success: [{ kind: 'put', key, value }] });
   }
 }
 

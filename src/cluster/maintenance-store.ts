@@ -13,11 +13,11 @@ import { ForwardingStore } from '../base/forwarding-store.js';
 import type { Cluster } from './cluster.js';
 
 export class MaintenanceStore extends ForwardingStore {
-  readonly #node: Pick<Cluster, 'refuseWrites'>;
-
-  constructor(store: BlobStore, node: Pick<Cluster, 'refuseWrites'>) {
+  constructor(
+    store: BlobStore,
+    private readonly node: Pick<Cluster, 'refuseWrites'>,
+  ) {
     super(store);
-    this.#node = node;
   }
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
@@ -33,9 +33,9 @@ export class MaintenanceStore extends ForwardingStore {
 
   /** Also rejects a write that was in flight when maintenance began, since a migration may have missed it. */
   async #unlessRefused<T>(write: () => Promise<T>): Promise<T> {
-    this.#node.refuseWrites();
+    this.node.refuseWrites();
     const written = await write();
-    this.#node.refuseWrites();
+    this.node.refuseWrites();
     return written;
   }
 }

@@ -35,14 +35,10 @@ export interface MemberClusterDeps {
 }
 
 export class MemberCluster implements Cluster {
-  readonly #deps: MemberClusterDeps;
-
-  constructor(deps: MemberClusterDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: MemberClusterDeps) {}
 
   async info(): Promise<ClusterInfo> {
-    const { clusterId, nodeId, member, stats, chunkCount } = this.#deps;
+    const { clusterId, nodeId, member, stats, chunkCount } = this.deps;
     const [known, localStats] = await Promise.all([member.known(), stats()]);
     const nodes = known.map((node) => nodeInfo(node, node.nodeId === nodeId ? localStats : node.heartbeat?.stats));
     const [alone] = nodes;
@@ -54,20 +50,20 @@ export class MemberCluster implements Cluster {
   }
 
   async setMaintenance(nodeId: string, maintenance: boolean): Promise<NodeInfo> {
-    await this.#deps.nodes.setMaintenance(nodeId, maintenance);
+    await this.deps.nodes.setMaintenance(nodeId, maintenance);
     return (await this.info()).nodes.find((node) => node.nodeId === nodeId)!;
   }
 
   refuseWrites(): void {
-    this.#deps.refuseWrites();
+    this.deps.refuseWrites();
   }
 
   recover(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask> {
-    return this.#deps.recovery.start(chunks, priority);
+    return this.deps.recovery.start(chunks, priority);
   }
 
   recoveryTask(taskId: string): RecoveryTask {
-    const { nodeId, nodes, recovery, tasks } = this.#deps;
+    const { nodeId, nodes, recovery, tasks } = this.deps;
     const task = tasks.find(taskId);
     if (task?.recovery === undefined || task.nodeId === nodeId) return recovery.find(taskId);
     if (task.phase !== 'completed' && !nodes.find(task.nodeId)?.isOnline) {
@@ -84,25 +80,25 @@ export class MemberCluster implements Cluster {
   }
 
   rebalance(strategy: RebalanceStrategy, maxBytesPerSecond: number | undefined): Promise<RebalanceInfo> {
-    return this.#deps.rebalancing.start(strategy, maxBytesPerSecond);
+    return this.deps.rebalancing.start(strategy, maxBytesPerSecond);
   }
 
   rebalanceInfo(): RebalanceInfo {
-    return this.#deps.rebalancing.info();
+    return this.deps.rebalancing.info();
   }
 
   replicasMin(): number {
-    return this.#deps.replicaInfo?.replicasMin() ?? 1;
+    return this.deps.replicaInfo?.replicasMin() ?? 1;
   }
 
   replicasOf(blob: BlobHash): readonly string[] {
-    return this.#deps.replicaInfo?.replicasOf(blob) ?? [this.#deps.nodeId];
+    return this.deps.replicaInfo?.replicasOf(blob) ?? [this.deps.nodeId];
   }
 
   async close(): Promise<void> {
-    await this.#deps.recovery.close();
-    await this.#deps.tasks.close();
-    await this.#deps.member.close();
+    await this.deps.recovery.close();
+    await this.deps.tasks.close();
+    await this.deps.member.close();
   }
 }
 

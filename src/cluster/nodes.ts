@@ -32,15 +32,13 @@ export interface NodesDeps {
 }
 
 export class Nodes {
-  readonly #deps: NodesDeps;
   readonly #listeners = new Listeners();
   readonly #stopFollowing: () => void;
   #list: readonly ClusterNode[] = [];
   /** A fingerprint of the rows that `#list` was built from. */
   #source = '';
 
-  constructor(deps: NodesDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: NodesDeps) {
     this.#stopFollowing = deps.rows.onChange(() => this.#follow());
     this.#follow();
   }
@@ -61,7 +59,7 @@ export class Nodes {
 
   /** Throws `no_node` if the node is in maintenance. */
   refuseWrites(nodeId: string): void {
-    if (this.#deps.rows.get(maintenancePrefix + nodeId) === undefined) return;
+    if (this.deps.rows.get(maintenancePrefix + nodeId) === undefined) return;
     throw new CairnError('no_node', 'the node is in maintenance and accepts no writes');
   }
 
@@ -74,7 +72,7 @@ export class Nodes {
   /** Adds a node or updates its description. Its maintenance and draining states are preserved. */
   async register(node: NodeDescription): Promise<void> {
     checkDescription(node);
-    const since = this.#deps.clock.now();
+    const since = this.deps.clock.now();
     await this.#change(node.nodeId, (row) => ({
       ...node,
       isOnline: true,
@@ -86,7 +84,7 @@ export class Nodes {
   /** `not_found` for an unknown node. */
   async remove(nodeId: string): Promise<void> {
     this.#found(nodeId);
-    await this.#deps.kv.txn(forgetNodeTxn(nodeId));
+    await this.deps.kv.txn(forgetNodeTxn(nodeId));
     await this.#until(() => this.find(nodeId) === undefined);
   }
 
@@ -97,7 +95,7 @@ export class Nodes {
     const operation: Operation = isWanted
       ? { kind: 'put', key, value: new Uint8Array(0) }
       : { kind: 'delete', range: { start: key } };
-    await this.#deps.kv.txn({ success: [operation] });
+    await this.deps.kv.txn({ success: [operation] });
     await this.#until(() => (this.find(nodeId)?.state === 'maintenance') === isWanted);
     return this.#found(nodeId);
   }
@@ -110,7 +108,7 @@ export class Nodes {
 
   /** Does nothing if the node is unknown, its row changes concurrently, or one of `compares` fails. */
   async setOnline(nodeId: string, isOnline: boolean, compares: readonly Compare[] = []): Promise<void> {
-    const since = this.#deps.clock.now();
+    const since = this.deps.clock.now();
     await this.#put(nodeId, (row) => row && (row.isOnline === isOnline ? row : { ...row, isOnline, since }), compares);
   }
 
@@ -133,7 +131,7 @@ export class Nodes {
 
   /** Retries `#put` until it commits. `not_found` if `next` returns undefined. */
   async #change(nodeId: string, next: (row: NodeRow | undefined) => NodeRow | undefined): Promise<void> {
-    await untilCommitted(this.#deps, async () => {
+    await untilCommitted(this.deps, async () => {
       const before = this.#row(nodeId);
       const outcome = await this.#put(nodeId, next);
       if (outcome === 'no node') throw noNode(nodeId);
@@ -155,7 +153,7 @@ export class Nodes {
     if (changed === undefined) return 'no node';
     if (changed === row) return 'done';
     const key = textKey(nodesPrefix + nodeId);
-    const { succeeded } = await this.#deps.kv.txn({
+    const { succeeded } = await this.deps.kv.txn({
       compares: [...compares, unchanged(key, before)],
       success: [{ kind: 'put', key, value: encodeNodeRow(changed) }],
     });
@@ -165,7 +163,7 @@ export class Nodes {
   }
 
   #row(nodeId: string) {
-    return this.#deps.rows.get(nodesPrefix + nodeId);
+    return this.deps.rows.get(nodesPrefix + nodeId);
   }
 
   #found(nodeId: string): ClusterNode {
@@ -176,13 +174,13 @@ export class Nodes {
 
   /** Waits until the mirrored rows show a committed change. A timeout is harmless, and is ignored. */
   async #until(isSeen: () => boolean): Promise<void> {
-    const { rows, clock } = this.#deps;
+    const { rows, clock } = this.deps;
     await untilTrue(isSeen, (listener) => rows.onChange(listener), clock, limits.ownChangeMillisecondsMax);
   }
 
   #follow(): void {
-    const rows = [...this.#deps.rows.under(nodesPrefix)];
-    const maintained = new Set([...this.#deps.rows.under(maintenancePrefix)].map(({ key }) => nameIn(key)));
+    const rows = [...this.deps.rows.under(nodesPrefix)];
+    const maintained = new Set([...this.deps.rows.under(maintenancePrefix)].map(({ key }) => nameIn(key)));
     const source = JSON.stringify([rows.map(({ revision }) => revision), [...maintained]]);
     if (source === this.#source) return;
     this.#source = source;

@@ -11,7 +11,6 @@ export interface Rebalancing {
 
 /** Rebalancing without replication: there is nothing to move, so it completes immediately. */
 export class NothingToMove implements Rebalancing {
-  readonly #clock: Pick<Clock, 'now'>;
   #info: RebalanceInfo = {
     state: 'idle',
     migratedChunks: 0,
@@ -20,12 +19,10 @@ export class NothingToMove implements Rebalancing {
     estimatedCompletion: undefined,
   };
 
-  constructor(clock: Pick<Clock, 'now'>) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Pick<Clock, 'now'>) {}
 
   async start(): Promise<RebalanceInfo> {
-    const now = this.#clock.now();
+    const now = this.clock.now();
     this.#info = { ...this.#info, state: 'completed', startedAt: now, estimatedCompletion: now };
     return this.#info;
   }

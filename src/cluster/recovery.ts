@@ -34,19 +34,16 @@ type Task = { -readonly [Key in keyof RecoveryTask]: RecoveryTask[Key] } & {
 };
 
 export class Recovery {
-  readonly #deps: RecoveryDeps;
   /** In order of arrival. */
   readonly #tasks = new Map<string, Task>();
   #running: Promise<void> | undefined;
   readonly #closing = new AbortController();
 
-  constructor(deps: RecoveryDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: RecoveryDeps) {}
 
   /** Queues a task. Fails with `not_found` for the first missing chunk, or with `overloaded` if the queue is full. */
   async start(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask> {
-    const { store, clock, random } = this.#deps;
+    const { store, clock, random } = this.deps;
     const stats = await store.stat(chunks);
     const missing = chunks[stats.indexOf(undefined)];
     if (missing !== undefined) throw noSuchChunk(missing);
@@ -64,7 +61,7 @@ export class Recovery {
       lostChunks: [],
       startedAt: clock.now(),
     };
-    await this.#deps.onStart?.(task);
+    await this.deps.onStart?.(task);
     this.#tasks.set(task.taskId, task);
     this.#pruneCompleted();
     this.#running ??= this.#run();
@@ -97,17 +94,17 @@ export class Recovery {
   async #run(): Promise<void> {
     for (let task = this.#mostUrgent(); task !== undefined; task = this.#mostUrgent()) {
       task.state = 'running';
-      this.#deps.onProgress?.(task);
+      this.deps.onProgress?.(task);
       for (const hash of task.chunks) {
         const { isIntact, mendedCopies } = await this.#check(hash);
         if (this.#closing.signal.aborted) return;
         task.mendedCopies += mendedCopies;
         if (isIntact) task.verifiedChunks++;
         else task.lostChunks.push(hash);
-        this.#deps.onProgress?.(task);
+        this.deps.onProgress?.(task);
       }
       task.state = 'completed';
-      this.#deps.onProgress?.(task);
+      this.deps.onProgress?.(task);
     }
     this.#running = undefined;
   }
@@ -119,7 +116,7 @@ export class Recovery {
   }
 
   async #check(chunk: BlobHash): Promise<ChunkCondition> {
-    const { store, repair } = this.#deps;
+    const { store, repair } = this.deps;
     const { signal } = this.#closing;
     try {
       if (repair !== undefined) return await repair(chunk, signal);

@@ -38,19 +38,16 @@ export interface TasksDeps {
 export const tasksPrefix = 'cluster/tasks/';
 
 export class Tasks {
-  readonly #deps: TasksDeps;
   readonly #stopping = new AbortController();
   /** Reports that are not written yet, by task id. */
   readonly #changed = new Map<string, ClusterTask>();
   #writing: Promise<void> | undefined;
 
-  constructor(deps: TasksDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: TasksDeps) {}
 
   /** Deletes the tasks that this node left unfinished when it last stopped. No node resumes them. */
   async forgetUnfinished(): Promise<void> {
-    const { kv, rows, nodeId } = this.#deps;
+    const { kv, rows, nodeId } = this.deps;
     const left = [...rows.under(tasksPrefix)].filter(({ value }) => {
       const task = decodeTask(value);
       return task.nodeId === nodeId && task.phase !== 'completed';
@@ -59,18 +56,18 @@ export class Tasks {
   }
 
   find(taskId: string): ClusterTask | undefined {
-    const row = this.#deps.rows.get(tasksPrefix + taskId);
+    const row = this.deps.rows.get(tasksPrefix + taskId);
     return row && decodeTask(row.value);
   }
 
   /** Calls back after any row under `cluster/` has changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
-    return this.#deps.rows.onChange(listener);
+    return this.deps.rows.onChange(listener);
   }
 
   /** Resolves when the task is stored, so that any node can find it. */
   async begin(task: TaskReport): Promise<void> {
-    await this.#deps.kv.txn({ success: [put(this.#now(task))] });
+    await this.deps.kv.txn({ success: [put(this.#now(task))] });
   }
 
   report(task: TaskReport): void {
@@ -79,7 +76,7 @@ export class Tasks {
   }
 
   #now(task: TaskReport): ClusterTask {
-    const { clock, nodeId } = this.#deps;
+    const { clock, nodeId } = this.deps;
     return { ...task, nodeId, changedAt: clock.now() };
   }
 
@@ -91,7 +88,7 @@ export class Tasks {
 
   /** Never rejects. */
   async #write(): Promise<void> {
-    const { kv, clock, onFailed } = this.#deps;
+    const { kv, clock, onFailed } = this.deps;
     while (this.#changed.size > 0) {
       const tasks = [...this.#changed.values()].slice(0, limits.tasksPerTxnCountMax);
       for (const { taskId } of tasks) this.#changed.delete(taskId);
@@ -103,7 +100,7 @@ export class Tasks {
 
   /** Returns operations that delete the oldest completed tasks beyond the limit. */
   #pruned(written: readonly ClusterTask[]): Operation[] {
-    const rows = [...this.#deps.rows.under(tasksPrefix)];
+    const rows = [...this.deps.rows.under(tasksPrefix)];
     const ended = rows
       .map(({ key, value }) => ({ key, task: decodeTask(value) }))
       .filter(({ task }) => task.phase === 'completed' && !written.some(({ taskId }) => taskId === task.taskId))

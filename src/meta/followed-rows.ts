@@ -16,7 +16,6 @@ export interface FollowedRowsDeps {
 }
 
 export class FollowedRows {
-  readonly #deps: FollowedRowsDeps;
   readonly #stopping = new AbortController();
   /** By `keyName`. */
   #rows = new Map<string, KeyValue>();
@@ -25,9 +24,7 @@ export class FollowedRows {
   readonly #listeners = new Listeners<[changed?: readonly string[] | undefined]>();
   #following: Promise<void> | undefined;
 
-  private constructor(deps: FollowedRowsDeps) {
-    this.#deps = deps;
-  }
+  private constructor(private readonly deps: FollowedRowsDeps) {}
 
   /** Resolves once all rows are loaded. Rejects if the metadata store fails. */
   static async open(deps: FollowedRowsDeps): Promise<FollowedRows> {
@@ -70,7 +67,7 @@ export class FollowedRows {
   }
 
   async #readAll(): Promise<void> {
-    const { kv, prefix } = this.#deps;
+    const { kv, prefix } = this.deps;
     const range = prefixRange(textKey(prefix));
     const rows = new Map<string, KeyValue>();
     let page = await kv.range(range);
@@ -86,7 +83,7 @@ export class FollowedRows {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, prefix, onFailed } = this.#deps;
+    const { kv, clock, prefix, onFailed } = this.deps;
     const { signal } = this.#stopping;
     for (let isFirst = true; !signal.aborted; isFirst = false) {
       try {

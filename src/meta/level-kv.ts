@@ -44,8 +44,6 @@ export interface LevelKvOptions {
 type Pending = Queued<{ readonly command: KvCommand; readonly bytes: number }, TxnResult | undefined>;
 
 export class LevelKv implements KvStore {
-  readonly #state: KvState;
-  readonly #nodeId: string;
   readonly #batcher = new Batcher({
     select: (queue: readonly Pending[]) => this.#select(queue),
     run: (batch) => this.#apply(batch),
@@ -53,10 +51,10 @@ export class LevelKv implements KvStore {
   #queuedBytes = 0;
   #isClosed = false;
 
-  constructor(state: KvState, nodeId: string) {
-    this.#state = state;
-    this.#nodeId = nodeId;
-  }
+  constructor(
+    private readonly state: KvState,
+    private readonly nodeId: string,
+  ) {}
 
   /** Throws `unavailable` while another process has the database open, `corrupt` if it is damaged. */
   static async open({ directory, nodeId, level }: LevelKvOptions): Promise<LevelKv> {
@@ -66,18 +64,18 @@ export class LevelKv implements KvStore {
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<KeyValue | undefined> {
     checkKey(key);
     checkRead(options);
-    return this.#state.get(key, options);
+    return this.state.get(key, options);
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     checkRangeRead(range, options);
-    return this.#state.range(range, options);
+    return this.state.range(range, options);
   }
 
   async count(range: KeyRange, options: ReadOptions = {}): Promise<number> {
     checkRange(range);
     checkRead(options);
-    return this.#state.count(range, options);
+    return this.state.count(range, options);
   }
 
   async txn(txn: Txn): Promise<TxnResult> {
@@ -88,7 +86,7 @@ export class LevelKv implements KvStore {
 
   async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
     checkWatch(range, options);
-    return yield* watchState(this.#state, range, options);
+    return yield* watchState(this.state, range, options);
   }
 
   async compact(revision: number): Promise<void> {
@@ -97,14 +95,14 @@ export class LevelKv implements KvStore {
   }
 
   async status(): Promise<KvStatus> {
-    this.#state.refuseWhenClosed();
-    const { revision, appliedIndex } = this.#state;
+    this.state.refuseWhenClosed();
+    const { revision, appliedIndex } = this.state;
     return {
       engine: 'level',
-      nodeId: this.#nodeId,
+      nodeId: this.nodeId,
       role: 'leader',
       term: 1,
-      leaderId: this.#nodeId,
+      leaderId: this.nodeId,
       commitIndex: appliedIndex,
       appliedIndex,
       revision,
@@ -115,7 +113,7 @@ export class LevelKv implements KvStore {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#batcher.idle();
-    await this.#state.close();
+    await this.state.close();
   }
 
   async #submit(command: KvCommand, bytes: number): Promise<TxnResult | undefined> {
@@ -128,9 +126,9 @@ export class LevelKv implements KvStore {
   }
 
   async #apply(batch: readonly Pending[]): Promise<void> {
-    const first = this.#state.appliedIndex + 1;
+    const first = this.state.appliedIndex + 1;
     const entries = batch.map(({ request: { command } }, i): KvEntry => ({ index: first + i, command }));
-    const outcomes = await this.#state.apply(entries);
+    const outcomes = await this.state.apply(entries);
     for (const [i, outcome] of outcomes.entries()) {
       const { resolve, reject } = batch[i]!;
       if (outcome instanceof CairnError) reject(outcome);

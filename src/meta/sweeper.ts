@@ -16,14 +16,11 @@ import {
 } from './rows.js';
 
 export class Sweeper {
-  readonly #db: RowDb;
   #target = 0;
   #running: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(db: RowDb) {
-    this.#db = db;
-  }
+  constructor(private readonly db: RowDb) {}
 
   /** Deletes what is obsolete as of this revision. The compaction must be durable. */
   sweepTo(revision: number): void {
@@ -46,7 +43,7 @@ export class Sweeper {
   }
 
   async #sweep(): Promise<void> {
-    const [row] = await this.#db.getMany([sweptKey]);
+    const [row] = await this.db.getMany([sweptKey]);
     let swept = row === undefined ? 0 : decodeSwept(row);
     while (swept < this.#target && !this.#isStopped) swept = await this.#step(swept, this.#target);
   }
@@ -54,7 +51,7 @@ export class Sweeper {
   /** Returns the revision up to which everything has been swept. */
   async #step(swept: number, target: number): Promise<number> {
     const rows: Row[] = [];
-    for await (const batch of rowsIn(this.#db, changeBounds(swept + 1, target + 1), false)) {
+    for await (const batch of rowsIn(this.db, changeBounds(swept + 1, target + 1), false)) {
       rows.push(...batch);
       if (rows.length >= limits.indexStepRowsMax) break;
     }
@@ -62,7 +59,7 @@ export class Sweeper {
     // The last revision of the step may have more changes.
     const reached = isLast ? target : revisionOfChange(rows.at(-1)![0]) - 1;
     const doomed = rows.flatMap(obsoleteRows).map((key): RowChange => ({ key, value: undefined }));
-    await this.#db.write([...doomed, { key: sweptKey, value: encodeSwept(reached) }]);
+    await this.db.write([...doomed, { key: sweptKey, value: encodeSwept(reached) }]);
     return reached;
   }
 }

@@ -4,13 +4,10 @@ import { limits } from '../base/limits.js';
 import type { KvStore, Operation } from './kv.js';
 
 export class TxnWriter {
-  readonly #kv: Pick<KvStore, 'txn'>;
   #operations: Operation[] = [];
   #bytes = 0;
 
-  constructor(kv: Pick<KvStore, 'txn'>) {
-    this.#kv = kv;
-  }
+  constructor(private readonly kv: Pick<KvStore, 'txn'>) {}
 
   async add(operation: Operation): Promise<void> {
     const bytes = operation.kind === 'put' ? operation.key.length + operation.value.length : limits.kvKeyBytesMax;
@@ -21,7 +18,7 @@ export class TxnWriter {
   }
 
   async end(): Promise<void> {
-    if (this.#operations.length > 0) await this.#kv.txn({ success: this.#operations });
+    if (this.#operations.length > 0) await this.kv.txn({ success: this.#operations });
     this.#operations = [];
     this.#bytes = 0;
   }

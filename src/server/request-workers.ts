@@ -62,7 +62,6 @@ export class RequestWorkers {
   deathsCount = 0;
   /** In monotonic time. */
   lastDeathAt: number | undefined;
-  readonly #deps: RequestWorkersDeps;
   /** Undefined at the index of a worker that is starting. */
   readonly #workers: (RunningWorker | undefined)[];
   /** The number of connections of each worker. The worker decrements it when one closes. */
@@ -74,8 +73,7 @@ export class RequestWorkers {
   #last = 0;
   #isStopping = false;
 
-  private constructor(deps: RequestWorkersDeps) {
-    this.#deps = deps;
+  private constructor(private readonly deps: RequestWorkersDeps) {
     this.#workers = Array.from({ length: deps.config.workers }, () => undefined);
     this.#connectionCounts = new Int32Array(new SharedArrayBuffer(4 * deps.config.workers));
   }
@@ -91,7 +89,7 @@ export class RequestWorkers {
   }
 
   async #start(index: number): Promise<void> {
-    const pipe = await openSocketPipe(this.#deps.config.data);
+    const pipe = await openSocketPipe(this.deps.config.data);
     let started: WorkerThread | undefined;
     try {
       started = this.#spawn(index, pipe.path);
@@ -109,7 +107,7 @@ export class RequestWorkers {
   }
 
   #spawn(index: number, sockets: string): WorkerThread {
-    const { config, sharing, forwardingSockets, logger, script = requestWorkerScript } = this.#deps;
+    const { config, sharing, forwardingSockets, logger, script = requestWorkerScript } = this.deps;
     const shared = shareWithWorker(sharing);
     const workerData: WorkerStart = {
       ...{ index, forwardingSockets, sockets, config: workerConfig(config), held: this.#connectionCounts },
@@ -153,13 +151,13 @@ export class RequestWorkers {
     this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
     if (this.#isStopping) return;
     this.deathsCount++;
-    this.lastDeathAt = this.#deps.clock.monotonic();
+    this.lastDeathAt = this.deps.clock.monotonic();
     void ended.then((error) => this.#replace(index, error));
   }
 
   /** Never rejects. */
   async #replace(index: number, death: Error): Promise<void> {
-    const { logger, clock, onFailure } = this.#deps;
+    const { logger, clock, onFailure } = this.deps;
     logger.error({ err: death.cause, worker: index + 1 }, 'a worker has died; starting another');
     for (let failures = 0; !this.#isStopping; failures++) {
       try {
@@ -218,9 +216,7 @@ export class RequestWorkers {
     await Promise.allSettled(this.#running().map(({ remote }) => remote.reloadCertificates()));
   }
 
-  /**
-   * Resolves when no worker has a connection left. Do not call `dispatch` afterwards. The threads end with the process.
-   */
+  /** Resolves when no worker has a connection left. Do not call `dispatch` afterwards. The threads end with the process. */
   async drain(milliseconds: number): Promise<void> {
     this.#isStopping = true;
     for (const { socket } of this.#waiting.splice(0)) socket.destroy();

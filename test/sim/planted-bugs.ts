@@ -137,7 +137,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   bug(
     'the log records a snapshot that is not installed',
     'raft-driver.js',
-    'this.#deps.stateMachine.install(fetched, batch.snapshot, (error) => {',
+    'this.deps.stateMachine.install(fetched, batch.snapshot, (error) => {',
     '((_fetched, _snapshot, done) => done())(fetched, batch.snapshot, (error) => {',
   ),
   bug(

@@ -60,30 +60,26 @@ export interface AccountStoreDeps {
 }
 
 export class AccountStore {
-  readonly #deps: AccountStoreDeps;
-
-  constructor(deps: AccountStoreDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: AccountStoreDeps) {}
 
   async isEmpty(): Promise<boolean> {
-    const { items } = await this.#deps.kv.range(prefixRange(accountPrefix), { limit: 1, keysOnly: true });
+    const { items } = await this.deps.kv.range(prefixRange(accountPrefix), { limit: 1, keysOnly: true });
     return items.length === 0;
   }
 
   async get(name: string): Promise<Account | undefined> {
-    const item = isAccountName(name) ? await this.#deps.kv.get(accountKey(name)) : undefined;
+    const item = isAccountName(name) ? await this.deps.kv.get(accountKey(name)) : undefined;
     return item && toAccount(item);
   }
 
   /** Sorted by name. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<Account[]> {
     const range = { limit, ...(after !== undefined && { after: accountKey(after) }) };
-    return (await this.#deps.kv.range(prefixRange(accountPrefix), range)).items.map(toAccount);
+    return (await this.deps.kv.range(prefixRange(accountPrefix), range)).items.map(toAccount);
   }
 
   count(): Promise<number> {
-    return this.#deps.kv.count(prefixRange(accountPrefix));
+    return this.deps.kv.count(prefixRange(accountPrefix));
   }
 
   /**
@@ -103,7 +99,7 @@ export class AccountStore {
       throw new CairnError('failed_precondition', 'the first account must be an admin, so that it can create others');
     }
     if (count >= limits.accountsCountMax) throw new CairnError('no_space', `the limit of ${count} accounts is reached`);
-    const createdAt = this.#deps.clock.now();
+    const createdAt = this.deps.clock.now();
     const record = { version: 1 as const, roles: [...new Set(roles)], email, createdAt };
     const whole = passwordHash === undefined ? record : { ...record, passwordHash };
     const key = accountKey(name);
@@ -139,7 +135,7 @@ export class AccountStore {
       });
       return succeeded;
     });
-    await revokeDescendants(this.#deps, name);
+    await revokeDescendants(this.deps, name);
   }
 
   /**
@@ -180,7 +176,7 @@ export class AccountStore {
     for (const token of (await this.tokens(name)).filter(isSavedLogin)) {
       await this.#change(name, { success: deletionOf(name, token) });
     }
-    await revokeDescendants(this.#deps, name);
+    await revokeDescendants(this.deps, name);
   }
 
   /**
@@ -191,13 +187,13 @@ export class AccountStore {
     if (label.length > limits.tokenLabelCharactersMax)
       throw new CairnError('invalid_argument', 'the label is too long');
     const { item } = await this.#required(name);
-    const now = this.#deps.clock.now();
+    const now = this.deps.clock.now();
     const earlier = await this.tokens(name);
     const expired = earlier.filter((token) => token.expiresAt !== undefined && token.expiresAt <= now);
     if (earlier.length - expired.length >= limits.tokensPerAccountCountMax) {
       throw new CairnError('no_space', `${name} has ${limits.tokensPerAccountCountMax} tokens: revoke some first`);
     }
-    const id = uniqueName(this.#deps.random);
+    const id = uniqueName(this.deps.random);
     const record = { version: 1 as const, label, operations: [...operations], createdAt: now, ...origin };
     const { parent } = origin;
     const whole = expiresAt === undefined ? record : { ...record, expiresAt };
@@ -215,14 +211,14 @@ export class AccountStore {
   }
 
   async token(name: string, id: string): Promise<LongLivedToken | undefined> {
-    const item = await this.#deps.kv.get(tokenKey(name, id));
+    const item = await this.deps.kv.get(tokenKey(name, id));
     return item && { ...decodeRecord(tokenRecord, item.value), id };
   }
 
   /** Includes expired tokens. */
   async tokens(name: string): Promise<LongLivedToken[]> {
     const prefix = tokenKey(name);
-    const { items } = await this.#deps.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
+    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
@@ -231,16 +227,16 @@ export class AccountStore {
     const token = await this.token(name, id);
     if (token !== undefined) await this.#change(name, { success: deletionOf(name, token) });
     // Do this even if the record is gone, since an earlier revocation may have been interrupted.
-    await revokeDescendants(this.#deps, { name, kind: 'token', id });
+    await revokeDescendants(this.deps, { name, kind: 'token', id });
     if (token === undefined) throw new CairnError('not_found', `${name} has no token ${JSON.stringify(id)}`);
   }
 
   async #change(name: string, txn: Txn) {
     try {
-      return await this.#deps.kv.txn(txn);
+      return await this.deps.kv.txn(txn);
     } finally {
       // Also after an error, since the transaction may still have committed.
-      this.#deps.onChange(name);
+      this.deps.onChange(name);
     }
   }
 

@@ -32,7 +32,6 @@ interface CacheEntry {
 }
 
 export class Authenticator {
-  readonly #deps: AuthenticatorDeps;
   readonly #secret: Uint8Array;
   /** By credential hash, oldest first. */
   readonly #known = new Map<string, CacheEntry>();
@@ -41,8 +40,7 @@ export class Authenticator {
   /** Counts invalidations, so that a lookup that overlaps one is not cached. */
   #changes = 0;
 
-  constructor(deps: AuthenticatorDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: AuthenticatorDeps) {
     this.#secret = deps.random.bytes(32);
   }
 
@@ -52,7 +50,7 @@ export class Authenticator {
     if (presented === undefined) throw new CairnError('unauthenticated', 'this server requires credentials');
     const key = createHmac('sha256', this.#secret).update(presented).digest('base64');
     const known = this.#known.get(key);
-    if (known !== undefined && known.until > this.#deps.clock.now()) return known.principal;
+    if (known !== undefined && known.until > this.deps.clock.now()) return known.principal;
     const inFlight = this.#inFlight.get(key) ?? this.#find(key, caller);
     this.#inFlight.set(key, inFlight);
     return inFlight;
@@ -61,7 +59,7 @@ export class Authenticator {
   /** Invalidates the account's cache entries. */
   forget(name: string): void {
     this.#changes++;
-    this.#deps.onInvalidate?.();
+    this.deps.onInvalidate?.();
     for (const [key, { principal }] of this.#known) if (principal.name === name) this.#known.delete(key);
     // Later callers must not share a lookup that started before the change.
     this.#inFlight.clear();
@@ -75,7 +73,7 @@ export class Authenticator {
 
   forgetAll(): void {
     this.#changes++;
-    this.#deps.onInvalidate?.();
+    this.deps.onInvalidate?.();
     this.#known.clear();
     this.#inFlight.clear();
   }
@@ -103,9 +101,9 @@ export class Authenticator {
   }
 
   async #lookUp({ authorization, address, certificateName }: Caller): Promise<CacheEntry> {
-    const soon = this.#deps.clock.now() + limits.credentialCacheMilliseconds;
+    const soon = this.deps.clock.now() + limits.credentialCacheMilliseconds;
     if (authorization === undefined) {
-      const account = await this.#deps.accountStore.get(certificateName ?? '');
+      const account = await this.deps.accountStore.get(certificateName ?? '');
       if (account === undefined) {
         throw new CairnError('unauthenticated', 'the client certificate does not name an account of this server');
       }
@@ -113,20 +111,20 @@ export class Authenticator {
     }
     const credentials = parseAuthorization(authorization);
     if (credentials.scheme === 'bearer') return this.#lookUpToken(credentials.token, soon);
-    const account = await this.#deps.checkPassword(credentials.name, credentials.password, address);
+    const account = await this.deps.checkPassword(credentials.name, credentials.password, address);
     return { principal: { ...principalOf(account, undefined), accountStamp: passwordStamp(account) }, until: soon };
   }
 
   async #lookUpToken(text: string, soon: number): Promise<CacheEntry> {
-    const { kind, name, id, expiresAt } = await this.#deps.signed.verify(text, ['access', 'token']);
+    const { kind, name, id, expiresAt } = await this.deps.signed.verify(text, ['access', 'token']);
     const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
     const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
-    if (ends <= this.#deps.clock.now()) throw ended();
+    if (ends <= this.deps.clock.now()) throw ended();
     return { principal, until: Math.min(soon, ends) };
   }
 
   async #lookUpSession(name: string, session: Session): Promise<CacheEntry> {
-    const { accountStore, logins, clock } = this.#deps;
+    const { accountStore, logins, clock } = this.deps;
     const [account, login, token] = await Promise.all([
       accountStore.get(name),
       session.kind === 'login' ? logins.get(name, session.id) : undefined,
@@ -144,7 +142,7 @@ export class Authenticator {
    */
   async reauthenticate({ name, session, accountStamp }: Principal): Promise<Principal> {
     if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
-    const account = await this.#deps.accountStore.get(name);
+    const account = await this.deps.accountStore.get(name);
     const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
     if (account !== undefined && stamps.some((stamp) => stamp === accountStamp)) return principalOf(account, undefined);
     throw new CairnError('unauthenticated', 'the account was removed or its password was changed');

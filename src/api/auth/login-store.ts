@@ -25,15 +25,11 @@ export interface LoginStoreDeps {
 }
 
 export class LoginStore {
-  readonly #deps: LoginStoreDeps;
-
-  constructor(deps: LoginStoreDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: LoginStoreDeps) {}
 
   /** Starts a login, deleting expired ones and the oldest above the limit. Throws `conflict` if the account changed. */
   async begin(account: Account): Promise<Login> {
-    const { kv, clock, random } = this.#deps;
+    const { kv, clock, random } = this.deps;
     const now = clock.now();
     const id = uniqueName(random);
     const record = { version: 1, turn: 0, createdAt: now, expiresAt: now + lifeMilliseconds } as const;
@@ -45,21 +41,21 @@ export class LoginStore {
         ...gone.map((login) => ({ kind: 'delete', range: { start: loginKey(account.name, login.id) } }) as const),
       ],
     });
-    if (gone.length > 0) this.#deps.onChange(account.name);
+    if (gone.length > 0) this.deps.onChange(account.name);
     if (!succeeded) throw new CairnError('conflict', `account ${account.name} changed concurrently`);
     return { ...record, id };
   }
 
   /** Returns undefined if the login was revoked or has expired. */
   async get(name: string, id: string): Promise<Login | undefined> {
-    const item = await this.#deps.kv.get(loginKey(name, id));
+    const item = await this.deps.kv.get(loginKey(name, id));
     const login = item && decodeRecord(loginRecord, item.value);
-    return login === undefined || login.expiresAt <= this.#deps.clock.now() ? undefined : { ...login, id };
+    return login === undefined || login.expiresAt <= this.deps.clock.now() ? undefined : { ...login, id };
   }
 
   /** Rotates refresh token number `turn`. If it is not the latest, revokes the login and throws `unauthenticated`. */
   async advance(name: string, id: string, turn: number): Promise<Login> {
-    const { kv, clock } = this.#deps;
+    const { kv, clock } = this.deps;
     const key = loginKey(name, id);
     const item = await kv.get(key);
     const login = item && decodeRecord(loginRecord, item.value);
@@ -84,23 +80,23 @@ export class LoginStore {
     const { results } = await this.#change(name, {
       success: [{ kind: 'delete', range: { start: loginKey(name, id) } }],
     });
-    await revokeDescendants(this.#deps, { name, kind: 'login', id });
+    await revokeDescendants(this.deps, { name, kind: 'login', id });
     const [result] = results;
     return result?.kind === 'delete' && result.deleted > 0;
   }
 
   async #all(name: string): Promise<Login[]> {
     const prefix = loginKey(name);
-    const { items } = await this.#deps.kv.range(prefixRange(prefix), { limit: limits.kvOperationsCountMax - 1 });
+    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: limits.kvOperationsCountMax - 1 });
     return items.map((item) => ({ ...decodeRecord(loginRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
   async #change(name: string, txn: Txn) {
     try {
-      return await this.#deps.kv.txn(txn);
+      return await this.deps.kv.txn(txn);
     } finally {
       // Also after an error, since the transaction may still have committed.
-      this.#deps.onChange(name);
+      this.deps.onChange(name);
     }
   }
 }

@@ -22,17 +22,14 @@ export interface NodeTokenDeps extends KeyGeneration {
 
 /** The token that this node presents to others. */
 export class NodeToken {
-  readonly #deps: NodeTokenDeps;
   #signed: { readonly text: Promise<string>; readonly keyGeneration: number; readonly renewAt: number } | undefined;
 
-  constructor(deps: NodeTokenDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: NodeTokenDeps) {}
 
   /** Returns the cached token, or signs a new one, which may need a metadata read. */
   async text(): Promise<string> {
-    const { signed, clock, nodeId } = this.#deps;
-    const keyGeneration = this.#deps.keyGeneration();
+    const { signed, clock, nodeId } = this.deps;
+    const keyGeneration = this.deps.keyGeneration();
     const now = clock.now();
     const known = this.#signed;
     if (known !== undefined && known.keyGeneration === keyGeneration && now < known.renewAt) return known.text;
@@ -65,25 +62,22 @@ interface KnownNode {
 
 /** Admits only the cluster's nodes. Each token is verified once and then cached. */
 export class NodeAuthorizer {
-  readonly #deps: NodeAuthorizerDeps;
   /** By token, oldest first. */
   readonly #known = new Map<string, KnownNode>();
 
-  constructor(deps: NodeAuthorizerDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: NodeAuthorizerDeps) {}
 
   /** Synchronous on a cache hit. Throws `unauthenticated` without a valid token. */
   admit(token: string | null): Principal | Promise<Principal> {
     if (token === null) throw new CairnError('unauthenticated', 'only nodes of this cluster may call this method');
     const known = this.#known.get(token);
-    const isValid = known?.keyGeneration === this.#deps.keyGeneration() && this.#deps.clock.now() < known.until;
+    const isValid = known?.keyGeneration === this.deps.keyGeneration() && this.deps.clock.now() < known.until;
     return isValid ? known.principal : this.#verify(token);
   }
 
   async #verify(token: string): Promise<Principal> {
-    const keyGeneration = this.#deps.keyGeneration();
-    const { name, expiresAt = 0 } = await this.#deps.verify(token);
+    const keyGeneration = this.deps.keyGeneration();
+    const { name, expiresAt = 0 } = await this.deps.verify(token);
     const principal: Principal = {
       name,
       roles: ['node'],

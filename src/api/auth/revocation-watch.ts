@@ -19,15 +19,13 @@ interface WatchedCall {
 }
 
 export class RevocationWatch {
-  readonly #clock: Pick<Clock, 'after'>;
-  readonly #readmit: Readmit;
   readonly #calls = new Set<WatchedCall>();
   #isScheduled = false;
 
-  constructor(clock: Pick<Clock, 'after'>, readmit: Readmit) {
-    this.#clock = clock;
-    this.#readmit = readmit;
-  }
+  constructor(
+    private readonly clock: Pick<Clock, 'after'>,
+    private readonly readmit: Readmit,
+  ) {}
 
   /** Calls `end` at most once, within a minute of the permission's loss. The returned function stops watching. */
   watch(principal: Principal, permission: Permission, end: () => void): () => void {
@@ -41,7 +39,7 @@ export class RevocationWatch {
   #schedule(): void {
     if (this.#isScheduled || this.#calls.size === 0) return;
     this.#isScheduled = true;
-    this.#clock.after(limits.credentialsRecheckMilliseconds, () => {
+    this.clock.after(limits.credentialsRecheckMilliseconds, () => {
       this.#isScheduled = false;
       this.#checkAll();
       this.#schedule();
@@ -57,7 +55,7 @@ export class RevocationWatch {
       }
       const { principal, permission } = call;
       const key = `${principal.name} ${principal.session?.id ?? principal.accountStamp} ${permission}`;
-      const check = checks.get(key) ?? this.#readmit(principal, permission);
+      const check = checks.get(key) ?? this.readmit(principal, permission);
       checks.set(key, check);
       check.then(
         () => {

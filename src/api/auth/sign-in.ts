@@ -31,21 +31,17 @@ export interface Registration {
 }
 
 export class SignIn {
-  readonly #deps: SignInDeps;
-
-  constructor(deps: SignInDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: SignInDeps) {}
 
   /** Throws `unauthenticated` or `overloaded`; see `passwordCheck`. */
   async login(name: string, password: string, address: string): Promise<IssuedTokens & { readonly account: Account }> {
-    const account = await this.#deps.accounts.checkPassword(name, password, address);
+    const account = await this.deps.accounts.checkPassword(name, password, address);
     return { account, ...(await this.#begin(account)) };
   }
 
   /** Throws `failed_precondition` if registration is disabled or no account exists. See also `AccountStore.add`. */
   async register({ name, password, email, address }: Registration): Promise<IssuedTokens & { account: Account }> {
-    const { accounts, registrationRole } = this.#deps;
+    const { accounts, registrationRole } = this.deps;
     if (registrationRole === undefined || !accounts.exist()) {
       throw new CairnError('failed_precondition', 'this server does not accept registrations');
     }
@@ -59,14 +55,14 @@ export class SignIn {
 
   /** Throws `unauthenticated` for an invalid refresh token. A reused one also revokes its login. */
   async refresh(refreshToken: string): Promise<IssuedTokens> {
-    const { signed, logins } = this.#deps.accounts;
+    const { signed, logins } = this.deps.accounts;
     const { name, id, turn } = await signed.verify(refreshToken, ['refresh']);
     return this.#issue(name, id, (await logins.advance(name, id, turn)).turn);
   }
 
   /** Revokes the login of a refresh token, even a used one. Throws `unauthenticated` if it is invalid or expired. */
   async logout(refreshToken: string): Promise<void> {
-    const { signed, logins } = this.#deps.accounts;
+    const { signed, logins } = this.deps.accounts;
     const { name, id } = await signed.verify(refreshToken, ['refresh']);
     await logins.end(name, id);
   }
@@ -74,17 +70,17 @@ export class SignIn {
   /** Revokes the principal's login. Throws `failed_precondition` if it authenticated in another way. */
   async logoutOf({ name, session }: Principal): Promise<void> {
     if (session?.kind !== 'login') throw new CairnError('failed_precondition', 'these credentials are not a login');
-    await this.#deps.accounts.logins.end(name, session.id);
+    await this.deps.accounts.logins.end(name, session.id);
   }
 
   async #begin(account: Account): Promise<IssuedTokens> {
-    const { id, turn } = await this.#deps.accounts.logins.begin(account);
+    const { id, turn } = await this.deps.accounts.logins.begin(account);
     return this.#issue(account.name, id, turn);
   }
 
   async #issue(name: string, id: string, turn: number): Promise<IssuedTokens> {
-    const { signed } = this.#deps.accounts;
-    const now = Math.floor(this.#deps.clock.now() / 1000);
+    const { signed } = this.deps.accounts;
+    const now = Math.floor(this.deps.clock.now() / 1000);
     const [accessToken, refreshToken] = await Promise.all([
       signed.sign({ kind: 'access', name, id, turn, expiresAt: now + limits.accessTokenSeconds }),
       signed.sign({ kind: 'refresh', name, id, turn, expiresAt: now + limits.refreshTokenSeconds }),

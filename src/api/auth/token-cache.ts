@@ -22,17 +22,14 @@ interface Entry {
 }
 
 export class TokenCache {
-  readonly #deps: TokenCacheDeps;
   /** By Authorization header, oldest first. */
   readonly #entries = new Map<string, Entry>();
 
-  constructor(deps: TokenCacheDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: TokenCacheDeps) {}
 
   /** Same contract as `Authorizer.admit` on a server with accounts. Synchronous on a cache hit. */
   admit(caller: Caller, permission: Permission): Principal | Promise<Principal> {
-    const { admit, generation, clock } = this.#deps;
+    const { admit, generation, clock } = this.deps;
     const { authorization = '' } = caller;
     if (permission === 'public' || !/^bearer /i.test(authorization)) return admit(caller, permission);
     // Read before the call, so that a change during the call voids its result.

@@ -37,25 +37,22 @@ const headerLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+\r\n$/;
 const otherFraming = ['content-length', 'transfer-encoding', 'expect', 'upgrade', 'trailer', 'te'];
 
 export class PlainGets {
-  readonly #listener: GetListener;
-  readonly #handOver: (socket: Socket) => void;
-  readonly #onException: (error: unknown) => void;
   readonly #sockets = new Set<Socket>();
   /** Sockets with a request in flight. */
   readonly #busy = new Set<Socket>();
   #isDraining = false;
 
   /** `handOver` gets sockets with their unserved bytes. A listener's exception closes the socket. */
-  constructor(listener: GetListener, handOver: (socket: Socket) => void, onException: (error: unknown) => void) {
-    this.#onException = onException;
-    this.#listener = listener;
-    this.#handOver = handOver;
-  }
+  constructor(
+    private readonly listener: GetListener,
+    private readonly handOver: (socket: Socket) => void,
+    private readonly onException: (error: unknown) => void,
+  ) {}
 
   serve(socket: Socket): void {
     let admitted: AdmittedHeaders | undefined;
     const fail = (error: unknown) => {
-      this.#onException(error);
+      this.onException(error);
       this.#busy.delete(socket);
       socket.destroy();
     };
@@ -79,7 +76,7 @@ export class PlainGets {
         return;
       }
       const { authorization } = admitted;
-      const serving = this.#listener.serve({ hash: parseHash(hex), range, authorization }, socket);
+      const serving = this.listener.serve({ hash: parseHash(hex), range, authorization }, socket);
       if (serving === true) return;
       giveBack(piece);
       if (serving === false) leave();
@@ -106,7 +103,7 @@ export class PlainGets {
       process.nextTick(() => {
         if (socket.destroyed) return;
         release();
-        this.#handOver(socket);
+        this.handOver(socket);
         socket.resume();
       });
     };
@@ -126,7 +123,7 @@ export class PlainGets {
 
   #admit(lines: string): AdmittedHeaders | undefined {
     const headers = lines.length <= limits.plainHeadersBytesMax ? parseHeaders(lines) : undefined;
-    if (headers === undefined || !this.#listener.admits(headers)) return undefined;
+    if (headers === undefined || !this.listener.admits(headers)) return undefined;
     return { lines, authorization: headers.authorization };
   }
 

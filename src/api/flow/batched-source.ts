@@ -29,17 +29,15 @@ interface PendingRead {
 
 export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
   failure: unknown;
-  readonly #feed: BatchFeed;
-  readonly #batches: BatchBuffers;
   #hasLeft = false;
   /** Whether a partial batch is scheduled for the end of this event loop iteration. */
   #isDeliveryScheduled = false;
   #pending: PendingRead | undefined;
 
-  constructor(feed: BatchFeed, batches: BatchBuffers) {
-    this.#feed = feed;
-    this.#batches = batches;
-  }
+  constructor(
+    private readonly feed: BatchFeed,
+    private readonly batches: BatchBuffers,
+  ) {}
 
   [Symbol.asyncIterator](): this {
     return this;
@@ -49,8 +47,8 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
     if (this.#hasLeft) return this.failure === undefined ? Promise.resolve(done) : Promise.reject(this.failure);
     return new Promise((resolve, reject) => {
       this.#pending = { resolve, reject };
-      this.#batches.release();
-      this.#feed.onRead();
+      this.batches.release();
+      this.feed.onRead();
       this.advance();
     });
   }
@@ -64,20 +62,20 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
 
   #leave(): void {
     this.#hasLeft = true;
-    this.#feed.leave();
+    this.feed.leave();
   }
 
   /** Buffers the bytes that have arrived, and completes the store's pending read if there is one. */
   advance(): void {
     if (this.#hasLeft) return;
     try {
-      if (this.failure === undefined) this.#feed.fill();
+      if (this.failure === undefined) this.feed.fill();
     } catch (error) {
       this.failure = error;
     }
     if (this.#pending === undefined) return;
-    if (this.failure !== undefined || this.#feed.hasEnded || this.#batches.isFull) this.#deliver();
-    else if (!this.#isDeliveryScheduled && !this.#batches.isEmpty) {
+    if (this.failure !== undefined || this.feed.hasEnded || this.batches.isFull) this.#deliver();
+    else if (!this.#isDeliveryScheduled && !this.batches.isEmpty) {
       // More bytes may arrive in this event loop iteration. Deliver the batch at its end.
       this.#isDeliveryScheduled = true;
       setImmediate(() => {
@@ -85,20 +83,20 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
         this.#deliver();
       });
     }
-    if (this.#pending !== undefined) this.#feed.resume();
+    if (this.#pending !== undefined) this.feed.resume();
   }
 
   #deliver(): void {
     const pending = this.#pending;
     if (pending === undefined) return;
-    const { hasEnded } = this.#feed;
-    const batch = this.failure === undefined ? this.#batches.take() : undefined;
+    const { hasEnded } = this.feed;
+    const batch = this.failure === undefined ? this.batches.take() : undefined;
     if (batch === undefined && this.failure === undefined && !hasEnded) return;
     this.#pending = undefined;
     if (batch !== undefined) {
       pending.resolve({ done: false, value: batch });
       // The other buffer is free.
-      if (!hasEnded) this.#feed.resume();
+      if (!hasEnded) this.feed.resume();
       return;
     }
     this.#leave();

@@ -32,7 +32,6 @@ export class ReadAhead {
   readonly #handle: BlobHandle;
   readonly #pieces: readonly Part[];
   readonly #signal: Pick<AbortSignal, 'aborted'>;
-  readonly #deps: ReadAheadDeps;
   #position: Position = { index: 0, offset: 0 };
   /** The start of the prefetched piece. */
   #aheadPosition: Position = this.#position;
@@ -44,10 +43,14 @@ export class ReadAhead {
   #cancelWatch: (() => void) | undefined;
 
   /** Starts reading. The caller keeps the handle, and may close it after `settle`. */
-  constructor(handle: BlobHandle, pieces: readonly Part[], signal: Pick<AbortSignal, 'aborted'>, deps: ReadAheadDeps) {
+  constructor(
+    handle: BlobHandle,
+    pieces: readonly Part[],
+    signal: Pick<AbortSignal, 'aborted'>,
+    private readonly deps: ReadAheadDeps,
+  ) {
     this.#handle = handle;
     this.#signal = signal;
-    this.#deps = deps;
     this.#pieces = pieces;
     this.#size = new PieceSize(deps.budget);
     this.#ahead = this.#read();
@@ -83,7 +86,7 @@ export class ReadAhead {
   }
 
   #watch(): void {
-    this.#cancelWatch = this.#deps.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
+    this.#cancelWatch = this.deps.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
   }
 
   /** Drops the prefetched piece after a stall. The caller still holds the previous piece. */
@@ -111,7 +114,7 @@ export class ReadAhead {
   }
 
   #readRange(range: ByteRange): Promise<Uint8Array> {
-    const { recycles } = this.#deps;
+    const { recycles } = this.deps;
     return this.#handle.read(range, recycles && this.#buffers.scratchFor(range, this.#handle.digest.size));
   }
 

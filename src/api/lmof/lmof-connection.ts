@@ -63,16 +63,17 @@ interface Incoming {
 
 export class LmofConnection {
   readonly #stream: Duplex;
-  readonly #deps: LmofConnectionDeps;
   readonly #reader: SocketReader;
   readonly #writer: SocketWriter;
   readonly #abort = new AbortController();
   readonly #inFlight = new Set<Promise<void>>();
   #draining = false;
 
-  constructor(stream: Duplex, deps: LmofConnectionDeps) {
+  constructor(
+    stream: Duplex,
+    private readonly deps: LmofConnectionDeps,
+  ) {
     this.#stream = stream;
-    this.#deps = deps;
     this.#reader = new SocketReader(stream, deps.clock);
     this.#writer = new SocketWriter(stream, deps.clock);
     stream.once('close', () => this.#abort.abort(new CairnError('canceled', 'the client disconnected')));
@@ -116,7 +117,7 @@ export class LmofConnection {
     const action = actionOf(header.type);
     const isPublic = action === 'AUTH' || action === 'HEARTBEAT';
     const bytesMax =
-      isPublic && this.#deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
+      isPublic && this.deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
     if (header.length > BigInt(bytesMax)) {
       const message = `a body of this type must be at most ${bytesMax} bytes, got ${header.length}`;
       return this.#refuse(codec, header, new CairnError('too_large', message));
@@ -134,14 +135,12 @@ export class LmofConnection {
   /** Resolves when the next request may be read. */
   async #serve(incoming: Incoming): Promise<void> {
     const { codec, header, action, body } = incoming;
-    const held = new HeldBytes(this.#deps.budget);
-    const leave = this.#deps.session.isAnonymous()
-      ? this.#deps.enterAnonymous(() => this.#stream.destroy())
-      : undefined;
+    const held = new HeldBytes(this.deps.budget);
+    const leave = this.deps.session.isAnonymous() ? this.deps.enterAnonymous(() => this.#stream.destroy()) : undefined;
     // A malformed request gets a normal error response, and the rest of its body is discarded.
     const request = await settled(async () => {
       if (action === undefined) throw new CairnError('invalid_argument', `unknown message type ${header.type}`);
-      await this.#deps.session.admit(action);
+      await this.deps.session.admit(action);
       return codec.read(action, header.requestId, body, held);
     });
     const call = this.#respond(incoming, request, held);
@@ -159,7 +158,7 @@ export class LmofConnection {
   /** Never rejects: errors in sending to a disconnected peer are ignored. */
   async #respond(incoming: Incoming, request: Settled<AnyRequest>, held: HeldBytes): Promise<void> {
     const { codec, header, action, body } = incoming;
-    const { clock, session, onCall } = this.#deps;
+    const { clock, session, onCall } = this.deps;
     const started = clock.monotonic();
     let bytesOut = 0;
     let failure: unknown;
@@ -182,7 +181,7 @@ export class LmofConnection {
   }
 
   #failure(codec: Codec, { requestId, type }: Header, error: unknown): readonly Uint8Array[] {
-    return codec.fail(requestId, { type, action: actionOf(type) }, toLumeoError(error, this.#deps.clock.now()));
+    return codec.fail(requestId, { type, action: actionOf(type) }, toLumeoError(error, this.deps.clock.now()));
   }
 
   /** Sends one message, and returns its length. */

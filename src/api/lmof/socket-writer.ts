@@ -7,30 +7,28 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 export class SocketWriter {
-  readonly #stream: Duplex;
-  readonly #clock: Clock;
   /** Set while waiting for the stream to drain. */
   #drained: Promise<void> | undefined;
 
-  constructor(stream: Duplex, clock: Clock) {
-    this.#stream = stream;
-    this.#clock = clock;
-  }
+  constructor(
+    private readonly stream: Duplex,
+    private readonly clock: Clock,
+  ) {}
 
   /** Resolves when the stream can take more. Throws `canceled` if the connection is closed. */
   async write(parts: readonly Uint8Array[]): Promise<void> {
-    if (!this.#stream.writable) throw gone();
-    this.#stream.cork();
-    for (const part of parts) this.#stream.write(part);
-    this.#stream.uncork();
-    if (this.#stream.writableNeedDrain) this.#drained ??= this.#untilDrained();
+    if (!this.stream.writable) throw gone();
+    this.stream.cork();
+    for (const part of parts) this.stream.write(part);
+    this.stream.uncork();
+    if (this.stream.writableNeedDrain) this.#drained ??= this.#untilDrained();
     await this.#drained;
   }
 
   #untilDrained(): Promise<void> {
     return new Promise((resolve, reject) => {
-      const stream = this.#stream;
-      const cancelTimeout = this.#clock.after(limits.stalledBodyMillisecondsMax, () => stream.destroy());
+      const stream = this.stream;
+      const cancelTimeout = this.clock.after(limits.stalledBodyMillisecondsMax, () => stream.destroy());
       const settle = () => {
         cancelTimeout();
         stream.off('drain', settle).off('close', settle);

@@ -5,17 +5,14 @@ import type { Clock } from '../clock.js';
 import { limits } from '../limits.js';
 
 export class BackgroundTime {
-  readonly #clock: Pick<Clock, 'monotonic'>;
   /** The time at which the pauses for all work so far end. */
   #restedAt = 0;
 
-  constructor(clock: Pick<Clock, 'monotonic'>) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
 
   /** Returns the milliseconds to pause after `worked` milliseconds of work, at most `restMax`. */
   restAfter(worked: number, restMax = Number.POSITIVE_INFINITY): number {
-    const now = this.#clock.monotonic();
+    const now = this.clock.monotonic();
     this.#restedAt = Math.max(now, this.#restedAt) + Math.min(restMax, (limits.backgroundTimeDivisor - 1) * worked);
     return Math.min(restMax, this.#restedAt - now);
   }

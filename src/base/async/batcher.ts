@@ -18,13 +18,10 @@ export interface BatcherOptions<Request, Result> {
 }
 
 export class Batcher<Request, Result> {
-  readonly #options: BatcherOptions<Request, Result>;
   #queue: Queued<Request, Result>[] = [];
   #running: Promise<void> | undefined;
 
-  constructor(options: BatcherOptions<Request, Result>) {
-    this.#options = options;
-  }
+  constructor(private readonly options: BatcherOptions<Request, Result>) {}
 
   add(request: Request): Promise<Result> {
     return new Promise((resolve, reject) => {
@@ -39,7 +36,7 @@ export class Batcher<Request, Result> {
   }
 
   async #runAll(): Promise<void> {
-    const { select, run, schedule } = this.#options;
+    const { select, run, schedule } = this.options;
     await (schedule && new Promise<void>((start) => schedule(start)));
     while (this.#queue.length > 0) {
       const batch = select(this.#queue);

@@ -7,15 +7,12 @@ interface Waiting {
 }
 
 export class TurnBudget {
-  readonly #countMax: number;
   #used = 0;
   #waiting: Waiting[] = [];
   #ends = false;
 
   /** Allows `countMax` units of work in one turn. */
-  constructor(countMax: number) {
-    this.#countMax = countMax;
-  }
+  constructor(private readonly countMax: number) {}
 
   /** Requests `count` units of work, in FIFO order. Returns a promise only if the caller has to wait. */
   take(count: number): Promise<void> | undefined {
@@ -28,7 +25,7 @@ export class TurnBudget {
 
   /** A step larger than a whole turn gets a turn of its own. */
   #fits(count: number): boolean {
-    return this.#used === 0 || this.#used + count <= this.#countMax;
+    return this.#used === 0 || this.#used + count <= this.countMax;
   }
 
   #use(count: number): void {

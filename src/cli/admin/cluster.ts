@@ -7,7 +7,7 @@ import type { ServerNode } from '../../client/services/cluster-client.js';
 import type { Member } from '../../client/services/member-client.js';
 import { encodeSettings, settingsKey } from '../../cluster/settings.js';
 import { textKey } from '../../meta/keys.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { digestHelp } from '../command/digest-argument.js';
 import { parseDuration } from '../command/duration.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
@@ -26,7 +26,7 @@ export function addClusterCommand(program: Command): void {
   add('status', {
     summary: 'show the health of the cluster, with advice for each problem',
     examples: ['cairn cluster status'],
-  }).action((_: object, command: Command) => runCommand(command, clusterStatus));
+  }).action(withContext(clusterStatus));
   add('ok-to-stop', {
     summary: 'check whether a node can be stopped safely',
     details: ['Exits with 0 if stopping the node now would lose neither a quorum nor access to any blob.'],
@@ -34,15 +34,17 @@ export function addClusterCommand(program: Command): void {
   })
     .argument('[node]', 'node ID (default: the node at --server)')
     .option('--wait <time>', 'keep checking for this long, such as 10m', parseDuration)
-    .action((node: string | undefined, { wait = 0 }: { wait?: number }, command: Command) =>
-      runCommand(command, (context) => okToStop(context, node, 1000 * wait)),
+    .action(
+      withContext((context, node: string | undefined, { wait = 0 }: { wait?: number }) =>
+        okToStop(context, node, 1000 * wait),
+      ),
     );
   add('nodes', {
     summary: 'list the nodes',
     details: ['Prints "node<tab>status<tab>address<tab>roles<tab>used<tab>capacity<tab>zone" for each node.'],
     examples: ['cairn cluster nodes'],
-  }).action((_: object, command: Command) =>
-    runCommand(command, async (context) => {
+  }).action(
+    withContext(async (context) => {
       for (const node of await (await context.client.cluster()).nodes({}, context.signal)) showNode(context, node);
     }),
   );
@@ -53,8 +55,8 @@ export function addClusterCommand(program: Command): void {
   })
     .argument('<node>', nodeHelp)
     .addArgument(new Argument('<state>', '"off" also cancels a drain').choices(['on', 'off']))
-    .action((node: string, state: 'on' | 'off', _: object, command: Command) =>
-      runCommand(command, async (context) => {
+    .action(
+      withContext(async (context, node: string, state: 'on' | 'off') => {
         const cluster = await context.client.cluster();
         showNode(context, await cluster.order(node, state === 'on' ? 'maintenance' : 'online'));
       }),
@@ -67,8 +69,8 @@ export function addClusterCommand(program: Command): void {
     .argument('<node>', nodeHelp)
     .addArgument(new Argument('<state>', '"off" cancels the drain and ends maintenance').choices(['on', 'off']))
     .option('--wait', 'wait until the node is empty; fail if the drain cannot finish')
-    .action((node: string, state: 'on' | 'off', { wait = false }: { wait?: boolean }, command: Command) =>
-      runCommand(command, async (context) => {
+    .action(
+      withContext(async (context, node: string, state: 'on' | 'off', { wait = false }: { wait?: boolean }) => {
         if (wait && state === 'off') throw new CairnError('invalid_argument', '--wait requires the state "on"');
         const cluster = await context.client.cluster();
         showNode(context, await cluster.order(node, state === 'on' ? 'draining' : 'online'));
@@ -81,9 +83,7 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster forget node-3'],
   })
     .argument('<node>', nodeHelp)
-    .action((node: string, _: object, command: Command) =>
-      runCommand(command, async (context) => (await replicaCommands()).forgetNode(context, node)),
-    );
+    .action(withContext(async (context, node: string) => (await replicaCommands()).forgetNode(context, node)));
   add('replace', {
     summary: 'declare a node or its disk permanently lost',
     details: [
@@ -92,9 +92,7 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster replace node-3'],
   })
     .argument('<node>', nodeHelp)
-    .action((node: string, _: object, command: Command) =>
-      runCommand(command, async (context) => (await replicaCommands()).replaceNode(context, node)),
-    );
+    .action(withContext(async (context, node: string) => (await replicaCommands()).replaceNode(context, node)));
   cluster.commandsGroup('Replica commands:');
   add('accept-loss', {
     summary: 'give up the blobs that only lost nodes held',
@@ -104,8 +102,10 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster accept-loss', 'cairn cluster accept-loss --yes'],
   })
     .option('--yes', 'confirm that none of the lost nodes will return')
-    .action(({ yes = false }: { yes?: boolean }, command: Command) =>
-      runCommand(command, async (context) => (await replicaCommands()).acceptLosses(context, yes)),
+    .action(
+      withContext(async (context, { yes = false }: { yes?: boolean }) =>
+        (await replicaCommands()).acceptLosses(context, yes),
+      ),
     );
   add('repair', {
     summary: 'recreate missing and damaged replicas of blobs',
@@ -113,9 +113,7 @@ export function addClusterCommand(program: Command): void {
   })
     .alias('mend')
     .argument('<digest...>', digestHelp)
-    .action((digests: string[], _: object, command: Command) =>
-      runCommand(command, async (context) => (await replicaCommands()).repairBlobs(context, digests)),
-    );
+    .action(withContext(async (context, digests: string[]) => (await replicaCommands()).repairBlobs(context, digests)));
   add('locate', {
     summary: 'show which nodes hold the replicas of blobs',
     details: [
@@ -124,8 +122,10 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster locate ea8f163d'],
   })
     .argument('<digest...>', digestHelp)
-    .action((digests: string[], _: object, command: Command) =>
-      runCommand(command, async (context) => (await import('./cluster-locate.js')).locateBlobs(context, digests)),
+    .action(
+      withContext(async (context, digests: string[]) =>
+        (await import('./cluster-locate.js')).locateBlobs(context, digests),
+      ),
     );
   add('rebalance', {
     summary: 'show the progress of rebalancing, or set its rate',
@@ -137,8 +137,10 @@ export function addClusterCommand(program: Command): void {
       '--rate <size>',
       'with start: cluster-wide limit in bytes per second, such as 50MiB; repairs are not limited',
     )
-    .action((action: 'status' | 'start', { rate }: { rate?: string }, command: Command) =>
-      runCommand(command, async (context) => (await import('./cluster-rebalance.js')).rebalance(context, action, rate)),
+    .action(
+      withContext(async (context, action: 'status' | 'start', { rate }: { rate?: string }) =>
+        (await import('./cluster-rebalance.js')).rebalance(context, action, rate),
+      ),
     );
   add('replicas', {
     summary: 'set the replication factor',
@@ -146,8 +148,8 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster replicas 3'],
   })
     .argument('<count>', 'replicas per blob; a cluster with fewer nodes keeps one per node')
-    .action((text: string, _: object, command: Command) =>
-      runCommand(command, async ({ client }) => {
+    .action(
+      withContext(async ({ client }, text: string) => {
         const value = encodeSettings({ replicas: parseCount(text, 'the count') });
         await (await client.metadata()).txn({ success: [{ kind: 'put', key: textKey(settingsKey), value }] });
       }),
@@ -157,8 +159,8 @@ export function addClusterCommand(program: Command): void {
     summary: 'list the members of the Raft group',
     details: ['Prints "node<tab>address<tab>role" for each member. The role is voter or learner.'],
     examples: ['cairn cluster members'],
-  }).action((_: object, command: Command) =>
-    runCommand(command, async (context) => {
+  }).action(
+    withContext(async (context) => {
       show(context, await (await context.client.members()).list(context.signal));
     }),
   );
@@ -168,8 +170,8 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster leave node-3'],
   })
     .argument('<node>', nodeHelp)
-    .action((node: string, _: object, command: Command) =>
-      runCommand(command, async (context) => {
+    .action(
+      withContext(async (context, node: string) => {
         show(context, await (await context.client.members()).remove(node));
       }),
     );
@@ -179,9 +181,7 @@ export function addClusterCommand(program: Command): void {
     examples: ['cairn cluster transfer node-2 --server http://node-1:9000'],
   })
     .argument('<node>', 'node ID of the new leader')
-    .action((node: string, _: object, command: Command) =>
-      runCommand(command, async ({ client }) => (await client.members()).transferLeadership(node)),
-    );
+    .action(withContext(async ({ client }, node: string) => (await client.members()).transferLeadership(node)));
   add('recover', {
     summary: 'turn a stopped node into a single-member group after quorum loss',
     details: [
@@ -191,8 +191,8 @@ export function addClusterCommand(program: Command): void {
   })
     .requiredOption('--data <directory>', 'data directory of the stopped node')
     .option('--yes', 'confirm that the other members are permanently lost')
-    .action(({ data, yes = false }: { data: string; yes?: boolean }, command: Command) =>
-      runCommand(command, (context) => recover(context, data, yes)),
+    .action(
+      withContext((context, { data, yes = false }: { data: string; yes?: boolean }) => recover(context, data, yes)),
     );
 }
 

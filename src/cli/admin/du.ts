@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import type { NameUsage } from '../../client/services/retention-client.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { formatBytes, formatPath } from '../terminal/format.js';
 
 export function addDuCommand(program: Command): void {
@@ -12,7 +12,7 @@ export function addDuCommand(program: Command): void {
       'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, block file, stream and git-lfs repository, largest first, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references.',
     ],
     examples: ['cairn du'],
-  }).action((_flags: object, command: Command) => runCommand(command, du));
+  }).action(withContext(du));
 }
 
 async function du(context: CommandContext): Promise<void> {

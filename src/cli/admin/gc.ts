@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import type { CollectedBlobs } from '../../client/services/retention-client.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { formatBytes } from '../terminal/format.js';
 
 interface GcFlags {
@@ -26,7 +26,7 @@ export function addGcCommand(program: Command): void {
       '--evict-unclassified',
       'allow a cache to evict blobs that version 0.2.0 stored under a SHA-256, including git-lfs objects not pushed since',
     )
-    .action((flags: GcFlags, command: Command) => runCommand(command, (context) => gc(context, flags)));
+    .action(withContext(gc));
 }
 
 async function gc(

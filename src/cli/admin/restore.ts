@@ -8,7 +8,7 @@ import type { BackupSnapshot } from '../../backup/snapshot.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
 import { viewOf } from '../server-view.js';
@@ -37,8 +37,8 @@ export function addRestoreCommand(program: Command): void {
     .option('--data <directory>', 'restore into this data directory instead of a running server')
     .option('--at <backup>', atHelp)
     .option('--without-accounts', 'do not fail if the running server lacks accounts of the backup; it keeps its own')
-    .action((place: string, names: string[], { data, at, withoutAccounts }: RestoreFlags, command: Command) =>
-      runCommand(command, async (context) => {
+    .action(
+      withContext(async (context, place: string, names: string[], { data, at, withoutAccounts }: RestoreFlags) => {
         if (data !== undefined && names.length > 0) {
           throw new CairnError('invalid_argument', 'single items are restored into a running server: omit --data');
         }

@@ -46,9 +46,7 @@ export class CheckoutRecord {
     return (await this.#known).has(`${path}\0${content}`);
   }
 
-  /**
-   * Call before the first change. Records the tree up front, because an interrupted checkout has written some of it.
-   */
+  /** Call before the first change. Records the tree up front, because an interrupted checkout has written some of it. */
   async begin(): Promise<void> {
     if (this.#hasBegun) return;
     this.#hasBegun = true;

@@ -9,7 +9,7 @@ import { formatHash, hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
 import { addExcludeOptions } from '../sync/sync-excludes.js';
 import { count, formatBytes } from '../terminal/format.js';
@@ -33,10 +33,7 @@ export function addCheckoutCommand(program: Command): void {
     .option('--delete-excluded', 'allow --delete and --force to remove entries that the last sync excluded')
     .option('--force', 'overwrite entries that were created or edited locally')
     .option('--dry-run', 'print the changes without making them');
-  addExcludeOptions(command, 'neither write nor delete').action(
-    (tree: string, directory: string, flags: CheckoutFlags, command: Command) =>
-      runCommand(command, (context) => checkout(context, tree, directory, flags)),
-  );
+  addExcludeOptions(command, 'neither write nor delete').action(withContext(checkout));
 }
 
 async function checkout(context: CommandContext, text: string, directory: string, flags: CheckoutFlags): Promise<void> {

@@ -170,9 +170,7 @@ function fill(fd: number): number {
   return filled;
 }
 
-/**
- * Writes verified bytes. Returns one result per file, in order. Once the disk is full, the remaining files fail too.
- */
+/** Writes verified bytes. Returns one result per file, in order. Once the disk is full, the remaining files fail too. */
 export function place({ files, bytes }: PlaceTask): Placed[] {
   let full: Placed;
   return files.map((file) => {

@@ -28,9 +28,7 @@ export interface Extra {
 export type Step =
   | { readonly place: Place }
   | { readonly extra: Extra }
-  /**
-   * Too many directories are open: the receiver must finish all earlier steps and release theirs before it continues.
-   */
+  /** Too many directories are open: the receiver must finish all earlier steps and release theirs before it continues. */
   | 'pause';
 
 export interface WalkDeps {

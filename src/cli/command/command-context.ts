@@ -49,6 +49,11 @@ export function addClientCommand(parent: Command, name: string, help: CommandHel
   return addSharedOptions(addCommand(parent, name, help, options));
 }
 
+/** Makes a Commander action of a function that takes the context, then the command's arguments and its flags. */
+export function withContext<Args extends unknown[]>(work: (context: CommandContext, ...args: Args) => Promise<void>) {
+  return (...args: unknown[]) => runCommand(args.pop() as Command, (context) => work(context, ...(args as Args)));
+}
+
 /** Runs a command and exits the process with its exit code. */
 export async function runCommand(
   command: Command,

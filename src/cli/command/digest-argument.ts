@@ -13,9 +13,7 @@ export const digestHelp = `digest as blake3:<hex> or <hex>, or a unique prefix o
 
 type Client = Pick<CommandContext, 'client' | 'signal'>;
 
-/**
- * Throws `not_found` for an unknown prefix, `invalid_argument` for an ambiguous one. A full digest is not looked up.
- */
+/** Throws `not_found` for an unknown prefix, `invalid_argument` for an ambiguous one. A full digest is not looked up. */
 export async function blobOf(context: Client, text: string): Promise<BlobHash> {
   const wanted = parse(text);
   if (typeof wanted !== 'string') return wanted;
@@ -24,9 +22,7 @@ export async function blobOf(context: Client, text: string): Promise<BlobHash> {
   return found;
 }
 
-/**
- * Like `blobOf`, but reports unknown prefixes to `onAbsent` and omits them. Resolves all arguments before returning.
- */
+/** Like `blobOf`, but reports unknown prefixes to `onAbsent` and omits them. Resolves all arguments before returning. */
 export async function blobsOf(
   context: Client,
   texts: readonly string[],

@@ -45,9 +45,7 @@ export const seaweedVariables = (url: string) => ({
   AWS_SECRET_ACCESS_KEY: 'only-on-loopback',
 });
 
-/**
- * A SeaweedFS server with the bucket `cairn`, which syncs writes before acknowledging them. `url` is its S3 endpoint.
- */
+/** A SeaweedFS server with the bucket `cairn`, which syncs writes before acknowledging them. `url` is its S3 endpoint. */
 export async function seaweedServer(
   program: string,
   directory: string,

@@ -43,9 +43,7 @@ interface Stored {
   readonly bytes: number;
   readonly damaged: number;
   readonly unreadable: number;
-  /**
-   * Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket.
-   */
+  /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
   readonly bucket?: { readonly forgotten: number; readonly missing: number } | undefined;
 }
 

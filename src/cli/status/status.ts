@@ -6,7 +6,7 @@ import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Condition } from '../../base/health.js';
 import { commandName } from '../../base/node/command-name.js';
 import { addressOf } from '../../client/transport/address.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { defaultServer } from '../command/connection.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -18,7 +18,7 @@ export function addStatusCommand(program: Command): void {
     summary: 'show the health of a server, with advice for each problem',
     details: ['Also reports problems of its cluster. Exits with 1 if there is any problem.'],
     examples: ['cairn status', 'cairn status --server https://cairn.example.com --json'],
-  }).action((_flags: object, command: Command) => runCommand(command, status));
+  }).action(withContext(status));
 }
 
 async function status({ connection, signal, output, json, endWith }: CommandContext): Promise<void> {

@@ -10,7 +10,7 @@ import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -46,10 +46,7 @@ export function addSyncCommand(program: Command): void {
     .option('--watch', 'keep running, and sync again whenever the directory changes')
     .option('--dry-run', 'print "upload path" for each file that would be uploaded, and store nothing')
     .option('--no-cache', 'hash every file, even if it appears unchanged since the last sync');
-  addReplicasOption(addExcludeOptions(command, 'skip')).action(
-    (directory: string, flags: SyncFlags, command: Command) =>
-      runCommand(command, (context) => sync(context, directory, flags)),
-  );
+  addReplicasOption(addExcludeOptions(command, 'skip')).action(withContext(sync));
 }
 
 async function sync(context: CommandContext, name: string, flags: SyncFlags): Promise<void> {

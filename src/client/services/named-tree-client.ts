@@ -47,9 +47,7 @@ export class NamedTreeClient {
     this.#service = createClient(TreeService, transport);
   }
 
-  /**
-   * Stores the tree as the next version, unless it already is the latest. `failed_precondition` if it is incomplete.
-   */
+  /** Stores the tree as the next version, unless it already is the latest. `failed_precondition` if it is incomplete. */
   async set(
     name: string,
     root: HashInput,

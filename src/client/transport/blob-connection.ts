@@ -32,9 +32,7 @@ export interface UploadOptions {
 
 export interface BlobConnection {
   readonly call: Call;
-  /**
-   * Resolves to whether the blob already existed. Throws `digest_mismatch` for wrong content, or the source's error.
-   */
+  /** Resolves to whether the blob already existed. Throws `digest_mismatch` for wrong content, or the source's error. */
   upload(digest: Digest, source: BlobSource | Blob, options: UploadOptions): Promise<boolean>;
   /** Streams a range from one response, unverified. Leaving the loop cancels the call. */
   read(digest: Digest, range: ByteRange, signal: AbortSignal | undefined): AsyncIterable<Uint8Array>;

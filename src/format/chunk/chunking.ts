@@ -32,22 +32,19 @@ export function uncutBytesMax(chunking: Chunking): number {
 
 /** Fixed-size chunking. The last chunk may be shorter. */
 class FixedCutter implements Cutter {
-  readonly #chunkBytes: number;
   #length = 0;
   #ended = false;
 
-  constructor(chunkBytes: number) {
-    this.#chunkBytes = chunkBytes;
-  }
+  constructor(private readonly chunkBytes: number) {}
 
   get ended(): boolean {
     return this.#ended;
   }
 
   advance(bytes: Uint8Array): number {
-    const taken = Math.min(bytes.length, this.#chunkBytes - this.#length);
+    const taken = Math.min(bytes.length, this.chunkBytes - this.#length);
     this.#length += taken;
-    this.#ended = this.#length === this.#chunkBytes;
+    this.#ended = this.#length === this.chunkBytes;
     if (this.#ended) this.#length = 0;
     return taken;
   }

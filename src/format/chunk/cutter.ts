@@ -23,20 +23,17 @@ export interface Piece {
 
 /** Splits the pieces of a stream at chunk boundaries. Buffers at most one byte. */
 export class StreamCutter {
-  readonly #cutter: Cutter;
   #held: number | undefined;
 
-  constructor(cutter: Cutter) {
-    this.#cutter = cutter;
-  }
+  constructor(private readonly cutter: Cutter) {}
 
   /** Must be iterated to the end. Yields views of `bytes`, except for a piece that starts with the held byte. */
   *push(bytes: Uint8Array): Generator<Piece> {
     for (let from = 0; from < bytes.length; ) {
       const held = this.#held;
       const here = held === undefined ? bytes.subarray(from) : Uint8Array.of(held, bytes[from]!);
-      const taken = this.#cutter.advance(here);
-      const ends = this.#cutter.ended;
+      const taken = this.cutter.advance(here);
+      const ends = this.cutter.ended;
       if (taken > 0 || ends) {
         if (taken > 0) this.#held = undefined;
         from += held === undefined ? taken : Math.max(0, taken - 1);

@@ -24,16 +24,13 @@ export interface Manifest {
 }
 
 export class ManifestBuilder {
-  readonly #store: Pick<BlobStore, 'write'>;
   #chunks: Chunk[] = [];
   /** The open node of each level from 1 up. */
   #branches: ManifestChild[][] = [];
   /** Nodes stored since the last `add` or `finish` began, which may not be referenced by a parent yet. */
   #nodes: BlobHash[] = [];
 
-  constructor(store: Pick<BlobStore, 'write'>) {
-    this.#store = store;
-  }
+  constructor(private readonly store: Pick<BlobStore, 'write'>) {}
 
   get bytes(): number {
     const whole = this.#branches.flat();
@@ -138,7 +135,7 @@ export class ManifestBuilder {
     assert(encoded.length <= limits.manifestNodeBytesMax, 'a node does not exceed its row limit');
     const digest = digestBlob(encoded);
     this.#nodes.push(digest.hash);
-    await this.#store.write(encoded, { expect: digest, collectable: true });
+    await this.store.write(encoded, { expect: digest, collectable: true });
     return { node: digest.hash, bytes, chunkCount };
   }
 }

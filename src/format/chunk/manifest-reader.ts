@@ -27,19 +27,16 @@ interface Position {
 const start: Position = { index: 0, offset: 0 };
 
 export class ManifestReader {
-  readonly #store: Pick<BlobStore, 'open'>;
-  readonly #manifest: Manifest;
-
-  constructor(store: Pick<BlobStore, 'open'>, manifest: Manifest) {
-    this.#store = store;
-    this.#manifest = manifest;
-  }
+  constructor(
+    private readonly store: Pick<BlobStore, 'open'>,
+    private readonly manifest: Manifest,
+  ) {}
 
   /** Yields the chunks that overlap the range, in order. */
   chunksIn(range: ByteRange): AsyncGenerator<PlacedChunk> {
     if (range.start >= range.end) return none();
     return this.#below(
-      this.#manifest,
+      this.manifest,
       start,
       undefined,
       ({ offset }, bytes) => offset < range.end && offset + bytes > range.start,
@@ -48,7 +45,7 @@ export class ManifestReader {
 
   /** Yields the chunks starting at `index`. */
   chunksFrom(index: number): AsyncGenerator<PlacedChunk> {
-    return this.#below(this.#manifest, start, undefined, (at, _bytes, count) => at.index + count > index);
+    return this.#below(this.manifest, start, undefined, (at, _bytes, count) => at.index + count > index);
   }
 
   /** Yields the wanted chunks of a subtree. Nodes without any are not read. */
@@ -58,7 +55,7 @@ export class ManifestReader {
     level: number | undefined,
     wants: (at: Position, bytes: number, chunkCount: number) => boolean,
   ): AsyncGenerator<PlacedChunk> {
-    const node = await loadManifestNode(this.#store, root);
+    const node = await loadManifestNode(this.store, root);
     if (node.bytes !== bytes || node.chunkCount !== chunkCount || (level ?? node.level) !== node.level) {
       throw new CairnError('corrupt', `manifest node ${formatHash(root)} does not match its parent`);
     }

@@ -5,13 +5,10 @@ import type { GearHash } from './gear-hash.js';
 import type { GearTable, Halves } from './gear-table.js';
 
 export class PlainGearHash implements GearHash {
-  readonly #table: GearTable;
   #high = 0;
   #low = 0;
 
-  constructor(table: GearTable) {
-    this.#table = table;
-  }
+  constructor(private readonly table: GearTable) {}
 
   reset(): void {
     this.#high = 0;
@@ -19,7 +16,7 @@ export class PlainGearHash implements GearHash {
   }
 
   find(bytes: Uint8Array, start: number, end: number, mask: Halves): number {
-    const table = this.#table;
+    const table = this.table;
     let high = this.#high;
     let low = this.#low;
     let at = start;

@@ -55,13 +55,10 @@ interface OpenNode {
 }
 
 class TreeBuilder {
-  readonly #store: NodeSink;
   readonly #levels: OpenNode[] = [emptyNode()];
   readonly #pathBytes = new Uint8Array(limits.treePathBytesMax);
 
-  constructor(store: NodeSink) {
-    this.#store = store;
-  }
+  constructor(private readonly store: NodeSink) {}
 
   /** Returns a promise only when there is something to wait for. */
   addItem(item: TreeItem): Promise<void> | undefined {
@@ -113,7 +110,7 @@ class TreeBuilder {
     const bytes = encodeNode(parts.length > 0 ? { kind: 'branch', parts } : { kind: 'leaf', items });
     assert(bytes.length <= limits.treeNodeBytesMax, 'the estimate of a node is never too low');
     const part = partOf(digestBlob(bytes), items, parts);
-    await this.#store(part.node, bytes);
+    await this.store(part.node, bytes);
     return part;
   }
 

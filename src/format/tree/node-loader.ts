@@ -17,13 +17,10 @@ export interface LoadedNode {
 }
 
 export class NodeLoader {
-  readonly #source: NodeSource;
   /** Keyed by hex hash, least recently used first. */
   readonly #cache = new Map<string, LoadedNode>();
 
-  constructor(source: NodeSource) {
-    this.#source = source;
-  }
+  constructor(private readonly source: NodeSource) {}
 
   /** Throws `not_found` if the blob is missing, and `invalid_argument` if it is not a tree node. */
   async root(hash: BlobHash): Promise<LoadedNode> {
@@ -55,7 +52,7 @@ export class NodeLoader {
     const hex = hashHex(hash);
     let loaded = this.#cache.get(hex);
     if (loaded === undefined) {
-      const bytes = await this.#source(hash);
+      const bytes = await this.source(hash);
       if (bytes === undefined) return undefined;
       const node = decodeNode(bytes);
       loaded = { node, digest: toDigest(hash, bytes.length), ...sums(node) };

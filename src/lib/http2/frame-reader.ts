@@ -32,7 +32,6 @@ interface PartialFrame {
 }
 
 export class FrameReader {
-  readonly #listener: FrameListener;
   #prefaceBytes = 0;
   /** A partially received frame header, and its length so far. */
   readonly #head = new Uint8Array(frameHeadBytes);
@@ -43,9 +42,7 @@ export class FrameReader {
   /** Remaining payload bytes of the current DATA frame. */
   #dataLeft = 0;
 
-  constructor(listener: FrameListener) {
-    this.#listener = listener;
-  }
+  constructor(private readonly listener: FrameListener) {}
 
   read(chunk: Buffer): void {
     let at = this.#prefaceBytes < preface.length ? this.#readPreface(chunk) : 0;
@@ -69,8 +66,8 @@ export class FrameReader {
   #passData(chunk: Buffer, start: number): number {
     const end = Math.min(chunk.length, start + this.#dataLeft);
     this.#dataLeft -= end - start;
-    this.#listener.data(chunk.subarray(start, end));
-    if (this.#dataLeft === 0) this.#listener.dataEnds();
+    this.listener.data(chunk.subarray(start, end));
+    if (this.#dataLeft === 0) this.listener.dataEnds();
     return end;
   }
 
@@ -80,7 +77,7 @@ export class FrameReader {
     this.#cutBytes += copied;
     if (this.#cutBytes === payload.length) {
       this.#cut = undefined;
-      this.#listener.frame(type, flags, streamId, payload);
+      this.listener.frame(type, flags, streamId, payload);
     }
     return start + copied;
   }
@@ -108,13 +105,13 @@ export class FrameReader {
       throw new ConnectionError(errorCodes.frameSizeError, `frame of ${length} bytes is too large`);
     }
     if (type === frameTypes.data && (flags & frameFlags.padded) === 0) {
-      this.#listener.dataBegins(flags, streamId, length);
+      this.listener.dataBegins(flags, streamId, length);
       this.#dataLeft = length;
-      if (length === 0) this.#listener.dataEnds();
+      if (length === 0) this.listener.dataEnds();
       return at;
     }
     if (chunk.length - at >= length) {
-      this.#listener.frame(type, flags, streamId, chunk.subarray(at, at + length));
+      this.listener.frame(type, flags, streamId, chunk.subarray(at, at + length));
       return at + length;
     }
     this.#cut = { type, flags, streamId, payload: Buffer.allocUnsafe(length) };

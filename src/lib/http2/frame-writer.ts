@@ -21,7 +21,6 @@ const bufferPool = new BufferPool(limits.frameBufferBytes * limits.frameBufferPo
 const emptyTable = Uint8Array.of(0x20);
 
 export class FrameWriter {
-  readonly #socket: Socket;
   #buffer: Uint8Array | undefined;
   /** The range of `#buffer` that has not been moved to `#pieces` yet. */
   #start = 0;
@@ -32,18 +31,16 @@ export class FrameWriter {
   #callbacks: (() => void)[] = [];
   #confirmsTable = false;
 
-  constructor(socket: Socket) {
-    this.#socket = socket;
-  }
+  constructor(private readonly socket: Socket) {}
 
   /** Whether the socket signals backpressure. */
   get isFull(): boolean {
-    return this.#socket.writableNeedDrain;
+    return this.socket.writableNeedDrain;
   }
 
   /** Bytes buffered here and in the socket. */
   get unsentBytes(): number {
-    return this.#piecesBytes + this.#end - this.#start + this.#socket.writableLength;
+    return this.#piecesBytes + this.#end - this.#start + this.socket.writableLength;
   }
 
   /** Writes a frame. A short payload is copied, so the caller may reuse it. */
@@ -127,15 +124,15 @@ export class FrameWriter {
     const callBack = () => {
       for (const callback of callbacks) callback();
     };
-    if (this.#socket.writableEnded) {
+    if (this.socket.writableEnded) {
       nextTurn(callBack);
       return;
     }
     const last = pieces.pop()!;
-    if (pieces.length > 0) this.#socket.cork();
-    for (const piece of pieces) this.#socket.write(piece);
-    this.#socket.write(last, callBack);
-    if (pieces.length > 0) this.#socket.uncork();
+    if (pieces.length > 0) this.socket.cork();
+    for (const piece of pieces) this.socket.write(piece);
+    this.socket.write(last, callBack);
+    if (pieces.length > 0) this.socket.uncork();
   }
 
   /** Returns the buffer, with at least `bytes` free after `#end`. */
@@ -159,7 +156,7 @@ export class FrameWriter {
   #giveUpBuffer(): void {
     const buffer = this.#buffer;
     if (buffer === undefined) return;
-    if (this.#start === 0 && this.#socket.writableLength > 0) {
+    if (this.#start === 0 && this.socket.writableLength > 0) {
       // The socket is backed up, so copy these bytes instead of pinning the whole buffer while they wait.
       this.#push(buffer.slice(0, this.#end));
       bufferPool.give(buffer);

@@ -47,8 +47,6 @@ export class OutgoingBody {
 }
 
 export class Sender {
-  readonly #writer: FrameWriter;
-  readonly #floodBudget: Pick<FloodBudget, 'refill'>;
   /** Bodies with output that their stream windows allow, in round-robin order. */
   readonly #ready = new Set<OutgoingBody>();
   #isScheduled = false;
@@ -57,10 +55,10 @@ export class Sender {
   #frameBytesMax = initialFrameBytesMax;
   initialWindow = initialWindowBytes;
 
-  constructor(writer: FrameWriter, floodBudget: Pick<FloodBudget, 'refill'>) {
-    this.#writer = writer;
-    this.#floodBudget = floodBudget;
-  }
+  constructor(
+    private readonly writer: FrameWriter,
+    private readonly floodBudget: Pick<FloodBudget, 'refill'>,
+  ) {}
 
   set frameBytesMax(bytes: number) {
     this.#frameBytesMax = Math.min(bytes, limits.sentFrameBytesMax);
@@ -76,9 +74,9 @@ export class Sender {
   /** Does nothing while the socket is full, so it must be called again on `drain`. */
   flush(): void {
     this.#isScheduled = false;
-    if (this.#writer.isFull) return;
+    if (this.writer.isFull) return;
     const isAll = this.#writeBodies();
-    this.#writer.send();
+    this.writer.send();
     if (!isAll) this.schedule();
   }
 
@@ -133,30 +131,30 @@ export class Sender {
     }
     const isEnd = end === null && (pieces.length === 0 || length <= most);
     if (pieces.length > 0) length = Math.min(length, most);
-    this.#writer.head(length, frameTypes.data, isEnd ? frameFlags.endStream : 0, streamId);
+    this.writer.head(length, frameTypes.data, isEnd ? frameFlags.endStream : 0, streamId);
     for (let left = length; pieces.length > 0; ) {
       const piece = pieces[0]!;
       if (piece.bytes.length > left) {
-        if (left > 0) this.#writer.payload(piece.bytes.subarray(0, left));
+        if (left > 0) this.writer.payload(piece.bytes.subarray(0, left));
         piece.bytes = piece.bytes.subarray(left);
         break;
       }
-      this.#writer.payload(piece.bytes);
+      this.writer.payload(piece.bytes);
       left -= piece.bytes.length;
-      if (piece.sent !== undefined) this.#writer.whenSent(piece.sent);
+      if (piece.sent !== undefined) this.writer.whenSent(piece.sent);
       pieces.shift();
     }
     body.window -= length;
     body.sentBytes += length;
     this.#window -= length;
-    if (pieces.length === 0 || length >= limits.windowUpdateBytesMin) this.#floodBudget.refill();
+    if (pieces.length === 0 || length >= limits.windowUpdateBytesMin) this.floodBudget.refill();
     return length;
   }
 
   /** Ends the response after its last DATA frame, with trailers if it has any. */
   #finish({ streamId, end, ended, sent }: OutgoingBody): void {
-    if (end) this.#writer.headers(streamId, end.bytes, true);
-    if (sent !== undefined) this.#writer.whenSent(sent);
+    if (end) this.writer.headers(streamId, end.bytes, true);
+    if (sent !== undefined) this.writer.whenSent(sent);
     ended();
   }
 }

@@ -50,7 +50,6 @@ const headersTooLarge = new HeaderBlock({ ':status': 431 });
 const methodNotAllowed = new HeaderBlock({ ':status': 405 });
 
 export class Session {
-  readonly #deps: SessionDeps;
   readonly #socket: Socket;
   readonly #writer: FrameWriter;
   readonly #sender: Sender;
@@ -83,8 +82,10 @@ export class Session {
   #hasMoved = true;
   #isProbed = false;
 
-  constructor(socket: Socket, deps: SessionDeps) {
-    this.#deps = deps;
+  constructor(
+    socket: Socket,
+    private readonly deps: SessionDeps,
+  ) {
     this.#socket = socket;
     this.#writer = new FrameWriter(socket);
     this.#floodBudget = new FloodBudget(deps.clock);
@@ -128,7 +129,7 @@ export class Session {
     // New streams may still be in flight. They have all arrived once the peer acknowledges the PING.
     this.#writer.goAway(lastStreamIdMax, errorCodes.noError);
     this.#ping();
-    this.#deps.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
+    this.deps.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
   }
 
   #refuseStreams(): void {
@@ -154,7 +155,7 @@ export class Session {
     this.#writer.send();
     const wait = () => {
       const { bytesRead } = this.#socket;
-      this.#deps.clock.after(silentMilliseconds, () => {
+      this.deps.clock.after(silentMilliseconds, () => {
         if (this.#socket.bytesRead === bytesRead) this.#socket.destroy();
         else wait();
       });
@@ -183,7 +184,7 @@ export class Session {
   }
 
   #close(stream: Stream): void {
-    this.#deps.openStreams.close();
+    this.deps.openStreams.close();
     stream.close();
   }
 
@@ -192,7 +193,7 @@ export class Session {
    * resets stalled streams. A silent peer is detected after one to three intervals.
    */
   #watch(): void {
-    this.#cancelWatch = this.#deps.clock.after(limits.silentSessionMilliseconds, () => {
+    this.#cancelWatch = this.deps.clock.after(limits.silentSessionMilliseconds, () => {
       for (const stream of this.#streams.values()) stream.resetIfStalled();
       if (this.#hasMoved) this.#isProbed = false;
       else if (this.#isProbed || this.#isOver) this.#socket.destroy();
@@ -212,7 +213,7 @@ export class Session {
     try {
       reader.read(chunk);
     } catch (error) {
-      if (!(error instanceof ConnectionError)) this.#deps.onException(error);
+      if (!(error instanceof ConnectionError)) this.deps.onException(error);
       this.#fail(
         error instanceof ConnectionError ? error : new ConnectionError(errorCodes.internalError, 'internal error'),
       );
@@ -400,7 +401,7 @@ export class Session {
     }
     this.#lastStreamId = streamId;
     const request = headers === undefined ? {} : requestHeaders(headers);
-    if (request === undefined || this.#isClosing || !this.#deps.openStreams.open(this.#streams.size)) {
+    if (request === undefined || this.#isClosing || !this.deps.openStreams.open(this.#streams.size)) {
       this.#floodBudget.spend();
       this.#writeReset(streamId, request === undefined ? errorCodes.protocolError : errorCodes.refusedStream);
       return;
@@ -409,7 +410,7 @@ export class Session {
     this.#streams.set(streamId, stream);
     if (headers === undefined) refuse(stream, headersTooLarge);
     else if (request[':method'] === 'CONNECT') refuse(stream, methodNotAllowed);
-    else this.#deps.onStream(stream);
+    else this.deps.onStream(stream);
     if (isEnd) stream.receiveEnd();
   }
 

@@ -37,7 +37,6 @@ export interface AppendStart {
 }
 
 export class Appender {
-  readonly #deps: AppenderDeps;
   #current: Segment | undefined;
   #end: LogPosition;
   #nextSegment: number;
@@ -55,8 +54,10 @@ export class Appender {
   #syncFailure: CairnError | undefined;
   #closed = false;
 
-  constructor(deps: AppenderDeps, start: AppendStart) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: AppenderDeps,
+    start: AppendStart,
+  ) {
     this.#current = start.last;
     this.#end = { segment: start.last?.id ?? 0, offset: start.last?.end ?? 0 };
     // All records of a segment have the durability that its header names.
@@ -111,7 +112,7 @@ export class Appender {
   /** Makes the current segment durable; earlier ones already are. */
   async sync(): Promise<void> {
     this.refuseWhenStopped();
-    if (this.#deps.durability === 'memory') await this.#syncCurrent();
+    if (this.deps.durability === 'memory') await this.#syncCurrent();
   }
 
   async #syncCurrent(): Promise<void> {
@@ -137,12 +138,12 @@ export class Appender {
 
   /** Makes the removal of segment files durable. */
   syncDirectory(): Promise<void> {
-    return this.#mustSucceed(this.#deps.fs.syncDirectory(this.#deps.directory));
+    return this.#mustSucceed(this.deps.fs.syncDirectory(this.deps.directory));
   }
 
   /** Durably truncates a sealed segment's file to its end. An earlier truncation may not have been durable. */
   async cut(segment: Segment): Promise<void> {
-    const file = await this.#deps.fs.open(segment.file.path, 'write');
+    const file = await this.deps.fs.open(segment.file.path, 'write');
     if (file === undefined) return;
     try {
       await file.truncate(Math.min(await file.size(), segment.end));
@@ -202,17 +203,17 @@ export class Appender {
 
   async #commit(): Promise<void> {
     const current = this.#current;
-    const rolls = current === undefined || this.#rollsNext || current.end >= this.#deps.segmentBytesTarget;
+    const rolls = current === undefined || this.#rollsNext || current.end >= this.deps.segmentBytesTarget;
     const { batch, bytes } = this.#takeBatch(rolls ? segmentHeaderAreaBytes : current.end);
     let segment: Segment;
     try {
       segment = rolls ? await this.#beginSegment() : current;
       await this.#write(segment, batch);
-      if (this.#deps.durability === 'disk') await this.#mustSucceed(segment.file.sync());
+      if (this.deps.durability === 'disk') await this.#mustSucceed(segment.file.sync());
       this.#refuseAfterSyncFailure();
     } catch (error) {
       for (const { observer, index } of batch) observer.failed(index, error);
-      if (this.#deps.isSequence) this.#refuseQueued(error);
+      if (this.deps.isSequence) this.#refuseQueued(error);
       return;
     }
     this.#acknowledge(segment, batch, bytes);
@@ -220,7 +221,7 @@ export class Appender {
 
   /** Takes records from the front of the queue until the commit or the segment is full, but always at least one. */
   #takeBatch(start: number): { batch: PendingAppend[]; bytes: number } {
-    const bytesMax = Math.min(limits.groupCommitBytesMax, this.#deps.segmentBytesTarget - start);
+    const bytesMax = Math.min(limits.groupCommitBytesMax, this.deps.segmentBytesTarget - start);
     let count = 0;
     let bytes = 0;
     for (const { length } of this.#queue) {
@@ -270,7 +271,7 @@ export class Appender {
   }
 
   async #beginSegment(): Promise<Segment> {
-    const { fs, directory, durability, random, clock, segments } = this.#deps;
+    const { fs, directory, durability, random, clock, segments } = this.deps;
     const previous = this.#current;
     if (previous !== undefined) {
       await this.#syncInTurn(previous);
@@ -315,7 +316,7 @@ export class Appender {
       if (this.#syncFailure === undefined) {
         this.#syncFailure = failure;
         this.#refuseQueued(failure);
-        this.#deps.onSyncFailure(failure);
+        this.deps.onSyncFailure(failure);
       }
       throw failure;
     }

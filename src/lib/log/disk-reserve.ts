@@ -22,7 +22,6 @@ export function diskIsFull(): CairnError {
 }
 
 export class DiskReserve {
-  readonly #deps: DiskReserveDeps;
   readonly #path: string;
   #heldBytes = 0;
   #isFull = false;
@@ -30,8 +29,7 @@ export class DiskReserve {
   #releasesCount = 0;
   #working: Promise<void> = Promise.resolve();
 
-  private constructor(deps: DiskReserveDeps) {
-    this.#deps = deps;
+  private constructor(private readonly deps: DiskReserveDeps) {
     this.#path = join(deps.directory, 'reserve');
   }
 
@@ -117,18 +115,18 @@ export class DiskReserve {
   }
 
   async #space(): Promise<{ usualBytes: number; freeBytes: number }> {
-    const { totalBytes, freeBytes } = await this.#deps.fs.space(this.#deps.directory);
+    const { totalBytes, freeBytes } = await this.deps.fs.space(this.deps.directory);
     return { usualBytes: Math.min(limits.reserveBytes, Math.floor(totalBytes / limits.reserveDiskDivisor)), freeBytes };
   }
 
   #setFull(isFull: boolean): void {
     if (isFull === this.#isFull) return;
     this.#isFull = isFull;
-    this.#deps.onFull(isFull);
+    this.deps.onFull(isFull);
   }
 
   async #resize(bytes: number): Promise<void> {
-    const { fs } = this.#deps;
+    const { fs } = this.deps;
     const before = this.#heldBytes;
     const file = (await fs.open(this.#path, 'write')) ?? (await fs.create(this.#path));
     try {
@@ -147,7 +145,7 @@ export class DiskReserve {
   async #grow(file: OpenFile, bytes: number): Promise<void> {
     const { reservePieceBytes, reservePiecesCount } = limits;
     const count = Math.min(reservePiecesCount, Math.ceil((bytes - this.#heldBytes) / reservePieceBytes));
-    const pieces = Array.from({ length: count }, () => this.#deps.random.bytes(reservePieceBytes));
+    const pieces = Array.from({ length: count }, () => this.deps.random.bytes(reservePieceBytes));
     const noise = Buffer.concat(pieces);
     for (let at = this.#heldBytes; at < bytes; at += noise.length) {
       await file.write([noise.subarray(0, bytes - at)], at);

@@ -8,8 +8,6 @@ import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 
 export class PromptReads {
-  readonly #clock: Pick<Clock, 'monotonic'>;
-  readonly #waited: () => number;
   /** What `#waited` returned last. */
   #waitedMilliseconds = 0;
   #balanceMilliseconds = 0;
@@ -19,18 +17,18 @@ export class PromptReads {
   #handOverMilliseconds = 0;
 
   /** `waited` returns this thread's total run queue delay, in milliseconds. */
-  constructor(clock: Pick<Clock, 'monotonic'>, waited: () => number) {
-    this.#clock = clock;
-    this.#waited = waited;
-  }
+  constructor(
+    private readonly clock: Pick<Clock, 'monotonic'>,
+    private readonly waited: () => number,
+  ) {}
 
   /** Returns the result of `read`. Undefined, without reading, if `bytes` is too large or reads are paused. */
   attempt(bytes: number, read: () => number): number | undefined {
     if (bytes > limits.promptReadBytesMax) return undefined;
-    const start = this.#clock.monotonic();
+    const start = this.clock.monotonic();
     if (start < this.#resumesAt) return undefined;
     const got = read();
-    const end = this.#clock.monotonic();
+    const end = this.clock.monotonic();
     // Cap the charge: a longer duration means that the process was suspended, not that the disk was slow.
     const charge = Math.min(this.#timeOf(end - start), limits.promptReadChargeMillisecondsMax);
     this.#balanceMilliseconds += this.#worthMilliseconds(bytes) - charge;
@@ -44,9 +42,9 @@ export class PromptReads {
 
   /** Must wrap every read that is sent to the thread pool. */
   handOver(read: () => void): void {
-    const start = this.#clock.monotonic();
+    const start = this.clock.monotonic();
     read();
-    const took = Math.min(this.#clock.monotonic() - start, limits.promptReadChargeMillisecondsMax);
+    const took = Math.min(this.clock.monotonic() - start, limits.promptReadChargeMillisecondsMax);
     this.#handOverMilliseconds += (took - this.#handOverMilliseconds) / limits.promptReadHandOversCount;
   }
 
@@ -63,7 +61,7 @@ export class PromptReads {
   #timeOf(milliseconds: number): number {
     if (milliseconds <= limits.promptReadSlowMicroseconds / 1000) return milliseconds;
     const before = this.#waitedMilliseconds;
-    this.#waitedMilliseconds = this.#waited();
+    this.#waitedMilliseconds = this.waited();
     return Math.max(0, milliseconds - (this.#waitedMilliseconds - before));
   }
 

@@ -11,17 +11,15 @@ import { Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
 
 export class SegmentFiles {
-  readonly #fs: FileSystem;
-  readonly #directory: string;
   /** Least recently used first. */
   readonly #segments = new Map<number, Promise<Segment>>();
   /** Those of `#segments` that have been opened. */
   readonly #opened = new Map<number, Segment>();
 
-  constructor(fs: FileSystem, directory: string) {
-    this.#fs = fs;
-    this.#directory = directory;
-  }
+  constructor(
+    private readonly fs: FileSystem,
+    private readonly directory: string,
+  ) {}
 
   /** As `Log.openRecord`: `not_found` when the segment is gone, `corrupt` when there is no such record. */
   async openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader> {
@@ -66,7 +64,7 @@ export class SegmentFiles {
   }
 
   async #open(id: number): Promise<Segment> {
-    const file = await this.#fs.open(join(this.#directory, segmentFileName(id)), 'read');
+    const file = await this.fs.open(join(this.directory, segmentFileName(id)), 'read');
     if (file === undefined) throw new CairnError('not_found', `the log has no segment ${id}`);
     try {
       const area = new Uint8Array(segmentHeaderAreaBytes);

@@ -18,7 +18,6 @@ import type { RecoveredRaft } from './recovery.js';
 const contextStride = 2 ** 20;
 
 export class RaftDriver<Result, Fetched> {
-  readonly #deps: RaftDriverDeps<Result, Fetched>;
   readonly #core: RaftCore;
   readonly #proposals = new Proposals<Result>();
   readonly #reads: Reads;
@@ -35,8 +34,10 @@ export class RaftDriver<Result, Fetched> {
   readonly #writes: WriteBatch[] = [];
   #isInstalling = false;
 
-  constructor(deps: RaftDriverDeps<Result, Fetched>, recovered: RecoveredRaft) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: RaftDriverDeps<Result, Fetched>,
+    recovered: RecoveredRaft,
+  ) {
     const { options, driver, storage } = deps;
     this.#core = new RaftCore(options, recovered.start);
     this.#reads = new Reads(driver.readRetryTicks, options.random(2 ** 31) * contextStride);
@@ -89,7 +90,7 @@ export class RaftDriver<Result, Fetched> {
   }
 
   #propose(propose: () => Proposed, done: (outcome: ProposalOutcome<Result>) => void): void {
-    const { requestsMax, requestTicks } = this.#deps.driver;
+    const { requestsMax, requestTicks } = this.deps.driver;
     const leader = this.#core.leader;
     if (this.#isStopped) {
       done({ kind: 'refused', reason: 'stopped', leader });
@@ -107,10 +108,10 @@ export class RaftDriver<Result, Fetched> {
   read(done: (outcome: ReadOutcomeKind) => void): void {
     if (this.#isStopped) {
       done('stopped');
-    } else if (this.#reads.size >= this.#deps.driver.requestsMax) {
+    } else if (this.#reads.size >= this.deps.driver.requestsMax) {
       done('overloaded');
     } else {
-      this.#reads.add(this.#tick + this.#deps.driver.requestTicks, done);
+      this.#reads.add(this.#tick + this.deps.driver.requestTicks, done);
       this.#advanceSoon();
     }
   }
@@ -142,13 +143,13 @@ export class RaftDriver<Result, Fetched> {
   #fail(error: CairnError): void {
     if (this.#isStopped) return;
     this.stop();
-    this.#deps.onFailed(error);
+    this.deps.onFailed(error);
   }
 
   #advanceSoon(): void {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
-    this.#deps.soon(() => {
+    this.deps.soon(() => {
       this.#isScheduled = false;
       this.#advance();
     });
@@ -163,7 +164,7 @@ export class RaftDriver<Result, Fetched> {
       if (ready.reads.length > 0) this.#reads.applied(this.#core.appliedIndex);
       if (ready.write !== undefined) this.#writes.push(ready.write);
       this.#startWrites();
-      for (const message of ready.messages) this.#deps.transport.send(message);
+      for (const message of ready.messages) this.deps.transport.send(message);
       if (ready.apply !== undefined) this.#apply(ready.apply);
       if (ready.snapshotWanted) this.#makeSnapshot();
     }
@@ -183,7 +184,7 @@ export class RaftDriver<Result, Fetched> {
   }
 
   #write(batch: WriteBatch, then: () => void): void {
-    this.#deps.storage.write(batch, (error) => {
+    this.deps.storage.write(batch, (error) => {
       if (this.#isStopped) return;
       if (error !== undefined) {
         this.#fail(error);
@@ -199,7 +200,7 @@ export class RaftDriver<Result, Fetched> {
     this.#isInstalling = true;
     const fetched = this.#fetched!;
     this.#fetched = undefined;
-    this.#deps.stateMachine.install(fetched, batch.snapshot!, (error) => {
+    this.deps.stateMachine.install(fetched, batch.snapshot!, (error) => {
       if (this.#isStopped) return;
       if (error !== undefined) {
         this.#fail(error);
@@ -223,7 +224,7 @@ export class RaftDriver<Result, Fetched> {
     const known = (results: readonly Result[]) => {
       if (!this.#isStopped) this.#proposals.known(batch.entries, results);
     };
-    this.#deps.stateMachine.apply(batch, known, (error, results) => {
+    this.deps.stateMachine.apply(batch, known, (error, results) => {
       if (this.#isStopped) return;
       this.#isApplying = false;
       if (error !== undefined) {
@@ -241,17 +242,17 @@ export class RaftDriver<Result, Fetched> {
   }
 
   #compact(): void {
-    const { logKeptBytes, logPinnedBytesMax } = this.#deps.driver;
+    const { logKeptBytes, logPinnedBytesMax } = this.deps.driver;
     if (this.#core.appliedBytes < 2 * logKeptBytes) return;
-    const { durableIndex } = this.#deps.stateMachine;
+    const { durableIndex } = this.deps.stateMachine;
     const base = this.#core.compact(durableIndex, logKeptBytes, logPinnedBytesMax);
-    if (base !== undefined) this.#deps.storage.forget(base);
+    if (base !== undefined) this.deps.storage.forget(base);
   }
 
   #makeSnapshot(): void {
     if (this.#isMakingSnapshot) return;
     this.#isMakingSnapshot = true;
-    this.#deps.stateMachine.makeSnapshot((error, group) => {
+    this.deps.stateMachine.makeSnapshot((error, group) => {
       this.#isMakingSnapshot = false;
       if (this.#isStopped || error !== undefined) return;
       this.#core.snapshotMade(group!);
@@ -263,11 +264,11 @@ export class RaftDriver<Result, Fetched> {
   #fetch(offer: SnapshotOffer): void {
     if (this.#isFetching || this.#fetched !== undefined) return;
     this.#isFetching = true;
-    this.#deps.transport.fetchSnapshot(offer, (error, fetched) => {
+    this.deps.transport.fetchSnapshot(offer, (error, fetched) => {
       this.#isFetching = false;
       if (this.#isStopped || error !== undefined) return;
       if (this.#core.wantsSnapshot(offer)) this.#fetched = fetched!;
-      else this.#deps.transport.discardSnapshot(fetched!);
+      else this.deps.transport.discardSnapshot(fetched!);
       this.#core.step(offer);
       this.#advanceSoon();
     });

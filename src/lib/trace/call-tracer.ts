@@ -60,14 +60,11 @@ const faults = new Set(
 );
 
 export class CallTracer implements Tracer {
-  readonly #deps: CallTracerDeps;
   readonly #currentCall = new AsyncLocalStorage<TracedCall | undefined>();
   /** Unfinished calls that have been given an id, by that id. */
   readonly #calls = new Map<string, TracedCall>();
 
-  constructor(deps: CallTracerDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: CallTracerDeps) {}
 
   /** Runs the handler of a request with these headers. Without headers, the request is not traced. */
   receive<T>(headers: IncomingHttpHeaders | undefined, handle: () => T): T {
@@ -75,7 +72,7 @@ export class CallTracer implements Tracer {
   }
 
   #begin(headers: IncomingHttpHeaders): TracedCall {
-    const { clock, random, sampling } = this.#deps;
+    const { clock, random, sampling } = this.deps;
     const caller = readTraceContext(headers);
     const traceId = caller?.traceId ?? uniqueName(random);
     const isSampled =
@@ -126,7 +123,7 @@ export class CallTracer implements Tracer {
     }
     call.spansCount++;
     const spanId = this.#spanId();
-    const start = this.#deps.clock.monotonic();
+    const start = this.deps.clock.monotonic();
     const attributes: Attributes = server === undefined ? {} : { 'server.address': server };
     let isOver = false;
     return {
@@ -152,12 +149,12 @@ export class CallTracer implements Tracer {
     if (!context.isSampled) return;
     const timeOf = (monotonic: number) => startTime + monotonic - callStart;
     const { traceId, state } = context;
-    const end = timeOf(this.#deps.clock.monotonic());
-    this.#deps.record({ ...about, traceId, spanId, parentSpanId, state, start: timeOf(start), end });
+    const end = timeOf(this.deps.clock.monotonic());
+    this.deps.record({ ...about, traceId, spanId, parentSpanId, state, start: timeOf(start), end });
   }
 
   #spanId(): string {
-    return uniqueName(this.#deps.random).slice(16);
+    return uniqueName(this.deps.random).slice(16);
   }
 }
 

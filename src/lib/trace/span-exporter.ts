@@ -25,7 +25,6 @@ export interface SpanExporterDeps {
 const retryableStatuses = [429, 502, 503, 504];
 
 export class SpanExporter {
-  readonly #deps: SpanExporterDeps;
   readonly #waiting: FinishedSpan[] = [];
   #lostCount = 0;
   #isInTrouble = false;
@@ -35,12 +34,10 @@ export class SpanExporter {
   readonly #closing = new AbortController();
   readonly #closed = new AbortController();
 
-  constructor(deps: SpanExporterDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: SpanExporterDeps) {}
 
   readonly add = (span: FinishedSpan): void => {
-    const { clock, settings } = this.#deps;
+    const { clock, settings } = this.deps;
     if (this.#closing.signal.aborted || this.#waiting.length === limits.spansWaitingCountMax) {
       this.#lostCount++;
       return;
@@ -54,7 +51,7 @@ export class SpanExporter {
   /** Flushes the queued spans, with a short timeout. */
   async close(): Promise<void> {
     this.#closing.abort();
-    const cancel = this.#deps.clock.after(limits.lastSpansMilliseconds, () => this.#closed.abort());
+    const cancel = this.deps.clock.after(limits.lastSpansMilliseconds, () => this.#closed.abort());
     this.#send();
     await this.#sending;
     cancel();
@@ -66,11 +63,11 @@ export class SpanExporter {
   }
 
   async #sendAll(): Promise<void> {
-    const { clock, random } = this.#deps;
+    const { clock, random } = this.deps;
     for (let failures = 0; this.#waiting.length > 0; ) {
       const spans = this.#waiting.slice(0, limits.spansPerRequestCountMax);
       const isLast = this.#closing.signal.aborted;
-      const error = await this.#post(encodeSpans(this.#deps.settings.source, this.#deps.version, spans));
+      const error = await this.#post(encodeSpans(this.deps.settings.source, this.deps.version, spans));
       const isRetryable = error?.code === 'unavailable';
       if (error === undefined || !isRetryable) this.#waiting.splice(0, spans.length);
       if (error !== undefined && !isRetryable) this.#lostCount += spans.length;
@@ -88,13 +85,13 @@ export class SpanExporter {
   #report(error: CairnError | undefined): void {
     const hasChanged = this.#isInTrouble !== (error !== undefined) || (error === undefined && this.#lostCount > 0);
     this.#isInTrouble = error !== undefined;
-    if (hasChanged) this.#deps.onTrouble(error, this.#lostCount);
+    if (hasChanged) this.deps.onTrouble(error, this.#lostCount);
     if (error === undefined) this.#lostCount = 0;
   }
 
   /** Resolves with the error, if any. Its code is `unavailable` if a retry may succeed. */
   async #post(spans: Uint8Array): Promise<CairnError | undefined> {
-    const { clock, settings } = this.#deps;
+    const { clock, settings } = this.deps;
     const { url, headers, isCompressed, timeoutMilliseconds } = settings;
     const late = new AbortController();
     const cancel = clock.after(timeoutMilliseconds, () => late.abort(new Error('timed out')));

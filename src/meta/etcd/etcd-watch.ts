@@ -113,21 +113,19 @@ async function* sendOnce(
 
 /** Reassembles revisions that etcd has split into fragments. */
 class BatchAssembler {
-  readonly #prefix: Uint8Array;
-  readonly #from: number;
   #open: { revision: number; events: KvEvent[] } | undefined;
 
-  constructor(prefix: Uint8Array, from: number) {
-    this.#prefix = prefix;
-    this.#from = from;
-  }
+  constructor(
+    private readonly prefix: Uint8Array,
+    private readonly from: number,
+  ) {}
 
   add(response: WatchResponse): Progress {
     const batches: WatchBatch[] = [];
     for (const message of response.events) {
-      const event = kvEvent(this.#prefix, message);
+      const event = kvEvent(this.prefix, message);
       const revision = event?.kind === 'put' ? event.item.revision : (event?.revision ?? 0);
-      if (event === undefined || revision < this.#from) continue;
+      if (event === undefined || revision < this.from) continue;
       if (this.#open?.revision !== revision) {
         this.#closeInto(batches);
         this.#open = { revision, events: [] };

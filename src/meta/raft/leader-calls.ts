@@ -17,14 +17,11 @@ export interface LeaderCallsDeps {
 }
 
 export class LeaderCalls {
-  readonly #deps: LeaderCallsDeps;
   /** Forwarded calls in flight, with their target. That leader may hang and have been replaced. */
   readonly #waiting = new Map<AbortController, NodeId>();
   #isClosed = false;
 
-  constructor(deps: LeaderCallsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: LeaderCallsDeps) {}
 
   /** Calls `here` on the leader, otherwise `there`. Retries until a deadline if the call cannot have had effect. */
   async call<T>(
@@ -32,7 +29,7 @@ export class LeaderCalls {
     there: (client: PeerClient, options: CallOptions) => Promise<T>,
     isRefused: (response: T) => boolean = () => false,
   ): Promise<T> {
-    const { clock, status, clientOf } = this.#deps;
+    const { clock, status, clientOf } = this.deps;
     const deadline = clock.monotonic() + limits.raftCallMillisecondsMax;
     for (;;) {
       const { role, leader } = status();

@@ -39,25 +39,22 @@ interface Connection {
 }
 
 export class PeerLinks {
-  readonly #deps: PeerLinksDeps;
   readonly #connections = new Map<string, Connection>();
   readonly #links = new Map<NodeId, PeerLink>();
   readonly #closing = new AbortController();
 
-  constructor(deps: PeerLinksDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: PeerLinksDeps) {}
 
   /** Sends the message, or drops it if it cannot be sent. */
   send(message: Message): void {
     if (this.#closing.signal.aborted) return;
     const { to } = message;
-    const address = this.#deps.addressOf(to);
+    const address = this.deps.addressOf(to);
     if (address === undefined) return;
     let link = this.#links.get(to);
     if (link?.address !== address) {
       link?.close();
-      link = new PeerLink(this.#deps, to, address, () => this.clientAt(address));
+      link = new PeerLink(this.deps, to, address, () => this.clientAt(address));
       this.#links.set(to, link);
     }
     if (link.isSilent) {
@@ -76,7 +73,7 @@ export class PeerLinks {
   clientAt(address: string): Client<typeof PeerService> {
     let connection = this.#connections.get(address);
     if (connection === undefined) {
-      connection = connect(address, this.#deps.tls);
+      connection = connect(address, this.deps.tls);
       this.#connections.set(address, connection);
     }
     return connection.client;
@@ -108,7 +105,6 @@ function connect(address: string, tls: PeerTls | undefined): Connection {
 /** The link to one peer, with one stream of messages at a time. */
 class PeerLink {
   readonly address: string;
-  readonly #deps: PeerLinksDeps;
   readonly #to: NodeId;
   readonly #client: () => Client<typeof PeerService>;
   readonly #closing = new AbortController();
@@ -123,8 +119,12 @@ class PeerLink {
   #failure: Code | undefined;
   #wake: () => void = () => {};
 
-  constructor(deps: PeerLinksDeps, to: NodeId, address: string, client: () => Client<typeof PeerService>) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: PeerLinksDeps,
+    to: NodeId,
+    address: string,
+    client: () => Client<typeof PeerService>,
+  ) {
     this.#to = to;
     this.address = address;
     this.#client = client;
@@ -133,20 +133,20 @@ class PeerLink {
 
   /** Whether the stream is open but the peer has been silent so long that it may be dead. */
   get isSilent(): boolean {
-    return this.#isRunning && this.#deps.clock.monotonic() - this.#aliveAt > limits.raftSilenceMilliseconds;
+    return this.#isRunning && this.deps.clock.monotonic() - this.#aliveAt > limits.raftSilenceMilliseconds;
   }
 
   heard(): void {
-    this.#aliveAt = this.#deps.clock.monotonic();
+    this.#aliveAt = this.deps.clock.monotonic();
     if (this.#failure === undefined || this.#ending.signal.aborted) return;
     if (this.#aliveAt - this.#openedAt < limits.raftHelloMillisecondsMax) return;
     this.#failure = undefined;
-    this.#deps.onRestored(this.#to);
+    this.deps.onRestored(this.#to);
   }
 
   /** Ends the stream. Queued messages go over a new one. */
   restart(): void {
-    this.#aliveAt = this.#deps.clock.monotonic();
+    this.#aliveAt = this.deps.clock.monotonic();
     this.#ending.abort();
     this.#wake();
   }
@@ -172,14 +172,14 @@ class PeerLink {
     while (!this.#closing.signal.aborted && this.#queue.length > 0) {
       this.#ending = new AbortController();
       const { signal } = this.#ending;
-      this.#openedAt = this.#deps.clock.monotonic();
+      this.#openedAt = this.deps.clock.monotonic();
       this.#aliveAt = this.#openedAt;
       try {
         await this.#client().exchange(this.#requests(signal), { signal });
       } catch (error) {
         if (!signal.aborted) {
           const { code } = ConnectError.from(error);
-          if (code !== this.#failure) this.#deps.onBroken(this.#to, error);
+          if (code !== this.#failure) this.deps.onBroken(this.#to, error);
           this.#failure = code;
           // By the time the peer can be reached again, old messages would only delay new ones.
           this.#queue = [];
@@ -187,13 +187,13 @@ class PeerLink {
         }
       }
       this.#ending.abort();
-      await sleep(this.#deps.clock, limits.raftReconnectMilliseconds);
+      await sleep(this.deps.clock, limits.raftReconnectMilliseconds);
     }
     this.#isRunning = false;
   }
 
   async *#requests(signal: AbortSignal) {
-    const { id, incarnation, groupId, ownAddress } = this.#deps;
+    const { id, incarnation, groupId, ownAddress } = this.deps;
     yield { hail: { from: BigInt(id), to: BigInt(this.#to), groupId: groupId(), incarnation, address: ownAddress() } };
     while (!signal.aborted) {
       if (this.#queue.length === 0) {

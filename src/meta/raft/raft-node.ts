@@ -72,7 +72,6 @@ export interface RaftNodeDeps {
 const accountRows = prefixRange(textKey('auth/account/'));
 
 export class RaftNode implements PeerHost {
-  readonly #deps: RaftNodeDeps;
   readonly #closing = new AbortController();
   readonly #replacedListeners = new Listeners();
   readonly #cutOffListeners = new Listeners();
@@ -96,8 +95,7 @@ export class RaftNode implements PeerHost {
   snapshots!: SnapshotStore;
   bootstrap!: Bootstrap;
 
-  private constructor(deps: RaftNodeDeps) {
-    this.#deps = deps;
+  private constructor(private readonly deps: RaftNodeDeps) {
     this.clock = deps.clock;
     this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
     // Every peer call during bootstrap or join adds a listener to this signal.
@@ -129,7 +127,7 @@ export class RaftNode implements PeerHost {
   }
 
   async #open(): Promise<void> {
-    const { options, directory, fs, clock, random, logger, makeSpace } = this.#deps;
+    const { options, directory, fs, clock, random, logger, makeSpace } = this.deps;
     const identity = await openNodeFile(fs, directory, options.name, random);
     this.hasBegun = identity.hasBegun;
     this.snapshots = await SnapshotStore.open(fs, join(directory, 'snapshots'));
@@ -162,7 +160,7 @@ export class RaftNode implements PeerHost {
     this.bootstrap = new Bootstrap(
       this.self,
       initialMembers.map(({ name }) => name),
-      this.#deps.metadata !== undefined,
+      this.deps.metadata !== undefined,
     );
     this.#listener.serve();
     this.#reportWaiting();
@@ -227,7 +225,7 @@ export class RaftNode implements PeerHost {
   }
 
   #reportWaiting(): void {
-    const { clock, onWaiting } = this.#deps;
+    const { clock, onWaiting } = this.deps;
     if (this.#closing.signal.aborted) return;
     const awaited = (this.#driver?.leader ?? noNode) === noNode ? this.#silentPeers() : [];
     if (awaited.length > 0 || this.#isWaiting) onWaiting?.(awaited);
@@ -242,7 +240,7 @@ export class RaftNode implements PeerHost {
       return voters.filter(({ id }) => id !== this.self.id && !this.#heard.has(id)).map(({ name }) => name);
     }
     const unmet = this.bootstrap.names.filter((name) => !this.bootstrap.members.some((met) => met.name === name));
-    return [...unmet, ...this.#deps.options.join];
+    return [...unmet, ...this.deps.options.join];
   }
 
   #divergence({ subject }: CairnError): CairnError {
@@ -258,12 +256,12 @@ export class RaftNode implements PeerHost {
   }
 
   get secretPath(): string {
-    return secretPath(resolvePath(this.#deps.directory));
+    return secretPath(resolvePath(this.deps.directory));
   }
 
   /** With mutual TLS no secret is needed, since the caller's certificate proves that it is a node. */
   async isClosed(): Promise<boolean> {
-    if (this.#deps.options.tls !== undefined) return false;
+    if (this.deps.options.tls !== undefined) return false;
     // A joining node has not received the accounts yet, and must not reveal the secret that it was given.
     if (!this.group!.members.some(({ id }) => id === this.self.id)) {
       throw new CairnError('unavailable', 'this node is joining its group');
@@ -272,13 +270,13 @@ export class RaftNode implements PeerHost {
   }
 
   #joinContext(secret = this.group?.groupId): JoinContext {
-    const { options, metadata, clock, fs } = this.#deps;
+    const { options, metadata, clock, fs } = this.deps;
     const context = { links: this.#links, clock, signal: this.#closing.signal, self: this.self, fs, secret };
     return { options, metadata, context, bootstrap: this.bootstrap, versionMax: this.#versionMax };
   }
 
   #start(stored: Parameters<typeof recoverRaft>[0]): void {
-    const { random, clock, logger, onFailed } = this.#deps;
+    const { random, clock, logger, onFailed } = this.deps;
     const machine = this.#machine!;
     const store = this.#log!;
     this.#driver = new RaftDriver<KvOutcome, SnapshotFile>(
@@ -310,7 +308,7 @@ export class RaftNode implements PeerHost {
               },
             );
           },
-          discardSnapshot: ({ path }) => void this.#deps.fs.remove(path).catch(() => {}),
+          discardSnapshot: ({ path }) => void this.deps.fs.remove(path).catch(() => {}),
         },
         stateMachine: machine,
         soon: (callback) => void setImmediate(callback),
@@ -352,13 +350,13 @@ export class RaftNode implements PeerHost {
   #fetchSnapshot(from: NodeId, index: number): Promise<SnapshotFile> {
     const address = this.#addressOf(from);
     if (address === undefined) throw new CairnError('unavailable', 'the address of the leader is not known');
-    const { fs } = this.#deps;
+    const { fs } = this.deps;
     const target = { fs, directory: this.snapshots.directory };
     return fetchSnapshot(this.#links.clientAt(address), { ...this.#caller(), index }, target, this.#closing.signal);
   }
 
   get #versionMax(): number {
-    return this.#deps.options.versionMax ?? newestVersion;
+    return this.deps.options.versionMax ?? newestVersion;
   }
 
   get group(): Group | undefined {

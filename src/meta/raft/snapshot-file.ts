@@ -106,25 +106,23 @@ export async function loadSnapshot(fs: FileSystem, { path, hash }: SnapshotFile,
 
 /** A buffered sequential reader. */
 class SnapshotBytes {
-  readonly #file: OpenFile;
-  readonly #onBytes: (piece: Uint8Array) => void;
   #held = Buffer.alloc(0);
   #position = 0;
 
-  constructor(file: OpenFile, onBytes: (piece: Uint8Array) => void) {
-    this.#file = file;
-    this.#onBytes = onBytes;
-  }
+  constructor(
+    private readonly file: OpenFile,
+    private readonly onBytes: (piece: Uint8Array) => void,
+  ) {}
 
   /** The next `length` bytes, as a copy. Undefined if fewer are left, or if no row can be that long. */
   async take(length: number): Promise<Buffer | undefined> {
     if (length > limits.snapshotRowBytesMax) return undefined;
     while (this.#held.length < length) {
       const piece = Buffer.alloc(limits.readBytesMax);
-      const got = await this.#file.read(piece, this.#position);
+      const got = await this.file.read(piece, this.#position);
       if (got === 0) return undefined;
       this.#position += got;
-      this.#onBytes(piece.subarray(0, got));
+      this.onBytes(piece.subarray(0, got));
       this.#held = Buffer.concat([this.#held, piece.subarray(0, got)]);
     }
     const taken = Buffer.from(this.#held.subarray(0, length));

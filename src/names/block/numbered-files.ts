@@ -48,26 +48,23 @@ export interface PruneBlocksOptions {
 type Change = (before: BlockVersion | undefined) => Promise<Pick<BlockVersion, 'tree' | 'end'>>;
 
 export class NumberedFiles {
-  readonly #deps: NumberedFilesDeps;
   readonly #locks = new NameLocks();
 
-  constructor(deps: NumberedFilesDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: NumberedFilesDeps) {}
 
   /** Finds the given version, by default the newest. Throws `not_found`. */
   async find(ino: bigint, version?: number): Promise<BlockVersion> {
     const { row } = await this.#read(ino);
     if (version === undefined || version === row.version) return row;
     const isPossible = version >= 1 && version < row.version;
-    const item = isPossible ? await this.#deps.kv.get(blockKeys.version(ino, version)) : undefined;
+    const item = isPossible ? await this.deps.kv.get(blockKeys.version(ino, version)) : undefined;
     if (item === undefined) throw new CairnError('not_found', `file ${ino} has no version ${version}`);
     return decodeBlockVersion(item.value);
   }
 
   /** Yields every index in [`start`, `end`) in order, including holes. */
   async *slots({ tree }: BlockVersion, start: number, end: number): AsyncGenerator<BlockSlot> {
-    const { store } = this.#deps;
+    const { store } = this.deps;
     let next = start;
     for await (const placed of blocksIn({ read: (hash) => readBlockNode(store, hash) }, tree, start, end)) {
       for (; next < placed.index; next++) yield { index: next, block: undefined };
@@ -80,7 +77,7 @@ export class NumberedFiles {
   /** Starts a set of blocks to be written to this file. The caller must release it. */
   newBlocks(ino: bigint): NewBlocks {
     checkIno(ino);
-    return new NewBlocks(this.#deps);
+    return new NewBlocks(this.deps);
   }
 
   /** Writes the block at `index`, or appends it if `index` is undefined. Returns its index. */
@@ -129,12 +126,12 @@ export class NumberedFiles {
   async versions(ino: bigint, { before, limit }: ListBlockVersionsOptions): Promise<BlockVersion[]> {
     await this.#read(ino);
     const after = before === undefined ? undefined : blockKeys.version(ino, before);
-    const { items } = await this.#deps.kv.range(prefixRange(blockKeys.versions(ino)), { after, limit });
+    const { items } = await this.deps.kv.range(prefixRange(blockKeys.versions(ino)), { after, limit });
     return items.map(({ value }) => decodeBlockVersion(value));
   }
 
   countVersions(ino: bigint): Promise<number> {
-    return this.#deps.kv.count(prefixRange(blockKeys.versions(ino)));
+    return this.deps.kv.count(prefixRange(blockKeys.versions(ino)));
   }
 
   /**
@@ -143,7 +140,7 @@ export class NumberedFiles {
    */
   async prune(ino: bigint, rule: KeepRule, { before, isDryRun }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
-    const { kv, store, retention } = this.#deps;
+    const { kv, store, retention } = this.deps;
     const { item } = await this.#read(ino);
     const pruned = await versionsToPrune(this.#allVersions(ino), rule, before);
     if (isDryRun || pruned.length === 0) return pruned;
@@ -160,7 +157,7 @@ export class NumberedFiles {
 
   /** Lists the newest version of each file whose number is above `after`, sorted by number. */
   async list(after: bigint, limit: number): Promise<BlockVersion[]> {
-    const { items } = await this.#deps.kv.range(prefixRange(blockKeys.files()), {
+    const { items } = await this.deps.kv.range(prefixRange(blockKeys.files()), {
       after: blockKeys.file(after),
       limit,
     });
@@ -169,7 +166,7 @@ export class NumberedFiles {
 
   /** Deletes all versions, the newest last, so that an interruption leaves a readable file. Throws `not_found`. */
   async remove(ino: bigint): Promise<void> {
-    const { kv, store, retention } = this.#deps;
+    const { kv, store, retention } = this.deps;
     const removePage = async (): Promise<'removed' | 'more' | undefined> => {
       const { item, row } = await this.#read(ino);
       const newest = blockKeys.version(ino, row.version);
@@ -186,14 +183,14 @@ export class NumberedFiles {
       return more ? 'more' : 'removed';
     };
     await this.#locks.hold(`${ino}`, async () => {
-      while ((await untilCommitted(this.#deps, removePage)) === 'more');
+      while ((await untilCommitted(this.deps, removePage)) === 'more');
     });
   }
 
   async *#allVersions(ino: bigint): AsyncGenerator<BlockVersion> {
     let after: Uint8Array | undefined;
     for (let more = true; more; ) {
-      const page = await this.#deps.kv.range(prefixRange(blockKeys.versions(ino)), { after });
+      const page = await this.deps.kv.range(prefixRange(blockKeys.versions(ino)), { after });
       for (const { value } of page.items) yield decodeBlockVersion(value);
       after = page.items.at(-1)?.key;
       more = page.more;
@@ -201,7 +198,7 @@ export class NumberedFiles {
   }
 
   #change(ino: bigint, added: NewBlocks, change: Change): Promise<BlockVersion> {
-    const { kv, retention, clock } = this.#deps;
+    const { kv, retention, clock } = this.deps;
     const key = blockKeys.file(ino);
     const attempt = async (): Promise<BlockVersion | undefined> => {
       const found = await kv.get(key);
@@ -228,12 +225,12 @@ export class NumberedFiles {
       return succeeded ? latest : undefined;
     };
     // The lock serializes local writers, so only writers on other servers can cause a retry.
-    return this.#locks.hold(`${ino}`, () => untilCommitted(this.#deps, attempt));
+    return this.#locks.hold(`${ino}`, () => untilCommitted(this.deps, attempt));
   }
 
   async #read(ino: bigint): Promise<{ readonly item: KeyValue; readonly row: BlockVersion }> {
     checkIno(ino);
-    const item = await this.#deps.kv.get(blockKeys.file(ino));
+    const item = await this.deps.kv.get(blockKeys.file(ino));
     if (item === undefined) throw noFile(ino);
     return { item, row: decodeBlockVersion(item.value) };
   }

@@ -5,14 +5,11 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { limits } from '../../base/limits.js';
 
 export class ChunkBuffer {
-  readonly #budget: ByteBudget;
   #buffer = new Uint8Array(0);
   #length = 0;
   #taken = 0;
 
-  constructor(budget: ByteBudget) {
-    this.#budget = budget;
-  }
+  constructor(private readonly budget: ByteBudget) {}
 
   get bytes(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
@@ -32,7 +29,7 @@ export class ChunkBuffer {
     if (needed > most) return false;
     const size = Math.min(Math.max(needed, 2 * this.#buffer.length), most);
     const more = Math.max(0, size - free) - this.#taken;
-    if (!this.#budget.take(more)) return false;
+    if (!this.budget.take(more)) return false;
     this.#taken += more;
     const grown = Buffer.allocUnsafeSlow(size);
     grown.set(this.bytes);
@@ -47,7 +44,7 @@ export class ChunkBuffer {
 
   /** Returns the memory to the budget. Idempotent. */
   release(): void {
-    this.#budget.give(this.#taken);
+    this.budget.give(this.#taken);
     this.#taken = 0;
     this.#buffer = new Uint8Array(0);
     this.#length = 0;

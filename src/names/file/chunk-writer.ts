@@ -34,7 +34,6 @@ interface OpenChunk {
 
 /** Calls must not overlap. After a failure, only `discard` may be called. */
 export class ChunkWriter {
-  readonly #deps: ChunkWriterDeps;
   readonly #cutter: StreamCutter;
   readonly #builder: ManifestBuilder;
   readonly #writes: Promise<void>[] = [];
@@ -42,8 +41,7 @@ export class ChunkWriter {
   /** The buffer of a stored chunk, kept for reuse to avoid an allocation. */
   #idleBuffer: ChunkBuffer | undefined;
 
-  constructor(deps: ChunkWriterDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: ChunkWriterDeps) {
     this.#cutter = new StreamCutter(createCutter(deps.chunking));
     this.#builder = deps.builder ?? new ManifestBuilder(deps.store);
   }
@@ -121,7 +119,7 @@ export class ChunkWriter {
   }
 
   #openChunk(): OpenChunk {
-    const buffer = this.#idleBuffer ?? new ChunkBuffer(this.#deps.budget);
+    const buffer = this.#idleBuffer ?? new ChunkBuffer(this.deps.budget);
     this.#idleBuffer = undefined;
     return { sha256: createHash('sha256'), buffer, spill: undefined, size: 0 };
   }
@@ -132,7 +130,7 @@ export class ChunkWriter {
   }
 
   async #spill(open: OpenChunk): Promise<void> {
-    const spill = await this.#deps.openSpill();
+    const spill = await this.deps.openSpill();
     open.spill = spill;
     await spill.append(open.buffer.bytes);
     open.buffer.release();
@@ -158,7 +156,7 @@ export class ChunkWriter {
   }
 
   async #write(digest: Chunk['digest'], buffer: ChunkBuffer): Promise<void> {
-    const { store } = this.#deps;
+    const { store } = this.deps;
     try {
       // Skip the lookup for a small chunk: the store deduplicates the write anyway.
       const isSmall = digest.size <= limits.packedBlobBytesMax;

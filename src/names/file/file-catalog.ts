@@ -36,13 +36,11 @@ export interface PruneOptions {
 }
 
 export class FileCatalog {
-  readonly #deps: VersionAdderDeps;
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
   readonly #cursors = new ListCursors();
 
-  constructor(deps: VersionAdderDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: VersionAdderDeps) {
     this.#adder = new VersionAdder(deps);
     this.#remover = new FileRemover({
       ...{ kv: deps.kv, adder: this.#adder },
@@ -66,8 +64,8 @@ export class FileCatalog {
       const found = await this.#readById(fileId);
       when?.(fileInfo(found.row, found.row.latest));
       const { manifest, contentType } = await this.#version(found.row, version);
-      const row = nextVersion(this.#deps.clock, found.row, { manifest, contentType });
-      const { kv } = this.#deps;
+      const row = nextVersion(this.deps.clock, found.row, { manifest, contentType });
+      const { kv } = this.deps;
       const { succeeded } = await putVersions(kv, kv, [{ before: found, row }]);
       return succeeded ? fileInfo(row, row.latest) : undefined;
     });
@@ -91,7 +89,7 @@ export class FileCatalog {
    */
   async list(prefix: string, request: PageRequest): Promise<PageOf<FileInfo>> {
     const { page, pageSize, skip } = resolvePage(request);
-    const { kv } = this.#deps;
+    const { kv } = this.deps;
     const range = prefixRange(fileKeys.byName(prefix));
     const { revision, counts } = await this.#allCounts();
     this.#cursors.setRevision(revision);
@@ -124,7 +122,7 @@ export class FileCatalog {
     for (let newest = from; newest > 0; newest -= step) {
       const oldest = Math.max(1, newest - step + 1);
       const range = { start: fileKeys.version(fileId, oldest), end: fileKeys.version(fileId, newest + 1) };
-      const { items } = await this.#deps.kv.range(range);
+      const { items } = await this.deps.kv.range(range);
       yield* items.map(({ value }) => decodeVersionRow(value)).reverse();
     }
   }
@@ -145,7 +143,7 @@ export class FileCatalog {
   /** Returns false if the file or its counters changed since they were read. `versions` must exclude the latest. */
   async #remove({ item, row }: FoundFile, versions: readonly VersionRow[]): Promise<boolean> {
     const { fileId, name } = row;
-    const counts = await readCounts(this.#deps.kv, fileId);
+    const counts = await readCounts(this.deps.kv, fileId);
     const sumOf = (field: 'chunkCount' | 'bytes') => versions.reduce((sum, { manifest }) => sum + manifest[field], 0);
     const [chunks, bytes] = [sumOf('chunkCount'), sumOf('bytes')];
     const less = { files: 0, versions: -versions.length, chunks: -chunks, bytes: -bytes };
@@ -157,7 +155,7 @@ export class FileCatalog {
       chunks: row.chunks - chunks,
       bytes: row.bytes - bytes,
     });
-    const { succeeded } = await this.#deps.kv.txn({
+    const { succeeded } = await this.deps.kv.txn({
       compares: [unchanged(item.key, item), unchanged(counts.key, counts.item)],
       success: [
         { kind: 'put', key: fileKeys.byId(fileId), value },
@@ -177,7 +175,7 @@ export class FileCatalog {
   }
 
   #release(manifests: readonly BlobHash[]): void {
-    const { store, retention } = this.#deps;
+    const { store, retention } = this.deps;
     retention.release(manifestsReferrer(store, manifests));
   }
 
@@ -187,13 +185,13 @@ export class FileCatalog {
 
   /** Sums the counter rows. `revision` is that of the last change to any file. */
   async #allCounts(): Promise<{ readonly revision: number; readonly counts: FileCounts }> {
-    const { items } = await this.#deps.kv.range(prefixRange(fileKeys.counts()));
+    const { items } = await this.deps.kv.range(prefixRange(fileKeys.counts()));
     const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
     return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
   }
 
   async #read(key: Uint8Array): Promise<FoundFile | undefined> {
-    return foundFile(await this.#deps.kv.get(key));
+    return foundFile(await this.deps.kv.get(key));
   }
 
   async #readById(fileId: string): Promise<FoundFile> {
@@ -205,7 +203,7 @@ export class FileCatalog {
   async #version({ fileId, latest }: FileRow, version: number): Promise<VersionRow> {
     if (version === latest.version) return latest;
     const exists = Number.isInteger(version) && version >= 1 && version < latest.version;
-    const item = exists ? await this.#deps.kv.get(fileKeys.version(fileId, version)) : undefined;
+    const item = exists ? await this.deps.kv.get(fileKeys.version(fileId, version)) : undefined;
     if (item === undefined) throw notFound(`${fileId} has no version ${version}`, fileId, version);
     return decodeVersionRow(item.value);
   }

@@ -35,13 +35,10 @@ interface AllowedRemoval extends FoundFile {
 }
 
 export class FileRemover {
-  readonly #deps: FileRemoverDeps;
   /** One FIFO queue per counter shard. The limit on concurrent requests bounds their length. */
   readonly #waiting = new Map<string, Set<Removal>>();
 
-  constructor(deps: FileRemoverDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: FileRemoverDeps) {}
 
   /** Throws `not_found` if there is no such file. */
   async delete(fileId: string, when?: Condition): Promise<void> {
@@ -69,7 +66,7 @@ export class FileRemover {
     while (waiting.size > 0) {
       let taken: Removal[] = [];
       try {
-        await this.#deps.adder.change(async () => {
+        await this.deps.adder.change(async () => {
           taken = take(waiting, taken.length === 0 ? limits.filesDeletedPerTxnCountMax : 1);
           return (await this.#remove(await this.#readAllowed(taken))) || undefined;
         });
@@ -84,7 +81,7 @@ export class FileRemover {
   async #readAllowed(removals: readonly Removal[]): Promise<AllowedRemoval[]> {
     const read = async (removal: Removal): Promise<AllowedRemoval[]> => {
       try {
-        const { item, row } = await this.#deps.read(removal.fileId);
+        const { item, row } = await this.deps.read(removal.fileId);
         removal.when?.(fileInfo(row, row.latest));
         return [{ item, row, removal }];
       } catch (error) {
@@ -102,7 +99,7 @@ export class FileRemover {
   /** Returns false if a file or the counters changed since they were read. */
   async #remove(files: readonly AllowedRemoval[]): Promise<boolean> {
     if (files.length === 0) return true;
-    const { kv, release } = this.#deps;
+    const { kv, release } = this.deps;
     const rows = files.map(({ row }) => row);
     const counts = await readCounts(kv, rows[0]!.fileId);
     const left = rows
@@ -125,7 +122,7 @@ export class FileRemover {
     const roots: BlobHash[] = [];
     let after: Uint8Array | undefined;
     for (let more = true; more; ) {
-      const page = await this.#deps.kv.range(prefixRange(fileKeys.versions(fileId)), { after });
+      const page = await this.deps.kv.range(prefixRange(fileKeys.versions(fileId)), { after });
       roots.push(...page.items.map(manifestOf));
       after = page.items.at(-1)?.key;
       more = page.more;
@@ -135,7 +132,7 @@ export class FileRemover {
 
   /** Deletes the version rows of a file whose own rows are already deleted, so clients cannot see them. */
   async #deleteVersions(fileId: string): Promise<void> {
-    const { kv, release } = this.#deps;
+    const { kv, release } = this.deps;
     for (let more = true; more; ) {
       const page = await kv.range(prefixRange(fileKeys.versions(fileId)));
       const [first, last] = [page.items[0], page.items.at(-1)];

@@ -67,13 +67,11 @@ export interface WhichVersion {
 }
 
 export class FileService {
-  readonly #deps: FileServiceDeps;
   readonly #catalog: FileCatalog;
   /** The largest file that is stored as a single chunk without running the chunker. */
   readonly #wholeBytesMax: number;
 
-  constructor(deps: FileServiceDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: FileServiceDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.#wholeBytesMax = Math.min(uncutBytesMax(deps.chunking), limits.packedBlobBytesMax);
   }
@@ -90,8 +88,8 @@ export class FileService {
     checkFileName(name);
     checkContentType(contentType);
     await this.#catalog.checkNew({ name, ifExists, when });
-    const { retention } = this.#deps;
-    const store = copiesMin ? new MinReplicasStore(this.#deps.store, copiesMin) : this.#deps.store;
+    const { retention } = this.deps;
+    const store = copiesMin ? new MinReplicasStore(this.deps.store, copiesMin) : this.deps.store;
     const { deletedCount } = retention;
     const builder = new ManifestBuilder(store);
     const referrer = builderReferrer(store, builder);
@@ -122,7 +120,7 @@ export class FileService {
   ): Promise<FileInfo> {
     checkFileName(name);
     checkContentType(contentType);
-    const { store, retention } = this.#deps;
+    const { store, retention } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
     return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, keepsEqual: true });
@@ -139,7 +137,7 @@ export class FileService {
       if (expectedSize !== undefined && source.length !== expectedSize) throw wrongSize(expectedSize, source.length);
       return storeWhole(store, builder, source);
     }
-    const { chunking, budget } = this.#deps;
+    const { chunking, budget } = this.deps;
     const openSpill = async () => new StoreSpill(store);
     return receive(new ChunkWriter({ store, chunking, budget, openSpill, builder }), source, expectedSize, signal);
   }
@@ -155,7 +153,7 @@ export class FileService {
 
   /** Throws `not_found` if there is no such file or version. The result need not be closed. */
   async open(fileId: string, options: WhichVersion = {}): Promise<OpenFile> {
-    const { store, budget, clock } = this.#deps;
+    const { store, budget, clock } = this.deps;
     return openFile(await this.find(fileId, options), { store, budget, clock, hold: (root) => this.hold(root) });
   }
 
@@ -166,7 +164,7 @@ export class FileService {
 
   /** Protects a version's blobs from GC, even if the file is deleted, until the returned function is called. */
   hold(manifest: BlobHash): () => void {
-    const { store, retention } = this.#deps;
+    const { store, retention } = this.deps;
     return retention.hold(manifestsReferrer(store, [manifest]));
   }
 
@@ -184,7 +182,7 @@ export class FileService {
     after,
     pageSize,
   }: Pick<FolderRequest, 'prefix' | 'after'> & Pick<PageRequest, 'pageSize'>): Promise<FolderPage> {
-    return listFolder(this.#deps.kv, { prefix, after, limit: resolvePage({ pageSize }).pageSize });
+    return listFolder(this.deps.kv, { prefix, after, limit: resolvePage({ pageSize }).pageSize });
   }
 
   /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
@@ -222,7 +220,7 @@ export class FileService {
     const { page, pageSize, skip } = chunksPage(request);
     const { manifest } = await this.#catalog.find(fileId, version);
     return {
-      items: await listChunks(this.#deps.store, manifest, skip, pageSize),
+      items: await listChunks(this.deps.store, manifest, skip, pageSize),
       total: manifest.chunkCount,
       page,
       pageSize,

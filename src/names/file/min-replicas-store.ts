@@ -15,22 +15,22 @@ import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 
 export class MinReplicasStore extends ForwardingStore {
-  readonly #copiesMin: number;
-
-  constructor(store: BlobStore, copiesMin: number) {
+  constructor(
+    store: BlobStore,
+    private readonly copiesMin: number,
+  ) {
     super(store);
-    this.#copiesMin = copiesMin;
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    return super.stat(hashes, { ...options, copiesMin: this.#copiesMin });
+    return super.stat(hashes, { ...options, copiesMin: this.copiesMin });
   }
 
   override write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
-    return super.write(source, { ...options, copiesMin: this.#copiesMin });
+    return super.write(source, { ...options, copiesMin: this.copiesMin });
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    return super.writeMany(blobs, { ...options, copiesMin: this.#copiesMin });
+    return super.writeMany(blobs, { ...options, copiesMin: this.copiesMin });
   }
 }

@@ -59,7 +59,6 @@ export type Condition = (current: FileInfo | undefined) => void;
 type Waiting = Queued<NewVersion, FileInfo>;
 
 export class VersionAdder {
-  readonly #deps: VersionAdderDeps;
   readonly #batcher = new Batcher({
     select: distinctNames,
     run: (batch) => this.#addBatch(batch),
@@ -73,9 +72,7 @@ export class VersionAdder {
   /** Resolves when all starving changes have finished. New batches wait for it. */
   #starving: Promise<unknown> = Promise.resolve();
 
-  constructor(deps: VersionAdderDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: VersionAdderDeps) {}
 
   /** Creates a file, or a new version if the name exists. Throws `conflict` if one of its blobs was deleted. */
   async add(added: NewVersion): Promise<FileInfo> {
@@ -85,7 +82,7 @@ export class VersionAdder {
     const needsFile = added.when !== undefined || added.extra !== undefined || added.keepsEqual;
     if (isLarge || needsFile) return this.#addAlone(added);
     // Rewrite under-replicated blobs now, so that the batch's own check does not have to wait for that.
-    const { deletedCount } = this.#deps.retention;
+    const { deletedCount } = this.deps.retention;
     await this.#refuseMissing(added);
     return this.#batcher.add({ ...added, deletedCount });
   }
@@ -99,7 +96,7 @@ export class VersionAdder {
     await this.#starving;
     const transactions: Promise<void>[] = [];
     // The new files of one transaction share a counter shard, and each transaction uses a different one.
-    let countsRow = this.#deps.random.bytes(1)[0]!;
+    let countsRow = this.deps.random.bytes(1)[0]!;
     for (let at = 0; at < batch.length; at += limits.versionsPerTxnCountMax) {
       const idStart = toHex(Uint8Array.of(countsRow++));
       transactions.push(this.#addInOneTxn(batch.slice(at, at + limits.versionsPerTxnCountMax), idStart));
@@ -131,7 +128,7 @@ export class VersionAdder {
         const batch = [...open];
         if (batch.length === 0) return;
         const versions = batch.map((one) => this.#versionOf(one.request, files.get(one), idStart));
-        const put = () => putVersions(this.#deps.kv, writer, versions);
+        const put = () => putVersions(this.deps.kv, writer, versions);
         // Existing files span many counter shards, so serialize second attempts to keep them from conflicting.
         const { succeeded, found } = await (tries === 0 ? put() : this.#countsRows.hold('', put));
         if (succeeded) {
@@ -143,7 +140,7 @@ export class VersionAdder {
       }
     };
     try {
-      await this.#deps.retention.commitRoot(checkBlobs, add);
+      await this.deps.retention.commitRoot(checkBlobs, add);
       for (const { request, resolve, reject } of open) this.#addAlone(request).then(resolve, reject);
     } catch (error) {
       for (const { reject } of open) reject(error);
@@ -163,13 +160,13 @@ export class VersionAdder {
         }
         const version = this.#versionOf(added, found, this.#randomHex(1));
         const { row } = version;
-        const put = () => putVersions(this.#deps.kv, writer, [version]);
+        const put = () => putVersions(this.deps.kv, writer, [version]);
         const { succeeded } = await this.#countsRows.hold(countsRowOf(row.fileId), put);
         if (succeeded) return fileInfo(row, row.latest);
         await added.extra?.check();
         return undefined;
       });
-    return this.#deps.retention.commitRoot(
+    return this.deps.retention.commitRoot(
       () => this.#refuseMissing(added),
       (writer) => this.#names.hold(added.name, () => add(writer)),
     );
@@ -178,7 +175,7 @@ export class VersionAdder {
   /** Wraps `untilCommitted` for every file change. From the fifth attempt on, new batches wait for this change. */
   change<T>(attempt: () => Promise<T | undefined>): Promise<T> {
     let tries = 0;
-    const changing: Promise<T> = untilCommitted(this.#deps, () => {
+    const changing: Promise<T> = untilCommitted(this.deps, () => {
       tries += 1;
       if (tries === 5) this.#starving = Promise.allSettled([this.#starving, changing]);
       return attempt();
@@ -187,20 +184,20 @@ export class VersionAdder {
   }
 
   async #refuseMissing({ deletedCount, manifest }: NewVersion): Promise<void> {
-    const { store, retention } = this.#deps;
+    const { store, retention } = this.deps;
     if (deletedCount !== retention.deletedCount) await refuseMissingChunks(store, manifest);
   }
 
   /** Reads the existing file, and checks the preconditions against it. */
   async #find(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<FoundFile | undefined> {
-    const found = foundFile(await this.#deps.kv.get(fileKeys.byName(added.name)));
+    const found = foundFile(await this.deps.kv.get(fileKeys.byName(added.name)));
     refuseTaken(added, found);
     return found;
   }
 
   /** `idStart` is the id prefix if the file is new. */
   #versionOf(added: NewVersion, before: FoundFile | undefined, idStart: string): AddedVersion {
-    const { clock } = this.#deps;
+    const { clock } = this.deps;
     const { extra } = added;
     if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), extra };
     const { name, manifest, contentType } = added;
@@ -219,7 +216,7 @@ export class VersionAdder {
   }
 
   #randomHex(bytes: number): string {
-    return toHex(this.#deps.random.bytes(bytes));
+    return toHex(this.deps.random.bytes(bytes));
   }
 }
 

@@ -27,19 +27,16 @@ export interface StaleKeyRecordsDeps {
 }
 
 export class StaleKeyRecords {
-  readonly #deps: StaleKeyRecordsDeps;
   /** `deletedCount` at the end of the last scan. It is not persisted, so a scan is due after each start. */
   #deletedAtLastScan = Number.NEGATIVE_INFINITY;
   #cancel = () => {};
   #scanning: Promise<void> = Promise.resolve();
   #isClosed = false;
 
-  constructor(deps: StaleKeyRecordsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: StaleKeyRecordsDeps) {}
 
   start(): void {
-    const { clock, keyRecords, deletedCount, onFailed } = this.#deps;
+    const { clock, keyRecords, deletedCount, onFailed } = this.deps;
     this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
       const isDue =
         keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
@@ -51,7 +48,7 @@ export class StaleKeyRecords {
   }
 
   async scan(): Promise<void> {
-    const { keyRecords, dropStale, deletedCount, clock } = this.#deps;
+    const { keyRecords, dropStale, deletedCount, clock } = this.deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;
     let after: BlobHash | undefined;

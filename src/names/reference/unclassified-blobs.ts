@@ -24,14 +24,11 @@ export interface UnclassifiedBlobsDeps {
 }
 
 export class UnclassifiedBlobs {
-  readonly #deps: UnclassifiedBlobsDeps;
   #found: Promise<HashSet> | undefined;
   #validUntil = 0;
   #bytes = 0;
 
-  constructor(deps: UnclassifiedBlobsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: UnclassifiedBlobsDeps) {}
 
   /** The total size of the blobs that the last `find` returned. */
   get bytes(): number {
@@ -40,7 +37,7 @@ export class UnclassifiedBlobs {
 
   /** The blobs that must not be evicted; none after `allowEviction`. */
   async find(): Promise<Pick<HashSet, 'has'>> {
-    const { kv, clock } = this.#deps;
+    const { kv, clock } = this.deps;
     if ((await kv.get(evictableKey)) !== undefined) {
       this.#found = undefined;
       this.#bytes = 0;
@@ -58,12 +55,12 @@ export class UnclassifiedBlobs {
 
   /** The setting is durable and cluster-wide. */
   async allowEviction(): Promise<void> {
-    await this.#deps.kv.txn({ success: [{ kind: 'put', key: evictableKey, value: new Uint8Array(0) }] });
+    await this.deps.kv.txn({ success: [{ kind: 'put', key: evictableKey, value: new Uint8Array(0) }] });
     this.#bytes = 0;
   }
 
   async #scan(): Promise<HashSet> {
-    const { clock, listNotes, leaseSeconds } = this.#deps;
+    const { clock, listNotes, leaseSeconds } = this.deps;
     const startedAt = clock.monotonic();
     const found = new HashSet();
     let total = 0;

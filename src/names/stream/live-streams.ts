@@ -50,7 +50,6 @@ export interface StreamRange {
 }
 
 export class LiveStreams {
-  readonly #deps: LiveStreamsDeps;
   readonly #catalog: StreamCatalog;
   readonly #tails: StreamTails;
   readonly #appending: AppendDeps;
@@ -64,8 +63,7 @@ export class LiveStreams {
   readonly #stuck = new Map<string, { readonly since: number; readonly error: CairnError }>();
   #cancelSweep = () => {};
 
-  constructor(deps: LiveStreamsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: LiveStreamsDeps) {
     this.#catalog = new StreamCatalog(deps);
     this.#tails = new StreamTails(deps.rows, this.#leaving.signal);
     const pieces = new StreamPieces(deps);
@@ -89,7 +87,7 @@ export class LiveStreams {
   /** The number of live streams being published through this node. */
   get publishedCount(): number {
     let count = 0;
-    for (const { state, nodeId } of this.#tails.all()) if (state === 'live' && nodeId === this.#deps.nodeId) count++;
+    for (const { state, nodeId } of this.#tails.all()) if (state === 'live' && nodeId === this.deps.nodeId) count++;
     return count;
   }
 
@@ -111,7 +109,7 @@ export class LiveStreams {
       const most = `${limits.pieceRecordsCountMax} records, and ${limits.pieceBytesMax} bytes`;
       throw new CairnError('too_large', `one call can append at most ${most}`);
     }
-    const { tail } = await untilCommitted(this.#deps, async (): Promise<KnownTail | undefined> => {
+    const { tail } = await untilCommitted(this.deps, async (): Promise<KnownTail | undefined> => {
       const known = await this.#catalog.open(key, options);
       if (at !== undefined && known.tail.end !== at) {
         throw new CairnError('conflict', `the stream ends at ${known.tail.end}, not at ${at}`);
@@ -137,7 +135,7 @@ export class LiveStreams {
       stream,
       size: await this.#endOf(stream, tail),
       nodeId: tail?.nodeId,
-      bitRate: isLive && tail !== undefined ? Math.round(bitRateAt(tail, this.#deps.clock.now())) : 0,
+      bitRate: isLive && tail !== undefined ? Math.round(bitRateAt(tail, this.deps.clock.now())) : 0,
       readers: this.#readers.get(stream.id) ?? 0,
     };
   }
@@ -229,7 +227,7 @@ export class LiveStreams {
     this.#cancelSweep();
     await Promise.all(this.#settling.values());
     this.#tails.close();
-    await this.#deps.rows.close();
+    await this.deps.rows.close();
   }
 
   async *#read<T>(
@@ -259,7 +257,7 @@ export class LiveStreams {
   }
 
   #sweep(): void {
-    const { clock, nodeId, standsInFor } = this.#deps;
+    const { clock, nodeId, standsInFor } = this.deps;
     for (const { id, state, nodeId: last } of this.#tails.all()) {
       if (state === 'live' || (last !== nodeId && !standsInFor(last))) continue;
       const since = this.#stuck.get(id)?.since;
@@ -272,7 +270,7 @@ export class LiveStreams {
   #settle(id: string): void {
     if (this.#settling.has(id) || this.#leaving.signal.aborted) return;
     const deps = {
-      ...{ ...this.#deps, catalog: this.#catalog },
+      ...{ ...this.deps, catalog: this.#catalog },
       bytesOf: (stream: Pick<StreamRow, 'key' | 'id'>, signal: AbortSignal) =>
         this.#read(stream, { start: 0 }, signal, (reader) => reader.bytes()),
     };
@@ -281,8 +279,8 @@ export class LiveStreams {
       .catch((error: unknown) => {
         if (this.#leaving.signal.aborted) return;
         const doesNotFit = error instanceof CairnError && (error.code === 'no_space' || error.code === 'too_large');
-        if (doesNotFit) this.#stuck.set(id, { since: this.#deps.clock.now(), error });
-        this.#deps.onFailed(error);
+        if (doesNotFit) this.#stuck.set(id, { since: this.deps.clock.now(), error });
+        this.deps.onFailed(error);
       })
       .finally(() => this.#settling.delete(id));
     this.#settling.set(id, settling);

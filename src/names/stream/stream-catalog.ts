@@ -42,20 +42,16 @@ export interface PublishOptions extends OpenStreamOptions {
 }
 
 export class StreamCatalog {
-  readonly #deps: StreamCatalogDeps;
-
-  constructor(deps: StreamCatalogDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: StreamCatalogDeps) {}
 
   async read(key: string): Promise<StreamRow | undefined> {
-    const item = await this.#deps.kv.get(streamKeys.stream(key));
+    const item = await this.deps.kv.get(streamKeys.stream(key));
     return item && decodeStream(item.value);
   }
 
   /** Returns undefined if the stream is settled or deleted. */
   async readTail(id: string): Promise<KnownTail | undefined> {
-    const item = await this.#deps.kv.get(streamKeys.tail(id));
+    const item = await this.deps.kv.get(streamKeys.tail(id));
     return item && { tail: decodeTail(item.value), revision: item.revision };
   }
 
@@ -88,7 +84,7 @@ export class StreamCatalog {
     claim: (known: KnownTail) => Promise<KnownTail | undefined>,
   ): Promise<KnownTail> {
     checkStreamKey(key);
-    return untilCommitted(this.#deps, async () => {
+    return untilCommitted(this.deps, async () => {
       const row = await this.read(key);
       if (options.id !== undefined && row?.id !== options.id) throw noStream(key);
       if (row === undefined) return this.#begin(key, options);
@@ -104,7 +100,7 @@ export class StreamCatalog {
 
   /** Returns undefined if the tail has changed. */
   async #claim(known: KnownTail, publisher: string | undefined): Promise<KnownTail | undefined> {
-    const { kv, clock, nodeId } = this.#deps;
+    const { kv, clock, nodeId } = this.deps;
     const changedAt = Math.max(clock.now(), known.tail.changedAt);
     const tail = { ...known.tail, nodeId, publisher, changedAt, bitRate: addedRate(known.tail, changedAt, 0) };
     const success: Operation[] = [{ kind: 'put', key: streamKeys.tail(tail.id), value: encodeTail(tail) }];
@@ -117,8 +113,8 @@ export class StreamCatalog {
    * if another client has written since or the key has been reused.
    */
   stop(key: string, left?: KnownTail): Promise<StreamRow> {
-    const { kv, clock, nodeId, announce } = this.#deps;
-    return untilCommitted(this.#deps, async () => {
+    const { kv, clock, nodeId, announce } = this.deps;
+    return untilCommitted(this.deps, async () => {
       const item = await kv.get(streamKeys.stream(key));
       if (item === undefined) throw noStream(key);
       const row = decodeStream(item.value);
@@ -143,8 +139,8 @@ export class StreamCatalog {
 
   /** Removes the stream and returns its id. Its pieces are deleted later. Throws `not_found`. */
   async remove(key: string): Promise<string> {
-    const { kv, nodeId, retention, announce } = this.#deps;
-    const { id, blob } = await untilCommitted(this.#deps, async () => {
+    const { kv, nodeId, retention, announce } = this.deps;
+    const { id, blob } = await untilCommitted(this.deps, async () => {
       const item = await kv.get(streamKeys.stream(key));
       if (item === undefined) throw noStream(key);
       const row = decodeStream(item.value);
@@ -175,17 +171,17 @@ export class StreamCatalog {
   /** Sorted by key. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
     const last = after === undefined ? undefined : streamKeys.stream(after);
-    const { items } = await this.#deps.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
+    const { items } = await this.deps.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
     return items.map(({ value }) => decodeStream(value));
   }
 
   count(): Promise<number> {
-    return this.#deps.kv.count(prefixRange(streamKeys.streams()));
+    return this.deps.kv.count(prefixRange(streamKeys.streams()));
   }
 
   async #begin(key: string, { contentType = '', publisher }: PublishOptions): Promise<KnownTail | undefined> {
     checkContentType(contentType);
-    const { kv, clock, random, nodeId, announce } = this.#deps;
+    const { kv, clock, random, nodeId, announce } = this.deps;
     const row = { key, id: uniqueName(random), contentType, startedAt: clock.now() };
     const tail = { ...emptyTail(row, nodeId), publisher };
     const { succeeded, revision } = await kv.txn({

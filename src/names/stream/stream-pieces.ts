@@ -18,14 +18,11 @@ export interface StreamPiecesDeps {
 }
 
 export class StreamPieces {
-  readonly #deps: StreamPiecesDeps;
   readonly #recent = new RecentPieces();
   /** In-flight shared reads, by stream and offset. */
   readonly #loading = new Map<string, Promise<StreamPiece>>();
 
-  constructor(deps: StreamPiecesDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: StreamPiecesDeps) {}
 
   /** Caches a piece that was just written, so that readers do not have to fetch it. */
   remember(id: string, piece: StreamPiece, bytes: Uint8Array): void {
@@ -50,7 +47,7 @@ export class StreamPieces {
     const { end } = prefixRange(streamKeys.pieces(id));
     const range = { start: streamKeys.piece(id, offset + 1), end };
     for (const stale of mayLag ? [true, false] : [false]) {
-      const [item] = (await this.#deps.kv.range(range, { limit: 1, stale })).items;
+      const [item] = (await this.deps.kv.range(range, { limit: 1, stale })).items;
       const piece = item && decodePiece(item.key, item.value);
       if (piece !== undefined && piece.start <= offset) return piece;
     }
@@ -60,7 +57,7 @@ export class StreamPieces {
   /** Lists the pieces between two piece boundaries. Reads one page, which is enough for a merge. */
   async between(id: string, start: number, end: number): Promise<StreamPiece[]> {
     const range = { start: streamKeys.piece(id, start + 1), end: nextKey(streamKeys.piece(id, end)) };
-    const { items } = await this.#deps.kv.range(range);
+    const { items } = await this.deps.kv.range(range);
     return items.map(({ key, value }) => decodePiece(key, value));
   }
 
@@ -70,7 +67,7 @@ export class StreamPieces {
   }
 
   async #load(id: string, offset: number): Promise<StreamPiece> {
-    const source = new PieceSource(this, this.#deps.store, id);
+    const source = new PieceSource(this, this.deps.store, id);
     try {
       const stored = await this.stored(id, offset, true);
       const bytes = await source.read(stored, offset, stored.end);

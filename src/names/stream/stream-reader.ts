@@ -32,14 +32,15 @@ export interface StreamRead extends Pick<StreamRow, 'key' | 'id'> {
 }
 
 export class StreamReader {
-  readonly #deps: StreamReaderDeps;
   readonly #range: StreamRead;
   readonly #source: PieceSource;
   #at: number;
   #piece: StreamPiece | undefined;
 
-  constructor(deps: StreamReaderDeps, range: StreamRead) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: StreamReaderDeps,
+    range: StreamRead,
+  ) {
     this.#range = range;
     this.#at = range.start;
     this.#source = new PieceSource(deps.pieces, deps.store, range.id);
@@ -91,7 +92,7 @@ export class StreamReader {
     try {
       return await reading;
     } catch (error) {
-      if (errorCode(error) === 'corrupt' && (await this.#deps.rowOf(this.#range)) === undefined) throw removed();
+      if (errorCode(error) === 'corrupt' && (await this.deps.rowOf(this.#range)) === undefined) throw removed();
       throw error;
     }
   }
@@ -101,14 +102,14 @@ export class StreamReader {
     this.#refuseWhenOver();
     if (this.#piece !== undefined && this.#at < this.#piece.end && this.#at !== this.#range.end) return this.#piece;
     const end = await this.#extent();
-    const found = end === undefined ? undefined : this.#deps.pieces.find(this.#range.id, this.#at, end);
+    const found = end === undefined ? undefined : this.deps.pieces.find(this.#range.id, this.#at, end);
     this.#piece = found && (await this.#unlessRemoved(found));
     return this.#piece;
   }
 
   /** Waits until the stream extends past the read position, and returns its size. Undefined at the end. */
   async #extent(): Promise<number | undefined> {
-    const { tails, rowOf } = this.#deps;
+    const { tails, rowOf } = this.deps;
     const { id } = this.#range;
     if (this.#at === this.#range.end) return undefined;
     for (;;) {
@@ -126,7 +127,7 @@ export class StreamReader {
 
   #refuseWhenOver(): void {
     throwIfCanceled(this.#range.signal);
-    this.#deps.leaving.throwIfAborted();
+    this.deps.leaving.throwIfAborted();
   }
 }
 

@@ -44,9 +44,7 @@ export class StreamWriter {
     return this.#known.tail.end;
   }
 
-  /**
-   * Queues the records, with backpressure. Never rejects: `ends` throws any error after storing the earlier records.
-   */
+  /** Queues the records, with backpressure. Never rejects: `ends` throws any error after storing the earlier records. */
   async takeAll(source: AsyncIterable<readonly StreamRecord[]>): Promise<void> {
     try {
       for await (const records of source) {

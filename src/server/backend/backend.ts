@@ -5,10 +5,8 @@ import type { ServingState } from '../../api/common/serving-state.js';
 import type { MetricsDeps } from '../../api/metrics/metrics.js';
 import type { BackgroundTime } from '../../base/async/background-time.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore, ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
-import type { Random } from '../../base/random.js';
 import { ReferencedBlobs } from '../../names/reference/referenced-blobs.js';
 import type { StaleKeyRecords } from '../../names/reference/stale-key-records.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
@@ -19,7 +17,7 @@ import type { EvictedStore } from '../../store/gc/evictor.js';
 import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
 import type { Replication } from './replication.js';
 
@@ -78,11 +76,8 @@ export interface Scrubbing {
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
 }
 
-export interface BackendDeps {
+export interface BackendDeps extends Runtime {
   readonly config: ServerConfig;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly serving: Pick<ServingState, 'reason'>;
 }
 

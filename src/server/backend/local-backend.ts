@@ -57,9 +57,7 @@ export function keyRecordCleaner(
   });
 }
 
-/**
- * The backend for a store that the caller of `startServer` injects, as tests do. Nothing in it outlives the process.
- */
+/** The backend for a store that the caller of `startServer` injects, as tests do. Nothing in it outlives the process. */
 export function injectedBackend(store: BlobStore): Backend {
   return {
     blobs: new BatchingStore(store),

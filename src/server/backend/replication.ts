@@ -6,11 +6,10 @@ import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import { type Clock, sleep } from '../../base/clock.js';
+import { sleep } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Random } from '../../base/random.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
@@ -43,16 +42,13 @@ import { LocalReplica, type StoredLeases } from '../../store/replicated/replica/
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import type { ThisNode } from '../open/this-node.js';
 import { type ClusterKeyRecords, clusterKeyRecordsOf } from './cluster-key-records.js';
 import { clusterStore } from './cluster-store.js';
 
-export interface ReplicationDeps {
+export interface ReplicationDeps extends Runtime {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache'>;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly kv: KvStore;
   /** The store on this node's disk. */
   readonly store: LocalStore;

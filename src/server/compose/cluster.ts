@@ -2,8 +2,6 @@
 
 import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask } from '../../cluster/cluster.js';
@@ -20,24 +18,19 @@ import { placementKey } from '../../store/replicated/placement/placement.js';
 import { countStale } from '../../store/replicated/placement/stale-marks.js';
 import type { Replication } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { membershipCheck } from '../health/metadata-checks.js';
 import type { NodeView } from '../open/follow-nodes.js';
 
-type Logger = ReturnType<typeof createLogger>;
-
-export interface ClusterComposeDeps extends Pick<MemberClusterDeps, 'stats' | 'refuseWrites' | 'chunkCount'> {
+export interface ClusterComposeDeps extends Pick<MemberClusterDeps, 'stats' | 'refuseWrites' | 'chunkCount'>, Runtime {
   readonly replication: Replication | undefined;
   readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
   readonly nodeView: NodeView;
   readonly health: ClusterHealthSource;
   readonly monitor: Pick<HealthMonitor, 'add'>;
-  readonly logger: Logger;
   readonly store: BlobStore;
   readonly kv: KvStore;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 export interface ClusterComposition {

@@ -27,16 +27,14 @@ import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/ret
 import { admission } from '../../api/rpc/token-admission.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
-import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Backend, Scrubbing } from '../backend/backend.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
 import { originChecksFor } from '../config/origin-checks.js';
+import type { Runtime } from '../config/runtime.js';
 import type { Closers } from '../open/closers.js';
 import type { NodeView } from '../open/follow-nodes.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
@@ -49,11 +47,8 @@ import { readersElsewhere } from './remote-readers.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
 
-export interface HandlersDeps {
+export interface HandlersDeps extends Runtime {
   readonly config: ServerConfig;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly tracer: CallTracer | undefined;
   readonly serving: ServingState;
   readonly metrics: Metrics;

@@ -9,13 +9,11 @@ import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/m
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { BackgroundTime } from '../../base/async/background-time.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
-import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { DeleteVoter, openStorage } from '../backend/open-storage.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { Closers } from '../open/closers.js';
 import { openCache } from '../open/open-cache.js';
@@ -28,11 +26,8 @@ import { composeHealth, diskReporter } from './health.js';
 import { composeNames } from './names.js';
 import { composeRetention } from './retention.js';
 
-export interface ComposeDeps {
+export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   /** Undefined if tracing is off. */
   readonly tracer: CallTracer | undefined;
   /** The number of open connections, on all listeners. */

@@ -2,8 +2,6 @@
 
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Clock } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -11,14 +9,11 @@ import type { CollectorDeps } from '../../store/gc/collector.js';
 import { MetadataRollbackGuard } from '../../store/gc/known-metadata.js';
 import type { Backend } from '../backend/backend.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import { CheckedTables } from '../open/checked-tables.js';
 
-export interface MetadataGuardDeps {
+export interface MetadataGuardDeps extends Runtime {
   readonly config: Pick<ServerConfig, 'data' | 'store' | 'meta'>;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly kv: KvStore;
   readonly backend: Pick<Backend, 'gc'>;
 }

@@ -10,9 +10,7 @@ import { webUiRoutes } from '../../api/http/web-ui.js';
 import { streamEvent } from '../../api/rpc/events/event-source.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import type { Random } from '../../base/random.js';
 import type { StagingArea } from '../../base/staging.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
@@ -30,7 +28,7 @@ import { MemoryStaging } from '../../store/cas/memory-staging.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { Backend } from '../backend/backend.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import { readDocument } from '../documents.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import type { Closers } from '../open/closers.js';
@@ -40,17 +38,14 @@ import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import { nodeStats } from './node-stats.js';
 
-export interface NamesDeps {
+export interface NamesDeps extends Runtime {
   readonly config: Pick<
     ServerConfig,
     'data' | 'store' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
   >;
-  readonly logger: ReturnType<typeof createLogger>;
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly kv: KvStore;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly budget: ByteBudget;
   readonly nodeView: NodeView;
   readonly backend: Backend;

@@ -50,15 +50,15 @@ export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>)
 
 /** A worker's delete guard. Only the main thread knows the GC roots. */
 export class DelegatedDeletes extends ForwardingStore {
-  readonly #mainThread: Pick<BlobStore, 'delete'>;
-
-  constructor(store: BlobStore, mainThread: Pick<BlobStore, 'delete'>) {
+  constructor(
+    store: BlobStore,
+    private readonly mainThread: Pick<BlobStore, 'delete'>,
+  ) {
     super(store);
-    this.#mainThread = mainThread;
   }
 
   override delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
-    return this.#mainThread.delete(hashes, options);
+    return this.mainThread.delete(hashes, options);
   }
 }
 

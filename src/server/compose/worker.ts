@@ -34,18 +34,16 @@ import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { WorkerReplication, WorkerReplicationDeps } from '../backend/worker-replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
 import { originChecksFor } from '../config/origin-checks.js';
+import type { Runtime } from '../config/runtime.js';
 import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
@@ -76,7 +74,7 @@ export type WorkerConfig = Pick<
   readonly cluster: WorkerReplicationDeps['config'] | undefined;
 };
 
-export interface ComposeWorkerDeps {
+export interface ComposeWorkerDeps extends Runtime {
   readonly config: WorkerConfig;
   /** The prefix of this worker's call ids, which distinguishes them from other threads' in the log. */
   readonly name: string;
@@ -87,9 +85,6 @@ export interface ComposeWorkerDeps {
   readonly numbers: SharedNumbers;
   readonly shares: BudgetShares;
   readonly channel: WorkerChannel;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly tracer: CallTracer | undefined;
   connections(): number;
 }

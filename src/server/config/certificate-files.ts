@@ -21,13 +21,14 @@ export interface CertificateFilesDeps {
 }
 
 export class CertificateFiles {
-  readonly #deps: CertificateFilesDeps;
   #lastFingerprint: string;
   #cancelPoll: () => void = () => {};
   #isClosed = false;
 
-  private constructor(deps: CertificateFilesDeps, lastFingerprint: string) {
-    this.#deps = deps;
+  private constructor(
+    private readonly deps: CertificateFilesDeps,
+    lastFingerprint: string,
+  ) {
     this.#lastFingerprint = lastFingerprint;
     this.#schedulePoll();
   }
@@ -42,12 +43,12 @@ export class CertificateFiles {
 
   /** Never rejects: failures are logged. */
   async reload(): Promise<void> {
-    const { files, logger, onChange } = this.#deps;
+    const { files, logger, onChange } = this.deps;
     try {
       this.#lastFingerprint = await fingerprint(files);
       const certificates = await read(files);
       onChange(certificates);
-      warnIfExpiring(certificates, this.#deps);
+      warnIfExpiring(certificates, this.deps);
       logger.info({ certificate: files.cert }, 'certificates reloaded');
     } catch (error) {
       logger.error({ err: error }, 'reloading the certificates failed; keeping the old ones');
@@ -60,12 +61,12 @@ export class CertificateFiles {
   }
 
   #schedulePoll(): void {
-    this.#cancelPoll = this.#deps.clock.after(limits.certificatesPollMilliseconds, () => void this.#poll());
+    this.#cancelPoll = this.deps.clock.after(limits.certificatesPollMilliseconds, () => void this.#poll());
   }
 
   async #poll(): Promise<void> {
     // A file may be missing briefly while it is being replaced.
-    const now = await fingerprint(this.#deps.files).catch(() => this.#lastFingerprint);
+    const now = await fingerprint(this.deps.files).catch(() => this.#lastFingerprint);
     if (now !== this.#lastFingerprint) await this.reload();
     if (!this.#isClosed) this.#schedulePoll();
   }

@@ -36,9 +36,7 @@ export interface TlsFiles {
 export interface RaftConfig {
   /** The address of the peer listener. */
   readonly listen: PeerAddress;
-  /**
-   * The members that bootstrap a group, including this node; if empty, this node alone. Ignored once the group exists.
-   */
+  /** The members that bootstrap a group, including this node; if empty, this node alone. Ignored once the group exists. */
   readonly initialMembers: readonly { readonly name: string; readonly address: string }[];
   /** Addresses of members of an existing group, to join it instead of bootstrapping one. */
   readonly join: readonly string[];
@@ -109,17 +107,13 @@ export interface ServerConfig {
   readonly fastPath: boolean;
   /** The HTTP/2 implementation for clients: Cairn's own, or Node's. */
   readonly http2: 'own' | 'node';
-  /**
-   * The number of worker threads that accept connections and transfer blobs. With 0, the main thread does everything.
-   */
+  /** The number of worker threads that accept connections and transfer blobs. With 0, the main thread does everything. */
   readonly workers: number;
   /** The number of concurrent transfers that the server recommends to clients. */
   readonly recommendedConcurrency: number;
   /** Whether blob transfers require a token from GetTransportDetails. */
   readonly transportTokens: 'optional' | 'required';
-  /**
-   * The IP literal and port that clients are given for blob transfers. Defaults to the address that they connected to.
-   */
+  /** The IP literal and port that clients are given for blob transfers. Defaults to the address that they connected to. */
   readonly advertise: { readonly ip: string; readonly port: number } | undefined;
   /** The origins that CORS allows; `*` allows all. */
   readonly corsOrigins: readonly string[];

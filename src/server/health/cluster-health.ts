@@ -44,15 +44,12 @@ const staleView: Omit<Condition, 'part'> = {
 };
 
 export class ClusterHealth implements ClusterHealthSource {
-  readonly #deps: ClusterHealthDeps;
   #round: Promise<Responses> | undefined;
 
-  constructor(deps: ClusterHealthDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: ClusterHealthDeps) {}
 
   async localConditions(): Promise<Condition[]> {
-    return (await this.#deps.monitor.conditions(true)).filter(({ node }) => node !== undefined);
+    return (await this.deps.monitor.conditions(true)).filter(({ node }) => node !== undefined);
   }
 
   async report(): Promise<HealthReport> {
@@ -61,14 +58,14 @@ export class ClusterHealth implements ClusterHealthSource {
 
   /** Queries no other node and probes no bucket. For metrics, which are scraped from every node. */
   async localReport(): Promise<HealthReport> {
-    const { nodeId, nodes, monitor } = this.#deps;
+    const { nodeId, nodes, monitor } = this.deps;
     const online = nodes.list().filter(({ isOnline }) => isOnline);
     const responses = new Map<string, readonly Condition[]>(online.map((node) => [node.nodeId, []]));
     return this.#reportOf(responses.set(nodeId, await monitor.conditions(false)));
   }
 
   async stopObstacles(nodeId: string): Promise<string[]> {
-    const { nodes, rows, isOnBucket } = this.#deps;
+    const { nodes, rows, isOnBucket } = this.deps;
     if (nodes.find(nodeId) === undefined) throw noNode(nodeId);
     // A round that began before the call may have seen a node that the caller has stopped since.
     await this.#round;
@@ -83,13 +80,13 @@ export class ClusterHealth implements ClusterHealthSource {
 
   /** Undefined without a Raft group, or if its thread has failed. */
   async #voters(): Promise<string[] | undefined> {
-    const members = await this.#deps.members?.list().catch(() => undefined);
+    const members = await this.deps.members?.list().catch(() => undefined);
     return members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
   }
 
   async #reportOf(responses: Responses): Promise<HealthReport> {
     const voters = (await this.#voters()) ?? [];
-    const { monitor, rows } = this.#deps;
+    const { monitor, rows } = this.deps;
     const view = this.#viewOf(responses);
     const parts: HealthPart[] = view.map === undefined ? ['nodes'] : ['nodes', 'replicas'];
     const silent = nodeConditions(view).filter(({ node }) => !view.responds(node!));
@@ -100,11 +97,11 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   #viewOf(responses: Responses): ClusterView {
-    const { nodes, rows } = this.#deps;
+    const { nodes, rows } = this.deps;
     const hasAlwaysBeenAlone = nodes.list().length <= 1 && (rows.get(placementKey)?.version ?? 0) <= 1;
     return {
       nodes: nodes.list(),
-      map: this.#deps.map(),
+      map: this.deps.map(),
       replicationFactor: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
       responds: (name) => responses.has(name),
       acceptsWrites: (name) =>
@@ -122,7 +119,7 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async #queryAll(): Promise<Responses> {
-    const { nodeId, nodes, rows, monitor, clock } = this.#deps;
+    const { nodeId, nodes, rows, monitor, clock } = this.deps;
     const responses = new Map<string, readonly Condition[]>([[nodeId, []]]);
     // An offline node would only make every report wait for the timeout.
     const waiting = nodes.list().filter((node) => node.nodeId !== nodeId && (node.isOnline || !rows.isCurrent));
@@ -146,7 +143,7 @@ export class ClusterHealth implements ClusterHealthSource {
 
   /** Undefined if the node does not respond. */
   async #queryNode(url: string, signal: AbortSignal): Promise<readonly Condition[] | undefined> {
-    const { nodeId, clock, healthAt } = this.#deps;
+    const { nodeId, clock, healthAt } = this.deps;
     const skew = {
       part: 'nodes',
       code: 'clock_skew',

@@ -33,13 +33,10 @@ interface Source {
 }
 
 export class HealthMonitor {
-  readonly #deps: HealthMonitorDeps;
   readonly #sources: Source[] = [];
   #isClosed = false;
 
-  constructor(deps: HealthMonitorDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: HealthMonitorDeps) {}
 
   get parts(): HealthPart[] {
     return this.#sources.map(({ check }) => check.part);
@@ -52,7 +49,7 @@ export class HealthMonitor {
     if (everyMilliseconds === undefined) return;
     const poll = () => {
       if (this.#isClosed) return;
-      void this.#run(source, false).then(() => this.#deps.clock.after(everyMilliseconds, poll));
+      void this.#run(source, false).then(() => this.deps.clock.after(everyMilliseconds, poll));
     };
     poll();
   }
@@ -66,7 +63,7 @@ export class HealthMonitor {
 
   /** Runs all checks. Never rejects, and waits for at most `healthWaitMillisecondsMax`. */
   async conditions(isOnDemand: boolean): Promise<Condition[]> {
-    const { clock, nodeId } = this.#deps;
+    const { clock, nodeId } = this.deps;
     const done = new AbortController();
     void Promise.all(this.#sources.map((source) => this.#run(source, isOnDemand))).then(() => done.abort());
     await sleep(clock, limits.healthWaitMillisecondsMax, done.signal);
@@ -99,14 +96,14 @@ export class HealthMonitor {
       source.running = undefined;
       this.#record(source, findings);
     });
-    source.running = { since: this.#deps.clock.monotonic(), done };
+    source.running = { since: this.deps.clock.monotonic(), done };
     return done;
   }
 
   #record(source: Source, findings: readonly Finding[]): void {
     source.findings = findings;
     const reason = findings.find(({ refusesWrites }) => refusesWrites)?.code;
-    this.#deps.serving.setReadOnly(`check ${this.#sources.indexOf(source)}`, reason);
+    this.deps.serving.setReadOnly(`check ${this.#sources.indexOf(source)}`, reason);
   }
 }
 

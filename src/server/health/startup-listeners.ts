@@ -23,20 +23,17 @@ export interface StartupListenersDeps {
 export class StartupListeners {
   /** The names or addresses of the peers that this server is waiting for. */
   awaited: readonly string[] = [];
-  readonly #deps: StartupListenersDeps;
   readonly #listeners: ProtocolListener[] = [];
   #tls: OpenedTls | undefined;
   #opening: Promise<void> | undefined;
   #cancel = () => {};
 
-  constructor(deps: StartupListenersDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: StartupListenersDeps) {}
 
   openLater(): void {
-    this.#cancel = this.#deps.clock.after(limits.startingListenMilliseconds, () => {
+    this.#cancel = this.deps.clock.after(limits.startingListenMilliseconds, () => {
       // The server reports a busy address or a bad certificate when it opens its real listeners.
-      this.#opening = this.#open().catch((err) => this.#deps.logger.warn({ err }, 'cannot listen while starting'));
+      this.#opening = this.#open().catch((err) => this.deps.logger.warn({ err }, 'cannot listen while starting'));
     });
   }
 
@@ -53,7 +50,7 @@ export class StartupListeners {
   }
 
   async #open(): Promise<void> {
-    const { config, clock, logger } = this.#deps;
+    const { config, clock, logger } = this.deps;
     this.#tls = config.tls && (await openTls(config.tls, clock, logger));
     const budget = new ByteBudget(limits.streamBudgetBytes);
     // Port 0 is skipped: no client can know a port that the system has yet to choose.

@@ -14,9 +14,7 @@ export interface EtcdPrefixDeps {
   readonly clock: Clock;
 }
 
-/**
- * Throws `failed_precondition` for a new cluster. An existing one only logs a warning: its data must stay reachable.
- */
+/** Throws `failed_precondition` for a new cluster. An existing one only logs a warning: its data must stay reachable. */
 export async function checkEtcdPrefix(kv: KvStore, deps: EtcdPrefixDeps): Promise<void> {
   const isNew = !(await hasClusterAt(kv, ''));
   if (isNew) await refuseInnerCluster(kv);

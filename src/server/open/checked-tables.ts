@@ -15,19 +15,14 @@ export interface CheckedTablesDeps {
 }
 
 export class CheckedTables {
-  readonly #deps: CheckedTablesDeps;
   /** When each table was last found intact, by path. */
   #checkedAt = new Map<string, number>();
 
-  constructor(deps: CheckedTablesDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: CheckedTablesDeps) {}
 
-  /**
-   * Throws `corrupt` if a table is damaged. Awaits `rest` after each table. Concurrent calls may read a table twice.
-   */
+  /** Throws `corrupt` if a table is damaged. Awaits `rest` after each table. Concurrent calls may read a table twice. */
   async refuseDamaged(rest: () => Promise<void>): Promise<void> {
-    const { clock, directories } = this.#deps;
+    const { clock, directories } = this.deps;
     const checkedAt = new Map<string, number>();
     for (const directory of await directories()) {
       for (const path of await tablesIn(directory)) {
@@ -48,7 +43,7 @@ export class CheckedTables {
   async #refuse(path: string): Promise<void> {
     try {
       if ((await damageOfTable(path)) === undefined) return;
-      await sleep(this.#deps.clock, limits.tableRecheckMilliseconds);
+      await sleep(this.deps.clock, limits.tableRecheckMilliseconds);
       const damage = await damageOfTable(path);
       if (damage === undefined) return;
       const advice = 'stop the server and run `cairn fsck`';

@@ -2,11 +2,9 @@
 
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Quota } from '../../base/quota.js';
-import type { Random } from '../../base/random.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
@@ -14,13 +12,10 @@ import { openLocalStore } from '../../store/cas/open-local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 
-export interface DataDirectoryDeps {
+export interface DataDirectoryDeps extends Runtime {
   readonly config: Pick<ServerConfig, 'data' | 'durability' | 'indexMemoryBytes' | 'maintenanceIntervalMilliseconds'>;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
   /** Called once, when a failed sync makes the store read-only. */
   readonly onSyncFailure?: (() => void) | undefined;
   /** Called when the disk fills up, and when it has free space again. */

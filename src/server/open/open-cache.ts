@@ -1,12 +1,10 @@
 // Sets up what makes the server a cache: leases, and LRU eviction.
 
-import type { Clock } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { Evictor } from '../../store/gc/evictor.js';
 import { Leases, type SharedLeases, shareLeases } from '../../store/gc/leases.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import { BucketLeases } from './bucket-leases.js';
 import { restoreLeases, saveLeases } from './leases-file.js';
 
@@ -20,11 +18,8 @@ export interface Cache {
   close(): Promise<void>;
 }
 
-export interface CacheDeps {
+export interface CacheDeps extends Runtime {
   readonly config: ServerConfig;
-  readonly logger: ReturnType<typeof createLogger>;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 /** Returns undefined unless the server is a cache. An injected store never is. */

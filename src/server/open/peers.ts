@@ -25,20 +25,17 @@ interface Peer {
 }
 
 export class Peers {
-  readonly #deps: PeersDeps;
   /** By URL. */
   readonly #peers = new Map<string, Peer>();
 
-  constructor(deps: PeersDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: PeersDeps) {}
 
   /**
    * The node's local replica. Calls fail within seconds if it does not respond. Throws `unavailable` for an unknown
    * node.
    */
   storeOf(nodeId: string): RemoteStore {
-    const url = this.#deps.urlOf(nodeId);
+    const url = this.deps.urlOf(nodeId);
     if (url === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
     return this.#peerAt(url).store;
   }
@@ -64,8 +61,8 @@ export class Peers {
   #peerAt(url: string): Peer {
     let peer = this.#peers.get(url);
     if (peer === undefined) {
-      const { clock, durability } = this.#deps;
-      const transport = openPeerTransport(url, this.#deps);
+      const { clock, durability } = this.deps;
+      const transport = openPeerTransport(url, this.deps);
       peer = { transport, store: new PeerStore(transport, { clock, durability }) };
       this.#peers.set(url, peer);
     }

@@ -35,16 +35,14 @@ export interface SavedMetadataDeps {
 export class SavedMetadata {
   /** The bucket, with deferred deletions, for the store that uses this metadata. Closing it does nothing. */
   readonly objects: ObjectStore;
-  readonly #deps: SavedMetadataDeps;
   readonly #saveLock = new Semaphore(1);
   /** The snapshots that this process has seen or written, including those whose `put` failed but may still succeed. */
   readonly #known = new Set<string>();
   #released: string[] = [];
   #number = 0;
 
-  constructor(deps: SavedMetadataDeps) {
+  constructor(private readonly deps: SavedMetadataDeps) {
     const { objects } = deps;
-    this.#deps = deps;
     this.objects = {
       put: (...call) => objects.put(...call),
       putLarge: (...call) => objects.putLarge(...call),
@@ -62,7 +60,7 @@ export class SavedMetadata {
 
   /** Loads the newest snapshot into the empty database. Returns false if there is none. */
   async load(): Promise<boolean> {
-    const { objects, db, directory } = this.#deps;
+    const { objects, db, directory } = this.deps;
     let newest: { readonly name: string; readonly sizeBytes: number } | undefined;
     for await (const object of objects.list(folder)) {
       this.#known.add(object.name);
@@ -93,7 +91,7 @@ export class SavedMetadata {
   }
 
   async #save(): Promise<void> {
-    const { objects, db, directory } = this.#deps;
+    const { objects, db, directory } = this.deps;
     const earlier: string[] = [];
     for await (const { name } of objects.list(folder)) earlier.push(name);
     if (!earlier.every((name) => this.#known.has(name))) {

@@ -2,9 +2,7 @@
 
 import { join } from 'node:path';
 import { NodeToken, type NodeTokenDeps } from '../../api/auth/node-tokens.js';
-import type { Clock } from '../../base/clock.js';
 import { crc32Text } from '../../base/node/crc32.js';
-import type { Random } from '../../base/random.js';
 import type { Tracer } from '../../base/tracer.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
@@ -15,15 +13,12 @@ import { readStoreId } from '../../store/cas/store-file.js';
 import { recordStoreId } from '../../store/replicated/placement/lost-store.js';
 import { type GenerationFile, StoreGeneration } from '../../store/replicated/placement/store-generation.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
+import type { Runtime } from '../config/runtime.js';
 import { followNodes, type NodeView } from './follow-nodes.js';
 
-export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId'> {
+export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId' | 'clock'>, Runtime {
   readonly config: Pick<ServerConfig, 'data' | 'nodeId' | 'meta' | 'durability' | 'raft' | 'bucket'>;
-  readonly logger: ReturnType<typeof createLogger>;
   readonly kv: KvStore;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly tracer: Tracer | undefined;
 }
 

@@ -43,13 +43,10 @@ export interface ForwarderDeps {
 }
 
 export class Forwarder {
-  readonly #deps: ForwarderDeps;
   readonly #sessions = new WeakMap<Socket, ClientHttp2Session>();
   readonly #agents = new WeakMap<Socket, Agent>();
 
-  constructor(deps: ForwarderDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: ForwarderDeps) {}
 
   /** The response must not have been started. */
   request(request: NodeRequest, response: NodeResponse): void {
@@ -66,7 +63,7 @@ export class Forwarder {
       if (request.complete) return;
       if (upstream !== undefined) request.unpipe(upstream);
       upstream?.destroy();
-      lingerOver(request, response.statusCode, this.#deps.clock);
+      lingerOver(request, response.statusCode, this.deps.clock);
     });
     if (upstream !== undefined) request.pipe(upstream);
   }
@@ -83,7 +80,7 @@ export class Forwarder {
     upstream.on('error', () => {});
     upstream.on(
       'response',
-      contained(this.#deps.logger, response, ({ ':status': status, [anonymousHeader]: mark, ...headers }, flags) => {
+      contained(this.deps.logger, response, ({ ':status': status, [anonymousHeader]: mark, ...headers }, flags) => {
         if (mark !== undefined) this.#countAnonymous(request, response);
         response.writeHead(status ?? 500, headers);
         if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) response.end();
@@ -95,7 +92,7 @@ export class Forwarder {
     );
     upstream.on(
       'trailers',
-      contained(this.#deps.logger, response, (trailers) => response.addTrailers(trailers)),
+      contained(this.deps.logger, response, (trailers) => response.addTrailers(trailers)),
     );
     upstream.on('continue', () => response.writeContinue());
     forwardEnd(upstream, response);
@@ -106,14 +103,14 @@ export class Forwarder {
   }
 
   #countAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
-    this.#deps.anonymous.enterUntilClosed(connectionOf(socket).address, response);
+    this.deps.anonymous.enterUntilClosed(connectionOf(socket).address, response);
   }
 
   #sessionFor(client: Socket): ClientHttp2Session {
     const known = this.#sessions.get(client);
     if (known !== undefined && !known.destroyed && !known.closed) return known;
     const session = connect('http://main-thread', {
-      createConnection: () => connectToMainThread(this.#deps.path, client),
+      createConnection: () => connectToMainThread(this.deps.path, client),
       settings: {
         enablePush: false,
         initialWindowSize: limits.wideStreamWindowBytes,
@@ -142,7 +139,7 @@ export class Forwarder {
     upstream.on('continue', () => response.writeContinue());
     upstream.on(
       'response',
-      contained(this.#deps.logger, response, (reply: IncomingMessage) => {
+      contained(this.deps.logger, response, (reply: IncomingMessage) => {
         if (anonymousHeader in reply.headers) this.#countAnonymous(request, response);
         forwardResponse(reply, response);
       }),
@@ -158,10 +155,10 @@ export class Forwarder {
   #agentFor(client: Socket): Agent {
     let agent = this.#agents.get(client);
     if (agent === undefined) {
-      const timeout = this.#deps.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
+      const timeout = this.deps.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
       const made = new Agent({ keepAlive: true, maxSockets: 1, timeout });
       // The agent opens connections through this method, which its types do not declare.
-      Object.assign(made, { createConnection: () => connectToMainThread(this.#deps.path, client) });
+      Object.assign(made, { createConnection: () => connectToMainThread(this.deps.path, client) });
       client.once('close', () => made.destroy());
       this.#agents.set(client, made);
       agent = made;
@@ -171,7 +168,7 @@ export class Forwarder {
 
   /** Forwards a whole connection, byte for byte. */
   connection(client: Socket): { run(): Promise<void>; drain(): void } {
-    const upstream = connectToMainThread(this.#deps.path, client);
+    const upstream = connectToMainThread(this.deps.path, client);
     return {
       run: () =>
         new Promise((resolve) => {

@@ -106,16 +106,14 @@ export interface BucketHandleDeps {
 export class BucketHandle implements BlobHandle {
   readonly digest: Digest;
   readonly localPath = undefined;
-  readonly #deps: BucketHandleDeps;
   #closing: Promise<void> | undefined;
 
-  constructor(deps: BucketHandleDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: BucketHandleDeps) {
     this.digest = deps.opened.digest;
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    const { opened, cache, damaged } = this.#deps;
+    const { opened, cache, damaged } = this.deps;
     const { start, end } = range;
     assert(this.#closing === undefined, 'a closed blob is not read');
     assert(start >= 0 && start <= end && end <= this.digest.size, 'the range is inside the blob');
@@ -136,8 +134,8 @@ export class BucketHandle implements BlobHandle {
 
   close(): Promise<void> {
     if (this.#closing === undefined) {
-      this.#deps.release();
-      this.#closing = this.#deps.opened.close();
+      this.deps.release();
+      this.#closing = this.deps.opened.close();
     }
     return this.#closing;
   }

@@ -39,15 +39,13 @@ export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord'> {
 export class BucketStore implements BlobStore {
   /** Key records outlive the blobs they point to. */
   readonly keyRecords: ListableKeyRecords;
-  readonly #deps: BucketStoreDeps;
   readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when the session is ready to serve requests. */
   #session: Promise<LiveSession>;
   #current: LiveSession | undefined;
   #closing: Promise<void> | undefined;
 
-  private constructor(deps: BucketStoreDeps) {
-    this.#deps = deps;
+  private constructor(private readonly deps: BucketStoreDeps) {
     this.keyRecords = this.#delegateKeyRecords();
     this.#session = this.#begin();
   }
@@ -61,7 +59,7 @@ export class BucketStore implements BlobStore {
 
   /** Retries transient failures, so that startup survives the loss of a metadata member. */
   async #begin(): Promise<LiveSession> {
-    const { clock, random, report } = this.#deps;
+    const { clock, random, report } = this.deps;
     const end = clock.monotonic() + limits.bucketTimeoutMilliseconds;
     for (let failures = 0; ; failures++) {
       try {
@@ -79,7 +77,7 @@ export class BucketStore implements BlobStore {
     let session: LiveSession | undefined;
     let isOver = false;
     const onKeyRecord = (keyRecord: Digest) => this.keyRecords.onWritten(keyRecord);
-    session = await LiveSession.open({ ...this.#deps, onKeyRecord }, () => {
+    session = await LiveSession.open({ ...this.deps, onKeyRecord }, () => {
       isOver = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
     });
@@ -100,7 +98,7 @@ export class BucketStore implements BlobStore {
   }
 
   async #rejoin(before: LiveSession): Promise<LiveSession> {
-    const { clock, report } = this.#deps;
+    const { clock, report } = this.deps;
     await before.close().catch((err: unknown) => report('warn', 'closing the expired bucket session failed', { err }));
     for (;;) {
       if (this.#closing !== undefined) throw closed();
@@ -133,7 +131,7 @@ export class BucketStore implements BlobStore {
 
   /** Waits for the next session. Fails with `unavailable` on timeout. */
   async #joined(): Promise<LiveSession> {
-    const { clock } = this.#deps;
+    const { clock } = this.deps;
     const timeout = new AbortController();
     const late = sleep(clock, limits.bucketTimeoutMilliseconds, timeout.signal).then(() => {
       throw new CairnError('unavailable', 'this node has no bucket session yet; try again');
@@ -237,7 +235,7 @@ export class BucketStore implements BlobStore {
 
   /** Hits and misses of the read cache. */
   get cacheReads(): CacheReads {
-    return this.#deps.cache.reads;
+    return this.deps.cache.reads;
   }
 
   /** Whether the metadata is known to lack committed changes, as after a restore from a backup. */
@@ -290,7 +288,7 @@ export class BucketStore implements BlobStore {
     await Promise.allSettled([...this.#calls]);
     const session = await this.#session.catch(() => undefined);
     await session?.close();
-    await this.#deps.shutDown();
+    await this.deps.shutDown();
   }
 }
 

@@ -97,7 +97,6 @@ export class LiveSession {
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
   readonly fence: GenerationFence;
-  readonly #deps: LiveSessionDeps;
   readonly #id: string;
   readonly #index: IndexDb;
   readonly #rows: ObjectRows;
@@ -115,9 +114,14 @@ export class LiveSession {
   readonly #inline: InlineObjects;
   #upkeep: Promise<unknown> | undefined;
 
-  private constructor(deps: LiveSessionDeps, id: string, begunAt: number, known: KnownRows, onOver: () => void) {
+  private constructor(
+    private readonly deps: LiveSessionDeps,
+    id: string,
+    begunAt: number,
+    known: KnownRows,
+    onOver: () => void,
+  ) {
     const { kv, objects, cache, clock, random, report } = deps;
-    this.#deps = deps;
     this.#id = id;
     const { memory, index, usage, objects: knownObjects, revision } = known;
     this.#index = index;
@@ -236,7 +240,7 @@ export class LiveSession {
 
   /** Starts a scan for lost objects and waits a limited time for it. Never rejects. */
   async #onLost(): Promise<void> {
-    const { clock, report } = this.#deps;
+    const { clock, report } = this.deps;
     const done = new AbortController();
     const checking = this.#lost
       .check()
@@ -247,7 +251,7 @@ export class LiveSession {
 
   /** Verifies all blobs, and publishes the scrub's start time to all nodes. */
   async scrub(options: ScrubOptions): Promise<Scrubbed> {
-    const { kv, clock } = this.#deps;
+    const { kv, clock } = this.deps;
     this.fence.refuseSuperseded();
     const began = clock.now();
     const scrubbed = await this.#scrubber.scrub(options);
@@ -263,7 +267,7 @@ export class LiveSession {
 
   /** Lists the objects that only the bucket or only the metadata has. */
   takeInventory(): Promise<Inventory> {
-    const { kv, objects } = this.#deps;
+    const { kv, objects } = this.deps;
     return takeInventory({ kv, objects, commitLog: this.#commitLog, rows: this.#rows });
   }
 
@@ -336,23 +340,23 @@ export class LiveSession {
   async #begin(): Promise<void> {
     this.#heartbeat.start();
     await this.#commitLog.load();
-    this.#deps.use?.begin(this.#commitLog.servers.length > 0);
+    this.deps.use?.begin(this.#commitLog.servers.length > 0);
     this.#commitLog.follow();
     await this.fence.open();
     await this.#changes.make({
       success: [
-        { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.#deps) },
+        { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.deps) },
         { kind: 'put', key: rosterKey, value: textKey(this.#id) },
         { kind: 'put', key: headKey, value: textKey(this.#id) },
       ],
     });
     await this.#commitLog.until(() => this.#commitLog.ready.includes(this.#id));
-    this.#upkeep = Promise.all([this.#keepUp(), this.#deps.isGuest || this.fence.run()]);
+    this.#upkeep = Promise.all([this.#keepUp(), this.deps.isGuest || this.fence.run()]);
   }
 
   /** Runs the periodic maintenance tasks one at a time. Never rejects. */
   async #keepUp(): Promise<void> {
-    const { clock, report, maintenanceIntervalMilliseconds } = this.#deps;
+    const { clock, report, maintenanceIntervalMilliseconds } = this.deps;
     const { signal } = this.#stopping;
     const { catalog } = this.#rows;
     let sweepAt = clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds;
@@ -407,7 +411,7 @@ export class LiveSession {
 
   /** Resolves when the bucket holds no bytes of blobs deleted before the call. Requires a current session. */
   async purge(): Promise<void> {
-    const { clock } = this.#deps;
+    const { clock } = this.deps;
     await this.#commitLog.catchUp();
     const left = await this.#packer.purge();
     await this.#sweep();
@@ -445,7 +449,7 @@ export class LiveSession {
   }
 
   async #saveRows(): Promise<void> {
-    const { savedRows, report } = this.#deps;
+    const { savedRows, report } = this.deps;
     const objects = [...this.#rows.objects()];
     const manifest = { revision: this.#commitLog.applied, session: this.#id, change: this.#changes.next, objects };
     await savedRows
@@ -467,13 +471,13 @@ export class LiveSession {
 
   /** Hands this node's leases to the other nodes; see `BlobUse`. */
   async #handOverLeases(): Promise<void> {
-    const left = this.#commitLog.servers.length > 1 ? this.#deps.use?.leave() : undefined;
+    const left = this.#commitLog.servers.length > 1 ? this.deps.use?.leave() : undefined;
     if (left !== undefined) await this.#putLast(leaseHandOverName(this.#id), left, limits.bucketLeaseMilliseconds);
   }
 
   /** Best effort, with a timeout so that it cannot delay shutdown. */
   async #putLast(name: string, bytes: Uint8Array, milliseconds: number): Promise<void> {
-    const { objects, clock } = this.#deps;
+    const { objects, clock } = this.deps;
     const timeout = new AbortController();
     const stop = clock.after(milliseconds, () => timeout.abort());
     await objects.put(name, [bytes], { signal: timeout.signal }).catch(() => {});

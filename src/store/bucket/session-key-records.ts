@@ -29,19 +29,16 @@ export interface SessionKeyRecordsDeps {
 }
 
 export class SessionKeyRecords implements KeyRecordStore {
-  readonly #deps: SessionKeyRecordsDeps;
   readonly #recent = new RecentKeyRecords();
 
-  constructor(deps: SessionKeyRecordsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: SessionKeyRecordsDeps) {}
 
   get count(): number {
-    return this.#deps.rows.catalog.usage.keyRecords;
+    return this.deps.rows.catalog.usage.keyRecords;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const { store, rows } = this.#deps;
+    const { store, rows } = this.deps;
     const isPresent = (key: BlobHash) => {
       const row = rows.catalog.find(key);
       return row?.keyRecord === true && !row.damaged;
@@ -57,7 +54,7 @@ export class SessionKeyRecords implements KeyRecordStore {
   }
 
   async #readOne(key: BlobHash): Promise<Uint8Array | undefined> {
-    const { rows, store } = this.#deps;
+    const { rows, store } = this.deps;
     const row = rows.catalog.find(key)!;
     const known = this.#recent.get(key, row);
     if (known !== undefined) return known;
@@ -75,7 +72,7 @@ export class SessionKeyRecords implements KeyRecordStore {
   }
 
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    const { writer, commits } = this.#deps;
+    const { writer, commits } = this.deps;
     const append = async ({ key, bytes }: KeyRecord) => {
       assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
       await writer.waitForSpace();
@@ -98,11 +95,11 @@ export class SessionKeyRecords implements KeyRecordStore {
   }
 
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
-    return this.#deps.commits.announced(key, signal);
+    return this.deps.commits.announced(key, signal);
   }
 
   async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]> {
-    const { commitLog, rows } = this.#deps;
+    const { commitLog, rows } = this.deps;
     await commitLog.catchUp();
     const listed = await rows.catalog.list({ after, limit, keyRecordsOnly: true });
     const bytes = await this.read(listed.map(({ hash }) => hash));

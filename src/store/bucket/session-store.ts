@@ -74,13 +74,11 @@ export interface SessionStoreDeps {
 }
 
 export class SessionStore implements Omit<BlobStore, 'close'> {
-  readonly #deps: SessionStoreDeps;
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
   readonly #committer: Committer;
   #lastObject = 0;
 
-  constructor(deps: SessionStoreDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: SessionStoreDeps) {
     this.#committer = {
       // Temporary files need not outlive the process.
       durability: 'memory',
@@ -95,7 +93,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     refuseMoreReplicas(1, options);
-    const { rows, heartbeat, fence } = this.#deps;
+    const { rows, heartbeat, fence } = this.deps;
     const access: Access = options.intent ? 'rely' : 'read';
     if (access === 'rely') fence.refuseSuperseded();
     if (!heartbeat.isValid && access === 'read') await heartbeat.tryToRenew();
@@ -118,7 +116,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Like `CommitLog.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
   async catchUp(): Promise<void> {
-    const { commitLog, heartbeat } = this.#deps;
+    const { commitLog, heartbeat } = this.deps;
     if (!heartbeat.isValid && !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull) {
       throw new CairnError('unavailable', 'this node cannot reach the metadata');
     }
@@ -127,7 +125,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Undefined if no pending delete blocks the blobs. The caller must then read their rows without yielding. */
   #untilReleased(hashes: readonly BlobHash[], from: Access): Promise<void> | undefined {
-    const { commitLog, twoPhaseDelete } = this.#deps;
+    const { commitLog, twoPhaseDelete } = this.deps;
     return commitLog.pendingDeletes.blocking(hashes, from).length === 0
       ? undefined
       : twoPhaseDelete.awaitRelease(hashes, from);
@@ -142,7 +140,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #open(hash: BlobHash, keyRecord: BlobRow['keyRecord']): Promise<BlobHandle | undefined> {
-    const { commitLog, rows } = this.#deps;
+    const { commitLog, rows } = this.deps;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
       const waiting = this.#untilReleased([hash], 'read');
@@ -171,7 +169,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
-    const { cache, rows, reads } = this.#deps;
+    const { cache, rows, reads } = this.deps;
     const object = rows.object(row.segment);
     if (object === undefined) throw new CairnError('corrupt', "the blob's object is no longer registered");
     const release = reads.begin();
@@ -187,7 +185,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Marks the copy as damaged on all nodes. Returns the error to throw to the reader. */
   async damaged(hash: BlobHash, row: BlobRow, err: unknown): Promise<CairnError> {
-    const { rows, commitLog, writer, fence, onLost, report } = this.#deps;
+    const { rows, commitLog, writer, fence, onLost, report } = this.deps;
     const blob = formatHash(hash);
     const isPresent = () => rows.isAt(hash, row);
     // If this session has expired, other nodes may have deleted the object legitimately.
@@ -213,7 +211,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     refuseMoreReplicas(1, options);
     if (!(source instanceof Uint8Array) || source.length > limits.sharedObjectBlobBytesMax) {
-      return writeSource(this.#committer, this.#deps.temporary, source, options);
+      return writeSource(this.#committer, this.deps.temporary, source, options);
     }
     if (options.signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: options.signal.reason });
     return this.#commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
@@ -235,31 +233,31 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
-    const row = this.#deps.rows.catalog.find(hash);
-    const stopWaiting = this.#deps.commits.whenStored(hash, callback);
+    const row = this.deps.rows.catalog.find(hash);
+    const stopWaiting = this.deps.commits.whenStored(hash, callback);
     const isPresent = row !== undefined && !isHidden(row, { intent: 'keep' });
     const mayAcknowledge =
-      this.#deps.heartbeat.isValid && this.#deps.commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
-    if (isPresent && mayAcknowledge && !this.#deps.fence.isSuperseded) callback(toDigest(hash, row.size));
+      this.deps.heartbeat.isValid && this.deps.commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
+    if (isPresent && mayAcknowledge && !this.deps.fence.isSuperseded) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
   async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
     try {
-      this.#deps.fence.refuseSuperseded();
+      this.deps.fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      const itemOf = () => this.#itemOf(spooled, collectable && this.#deps.rows.staysCollectable(digest.hash));
+      const itemOf = () => this.#itemOf(spooled, collectable && this.deps.rows.staysCollectable(digest.hash));
       return result(digest, await this.#store(digest, collectable, itemOf));
     } finally {
-      await dropSpooled(this.#deps.temporary, spooled);
+      await dropSpooled(this.deps.temporary, spooled);
     }
   }
 
   /** Returns whether the blob already existed. */
   async #store(digest: Digest, collectable: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
-    const { commits, rows, heartbeat, writer, cache, deadObjects, commitLog } = this.#deps;
+    const { commits, rows, heartbeat, writer, cache, deadObjects, commitLog } = this.deps;
     const { hash } = digest;
     // Nothing may yield between the last check here and `tryBegin`.
     for (;;) {
@@ -268,7 +266,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         await waiting;
         continue;
       }
-      this.#deps.want(hash);
+      this.deps.want(hash);
       const { catalog } = rows;
       if (!(collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash))) break;
       if (heartbeat.isValid) return true;
@@ -289,13 +287,13 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Undefined if the blob has no delete or commit in flight and the queue has space. The caller must not yield then. */
   #untilFree(hash: BlobHash): Promise<void> | undefined {
-    const { commits, writer } = this.#deps;
+    const { commits, writer } = this.deps;
     return this.#untilReleased([hash], 'rely') ?? commits.settled(hash) ?? writer.waitForSpace();
   }
 
   /** Appends the item even if the blob already exists. */
   async importEntry(hash: BlobHash, item: LogItem): Promise<void> {
-    const { commits, writer } = this.#deps;
+    const { commits, writer } = this.deps;
     for (let waiting = this.#untilFree(hash); waiting !== undefined; waiting = this.#untilFree(hash)) await waiting;
     commits.tryBegin(hash);
     try {
@@ -321,7 +319,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       return { entry: { kind: 'packed', hash, size, collectable }, record: packedBlobRecord(hash, bytes, collectable) };
     }
     assert(checksums.length === 4 * blockCount(size), 'every block has a checksum');
-    const { session, objects } = this.#deps;
+    const { session, objects } = this.deps;
     const object = largeObjectName(session, ++this.#lastObject, digest);
     await objects.putLarge(object, size, async function* (start, end) {
       for (let at = start; at < end; at += limits.readBytesMax) {
@@ -334,23 +332,23 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
-    return this.#deps.deletions.delete(hashes, options);
+    return this.deps.deletions.delete(hashes, options);
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     assert(options.limit > 0, 'the limit is positive');
-    await this.#deps.commitLog.catchUp();
-    return this.#deps.rows.catalog.list(options);
+    await this.deps.commitLog.catchUp();
+    return this.deps.rows.catalog.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
-    const { blobs, bytes } = this.#deps.rows.catalog.usage;
+    const { blobs, bytes } = this.deps.rows.catalog.usage;
     return { blobs, bytes };
   }
 
   /** Whether this node is storing the blob right now. */
   isStoring(hash: BlobHash): boolean {
-    return this.#deps.commits.settled(hash) !== undefined;
+    return this.deps.commits.settled(hash) !== undefined;
   }
 }
 

@@ -18,15 +18,13 @@ export interface BlobDeletionsDeps extends OldFilesDeps {
 }
 
 export class BlobDeletions {
-  readonly #deps: BlobDeletionsDeps;
-  readonly #commits: CommitQueue;
   readonly #deletes = new CommitQueue();
 
   /** `commits` is the queue that writers of the same blobs and key records use. */
-  constructor(deps: BlobDeletionsDeps, commits: CommitQueue) {
-    this.#deps = deps;
-    this.#commits = commits;
-  }
+  constructor(
+    private readonly deps: BlobDeletionsDeps,
+    private readonly commits: CommitQueue,
+  ) {}
 
   /** Returns for each hash whether it existed and was deleted. */
   delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {
@@ -35,7 +33,7 @@ export class BlobDeletions {
 
   async #delete(hash: BlobHash, { isExempt, isHeld }: Exemptions): Promise<boolean> {
     if (isEmptyBlob(hash)) return false;
-    const { log, catalog } = this.#deps;
+    const { log, catalog } = this.deps;
     await log.waitForSpace();
     const isAbsent = () => {
       const row = catalog.find(hash);
@@ -52,16 +50,16 @@ export class BlobDeletions {
 
   /** Returns false if the blob has meanwhile been deleted or has become exempt. */
   async #deletePresent(hash: BlobHash, isAbsent: () => boolean, isHeld: Exemptions['isHeld']): Promise<boolean> {
-    const { catalog, files, reserve } = this.#deps;
+    const { catalog, files, reserve } = this.deps;
     let row: BlobRow;
     let name: LargeFileName | undefined;
     do {
       await this.#settle(hash);
       if (isAbsent()) return false;
       row = catalog.find(hash)!;
-      if (row.large) name = await fileOf(this.#deps, hash, row);
+      if (row.large) name = await fileOf(this.deps, hash, row);
       // Repeat if compaction has moved the blob meanwhile, or an upload has replaced a damaged copy.
-    } while (!isSameRow(catalog.find(hash), row) || this.#commits.settled(hash) !== undefined);
+    } while (!isSameRow(catalog.find(hash), row) || this.commits.settled(hash) !== undefined);
     // Hide the blob and queue its tombstone without yielding. Otherwise a new record could come between, and the
     // tombstone would delete it.
     catalog.hide(hash, row);
@@ -70,7 +68,7 @@ export class BlobDeletions {
       catalog.restore(hash);
       return false;
     }
-    const closed = row.large ? closeForAll(this.#deps, hash) : undefined;
+    const closed = row.large ? closeForAll(this.deps, hash) : undefined;
     try {
       let isFirst = true;
       await reserve.spend(() => {
@@ -85,13 +83,13 @@ export class BlobDeletions {
       throw error;
     }
     await closed;
-    if (row.large) await dropFile(this.#deps, name);
+    if (row.large) await dropFile(this.deps, name);
     return true;
   }
 
   /** Appends the tombstone of a hidden blob. A retry must not append it if the blob has been stored again since. */
   async #appendTombstone(hash: BlobHash, isFirst: boolean): Promise<void> {
-    const { log, catalog } = this.#deps;
+    const { log, catalog } = this.deps;
     if (!isFirst) {
       await this.#settle(hash);
       if (catalog.has(hash)) {
@@ -107,6 +105,6 @@ export class BlobDeletions {
 
   /** Waits until no commit of the blob is in flight. A tombstone after its record would delete what was just stored. */
   async #settle(hash: BlobHash): Promise<void> {
-    for (let other = this.#commits.settled(hash); other !== undefined; other = this.#commits.settled(hash)) await other;
+    for (let other = this.commits.settled(hash); other !== undefined; other = this.commits.settled(hash)) await other;
   }
 }

@@ -50,15 +50,12 @@ export interface CompactorDeps {
 }
 
 export class Compactor {
-  readonly #deps: CompactorDeps;
   /** Segments that are unreadable or have live records beside damage. Skipped until the next start. */
   readonly #damaged = new Set<number>();
   #scannedCount = 0;
   #stopped = false;
 
-  constructor(deps: CompactorDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: CompactorDeps) {}
 
   /** Finishes the current record and starts no other. */
   stop(): void {
@@ -67,18 +64,18 @@ export class Compactor {
 
   /** The usual maximum of bytes that compacting one segment copies. That much space should stay free. */
   get copiedBytes(): number {
-    const largest = Math.max(0, ...this.#deps.log.segments().map(({ bytes }) => bytes));
+    const largest = Math.max(0, ...this.deps.log.segments().map(({ bytes }) => bytes));
     return Math.ceil(deadFractionMin * largest);
   }
 
   /** Whether writers may be waiting for compaction to free space. */
   async isSpaceScarce(): Promise<boolean> {
-    return this.#deps.quota?.isCrowded === true || (await this.#deps.reserve.freeSpace()).isScarce;
+    return this.deps.quota?.isCrowded === true || (await this.deps.reserve.freeSpace()).isScarce;
   }
 
   /** Compacts the segment with the largest dead fraction, if worthwhile and the copies fit. Returns its id. */
   async compactOne(): Promise<number | undefined> {
-    const { log, catalog, reserve } = this.#deps;
+    const { log, catalog, reserve } = this.deps;
     if (this.#stopped) return undefined;
     const { freeBytes, allBytes } = await reserve.freeSpace();
     const segment = this.#choose(await this.isSpaceScarce(), copiedFractionMax * allBytes);
@@ -90,7 +87,7 @@ export class Compactor {
   }
 
   #choose(isSpaceScarce: boolean, liveBytesMax: number): SegmentInfo | undefined {
-    const { log, catalog, gainBytesMin } = this.#deps;
+    const { log, catalog, gainBytesMin } = this.deps;
     const { usage } = catalog;
     const segments = log.segments();
     const live = ({ id }: SegmentInfo) => usage.liveBytes(id);
@@ -113,7 +110,7 @@ export class Compactor {
 
   /** Moves a sealed segment's live records and removes it. False after damage, a full disk, `stop` or a racing delete. */
   async compact(segment: number): Promise<boolean> {
-    const { log, catalog } = this.#deps;
+    const { log, catalog } = this.deps;
     await catalog.flush();
     const appends = new AppendWindow();
     try {
@@ -143,7 +140,7 @@ export class Compactor {
     // A long run of dead records would otherwise block the event loop, since nothing below waits for them.
     if (++this.#scannedCount % limits.compactionStepRecordsMax === 0) await nextTurn();
     await appends.waitForSpace();
-    await this.#deps.log.waitForSpace();
+    await this.deps.log.waitForSpace();
     const blob = decodeBlobRecord(record);
     if (blob?.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
     else if (blob?.kind === 'quarantine') this.#moveQuarantine(blob.hash, blob.copy, appends);
@@ -151,7 +148,7 @@ export class Compactor {
   }
 
   async #moveBlob(record: ScannedRecord, blob: PlacedBlob, appends: AppendWindow): Promise<void> {
-    const { log, catalog, commits } = this.#deps;
+    const { log, catalog, commits } = this.deps;
     const { hash } = blob.digest;
     if (!this.#pointsTo(hash, record.place)) return;
     const copy = await this.#readCopy(record, blob);
@@ -171,7 +168,7 @@ export class Compactor {
   }
 
   #moveQuarantine(hash: BlobHash, copy: LogPosition, appends: AppendWindow): void {
-    const { log, catalog } = this.#deps;
+    const { log, catalog } = this.deps;
     if (!this.#pointsTo(hash, copy)) return;
     appends.add(
       log.append(quarantineRecord(hash, copy), (place) =>
@@ -181,12 +178,12 @@ export class Compactor {
   }
 
   #pointsTo(hash: BlobHash, place: LogPosition): boolean {
-    const row = this.#deps.catalog.find(hash);
+    const row = this.deps.catalog.find(hash);
     return row !== undefined && row.segment === place.segment && row.offset === place.offset;
   }
 
   async #readCopy(record: ScannedRecord, blob: PlacedBlob): Promise<NewRecord> {
-    const reader = await this.#deps.log.openRecord(record.place, record.place.length);
+    const reader = await this.deps.log.openRecord(record.place, record.place.length);
     try {
       const payload = await reader.read({ start: 0, end: record.payloadBytes });
       const { digest, collectable, keyRecord } = blob;
@@ -198,7 +195,7 @@ export class Compactor {
   }
 
   async #moveTombstone(record: ScannedRecord, hash: BlobHash, appends: AppendWindow): Promise<void> {
-    const { log, catalog, commits } = this.#deps;
+    const { log, catalog, commits } = this.deps;
     // A tombstone appended after the record of a concurrent commit would delete that blob.
     for (let settled = commits.settled(hash); settled !== undefined; settled = commits.settled(hash)) await settled;
     if (catalog.has(hash) || log.segments()[0]?.id === record.place.segment) return;

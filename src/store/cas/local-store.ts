@@ -55,16 +55,14 @@ export class LocalStore implements BlobStore {
   readonly #commits: BlobCommits;
   readonly #deletions: BlobDeletions;
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
-  readonly #deps: LocalStoreDeps;
   readonly #writes = new Set<Promise<unknown>>();
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
   #sharesCount = 0;
   #closing: Promise<void> | undefined;
 
-  constructor(deps: LocalStoreDeps) {
+  constructor(private readonly deps: LocalStoreDeps) {
     const { log, catalog, files, openFiles } = deps;
-    this.#deps = deps;
     this.#commits = new BlobCommits(deps);
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
@@ -110,13 +108,13 @@ export class LocalStore implements BlobStore {
 
   #findBlob(hash: BlobHash): BlobRow | undefined {
     this.#refuseWhenClosed();
-    return unlessKeyRecord(this.#deps.catalog.find(hash));
+    return unlessKeyRecord(this.deps.catalog.find(hash));
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    const stats = await this.#deps.catalog.stat(hashes, options);
+    const stats = await this.deps.catalog.stat(hashes, options);
     for (let index = 0; index < stats.length; index++) {
       if (stats[index] === undefined && isEmptyBlob(hashes[index]!)) stats[index] = { size: 0 };
     }
@@ -134,7 +132,7 @@ export class LocalStore implements BlobStore {
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    this.#deps.syncFailure.refuseWrites();
+    this.deps.syncFailure.refuseWrites();
     return this.#tracked(this.#write(source, options));
   }
 
@@ -160,7 +158,7 @@ export class LocalStore implements BlobStore {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, { copiesMin });
     const deps = {
-      ...this.#deps,
+      ...this.deps,
       commits: this.commits,
       turns: this.#turns,
       signal,
@@ -172,7 +170,7 @@ export class LocalStore implements BlobStore {
     };
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const write = async () => {
-      if (collectable) await this.#deps.allow('collectable');
+      if (collectable) await this.deps.allow('collectable');
       return new BatchWriter(deps, blobs).run();
     };
     return this.#tracked(this.#checkFreeSpace(bytes, write));
@@ -180,26 +178,26 @@ export class LocalStore implements BlobStore {
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
     const bytes = source instanceof Uint8Array ? source.length : (options.expect?.size ?? options.size ?? 0);
-    return this.#checkFreeSpace(bytes, () => writeSource(this.#committer, this.#deps.files.temporary, source, options));
+    return this.#checkFreeSpace(bytes, () => writeSource(this.#committer, this.deps.files.temporary, source, options));
   }
 
   /** Before the write, checks whether a full disk has free space again, or evicts blobs to stay within the quota. */
   #checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    const { reserve, quota } = this.#deps;
+    const { reserve, quota } = this.deps;
     const making = reserve.isFull ? reserve.refill() : quota?.makeSpace(bytes);
     return making === undefined ? write() : making.then(write);
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
-    this.#deps.quota?.want(hash);
-    const row = this.#deps.catalog.find(hash);
+    this.deps.quota?.want(hash);
+    const row = this.deps.catalog.find(hash);
     const stopWaiting = this.commits.whenStored(hash, callback);
     if (row !== undefined && !isHidden(row, { intent: 'keep' })) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
   async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
-    if (this.#closing === undefined) await this.#tracked(quarantine(this.#deps, hash, copy, err));
+    if (this.#closing === undefined) await this.#tracked(quarantine(this.deps, hash, copy, err));
   }
 
   delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
@@ -211,41 +209,41 @@ export class LocalStore implements BlobStore {
   /** Deletes those of the blobs that are standalone and that the quota does not protect. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
     const isExempt = ({ keyRecord, collectable }: BlobRow) => keyRecord === true || collectable === true;
-    return this.#delete(hashes, { isExempt, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
+    return this.#delete(hashes, { isExempt, isHeld: (hash) => this.deps.quota?.isWanted(hash) === true });
   }
 
   async #delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    this.#deps.syncFailure.refuseWrites();
+    this.deps.syncFailure.refuseWrites();
     return this.#tracked(this.#deletions.delete(hashes, exemptions));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
     assert(options.limit > 0, 'the limit is positive');
-    return this.#deps.catalog.list(options);
+    return this.deps.catalog.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { blobs, bytes } = this.#deps.catalog.usage;
+    const { blobs, bytes } = this.deps.catalog.usage;
     return { blobs, bytes };
   }
 
   /** The number of blobs that are known to be damaged, and were neither stored again nor deleted since. */
   get damagedCount(): number {
-    return this.#deps.catalog.usage.damaged;
+    return this.deps.catalog.usage.damaged;
   }
 
   /** The blobs that `damagedCount` counts, in order of hash. Reads the whole index. */
   async listDamaged(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return this.#deps.catalog.list({ ...options, damagedOnly: true });
+    return this.deps.catalog.list({ ...options, damagedOnly: true });
   }
 
   /** Reads a whole blob and verifies its hash. Bypasses the open-file cache. */
   verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
-    const { openFiles } = this.#deps;
+    const { openFiles } = this.deps;
     const apart: BlobLocator['openFiles'] = {
       find: () => undefined,
       add: (file, row, _isCurrent, damaged) => openFiles.add(file, row, false, damaged),
@@ -255,44 +253,44 @@ export class LocalStore implements BlobStore {
 
   /** The total size of all blobs and key records. */
   get liveBytes(): number {
-    const { bytes, keyRecordBytes } = this.#deps.catalog.usage;
+    const { bytes, keyRecordBytes } = this.deps.catalog.usage;
     return bytes + keyRecordBytes;
   }
 
   /** Whether the blob exists, damaged or not. */
   has(hash: BlobHash): boolean {
-    return isEmptyBlob(hash) || unlessKeyRecord(this.#deps.catalog.find(hash)) !== undefined;
+    return isEmptyBlob(hash) || unlessKeyRecord(this.deps.catalog.find(hash)) !== undefined;
   }
 
   /** The bytes of the log that no row points to. */
   deadBytes(): number {
-    const { log, catalog } = this.#deps;
+    const { log, catalog } = this.deps;
     return log.segments().reduce((sum, { id, bytes }) => sum + bytes - catalog.usage.blobBytes(id), 0);
   }
 
   /** Reclaims the space of deleted blobs, where that is worthwhile. */
   compact(): Promise<void> {
-    return this.#deps.keepUp();
+    return this.deps.keepUp();
   }
 
   /** Releases the disk reserve for writes that cannot wait. */
   makeSpace(): Promise<void> {
-    return this.#deps.reserve.lend();
+    return this.deps.reserve.lend();
   }
 
   /** Increases whenever a blob is deleted or found damaged. While it is unchanged, no blob has disappeared. */
   get deletedCount(): number {
-    return this.#deps.catalog.deletedCount;
+    return this.deps.catalog.deletedCount;
   }
 
   /** `onChange` gets every change that concerns readers of the store's files. */
   watch(onChange: (change: SharedChange) => void): () => void {
-    return this.#deps.watchers.add(onChange);
+    return this.deps.watchers.add(onChange);
   }
 
   /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
   share(onChange: (change: SharedChange) => void): StoreShare {
-    const { catalog, directory, logDirectory, durability, reserve, files } = this.#deps;
+    const { catalog, directory, logDirectory, durability, reserve, files } = this.deps;
     const stopWatching = this.watch(onChange);
     const onMove = (shard: number, to: ShardBuffer) => onChange({ kind: 'moved', shard, to });
     const table = catalog.table.share(onMove);
@@ -305,7 +303,7 @@ export class LocalStore implements BlobStore {
       return commit;
     };
     const mainThread = serveThreads({
-      ...{ ...this.#deps, store: this, keyRecords: this.keyRecords },
+      ...{ ...this.deps, store: this, keyRecords: this.keyRecords },
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
       commitMany: (blobs, options) => counted(this.#writeMany(blobs, options, true)),
@@ -331,7 +329,7 @@ export class LocalStore implements BlobStore {
 
   async #close(): Promise<void> {
     await Promise.allSettled([...this.#writes]);
-    await this.#deps.openFiles.close();
-    await this.#deps.shutDown();
+    await this.deps.openFiles.close();
+    await this.deps.shutDown();
   }
 }

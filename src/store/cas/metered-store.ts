@@ -46,11 +46,8 @@ export interface MeteredStoreDeps {
 }
 
 export class MeteredStore extends ForwardingStore {
-  readonly #deps: MeteredStoreDeps;
-
-  constructor(deps: MeteredStoreDeps) {
+  constructor(private readonly deps: MeteredStoreDeps) {
     super(deps.store);
-    this.#deps = deps;
   }
 
   async #metered<T>(
@@ -58,7 +55,7 @@ export class MeteredStore extends ForwardingStore {
     run: () => Promise<T>,
     outcomeOf: (result: T) => Outcome = () => nothing,
   ): Promise<T> {
-    const { clock, observe } = this.#deps;
+    const { clock, observe } = this.deps;
     const start = clock.monotonic();
     let result: T;
     try {
@@ -102,7 +99,7 @@ export class MeteredStore extends ForwardingStore {
 
   /** Reports a read only on success. Otherwise the caller falls back to `open`, which is reported. */
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    const { clock, observe } = this.#deps;
+    const { clock, observe } = this.deps;
     const start = clock.monotonic();
     const bytes = super.readNow(hash, target);
     if (bytes === undefined) return undefined;

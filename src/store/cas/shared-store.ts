@@ -51,7 +51,6 @@ export interface SharedStoreDeps {
 }
 
 export class SharedStore implements BlobStore {
-  readonly #deps: SharedStoreDeps;
   readonly #view: TableView;
   readonly #segments: SegmentFiles;
   readonly #openFiles: OpenLargeFiles;
@@ -65,9 +64,8 @@ export class SharedStore implements BlobStore {
   #isFull: boolean;
   #closing: Promise<void> | undefined;
 
-  constructor(deps: SharedStoreDeps) {
+  constructor(private readonly deps: SharedStoreDeps) {
     const { shared, mainThread, fs, clock, random } = deps;
-    this.#deps = deps;
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
     this.#openFiles = new OpenLargeFiles(clock);
@@ -144,7 +142,7 @@ export class SharedStore implements BlobStore {
   #row(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined> {
     this.#refuseWhenClosed();
     const row = this.#view.find(hash);
-    return row === 'unknown' ? this.#deps.mainThread.find([hash]).then(([found]) => found) : row;
+    return row === 'unknown' ? this.deps.mainThread.find([hash]).then(([found]) => found) : row;
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
@@ -157,7 +155,7 @@ export class SharedStore implements BlobStore {
       return size === undefined && isEmptyBlob(hashes[index]!) ? { size: 0 } : undefined;
     });
     if (unknown.length === 0) return stats;
-    const rows = await this.#deps.mainThread.find(unknown.map((index) => hashes[index]!));
+    const rows = await this.deps.mainThread.find(unknown.map((index) => hashes[index]!));
     for (const [i, row] of rows.entries()) {
       const index = unknown[i]!;
       if (row !== undefined && !isHidden(row, options)) stats[index] = { size: row.size };
@@ -186,12 +184,12 @@ export class SharedStore implements BlobStore {
   }
 
   async #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    if (this.#isFull) await this.#deps.mainThread.checkFreeSpace();
+    if (this.#isFull) await this.deps.mainThread.checkFreeSpace();
     return writeSource(this.#committer, this.#temporary, source, options);
   }
 
   async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
-    const { mainThread } = this.#deps;
+    const { mainThread } = this.deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
@@ -212,24 +210,24 @@ export class SharedStore implements BlobStore {
     refuseMoreReplicas(1, options);
     const refused = blobs.map((blob) => refusalOf(blob, options.signal));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    const results = good.length === 0 ? [] : await this.#tracked(this.#deps.mainThread.commitMany(good, options));
+    const results = good.length === 0 ? [] : await this.#tracked(this.deps.mainThread.commitMany(good, options));
     let next = 0;
     return refused.map((refusal) => refusal ?? results[next++]!);
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(this.#deps.mainThread.delete(hashes, options));
+    return this.#tracked(this.deps.mainThread.delete(hashes, options));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return this.#deps.mainThread.list(options);
+    return this.deps.mainThread.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    return this.#deps.mainThread.usage();
+    return this.deps.mainThread.usage();
   }
 
   async #tracked<T>(writing: Promise<T>): Promise<T> {

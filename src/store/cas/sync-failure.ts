@@ -4,13 +4,10 @@
 import { CairnError, errorCode } from '../../base/errors.js';
 
 export class SyncFailure {
-  readonly #onSet: (error: CairnError) => void;
   #error: CairnError | undefined;
 
   /** `onSet` is called once. */
-  constructor(onSet: (error: CairnError) => void) {
-    this.#onSet = onSet;
-  }
+  constructor(private readonly onSet: (error: CairnError) => void) {}
 
   get isSet(): boolean {
     return this.#error !== undefined;
@@ -20,7 +17,7 @@ export class SyncFailure {
   set(cause: unknown): void {
     if (this.#error !== undefined) return;
     this.#error = new CairnError('storage', 'the disk failed to make data durable; writes are refused', { cause });
-    this.#onSet(this.#error);
+    this.onSet(this.#error);
   }
 
   refuseWrites(): void {

@@ -21,21 +21,19 @@ export interface UpkeepDeps {
 }
 
 export class Upkeep {
-  readonly #deps: UpkeepDeps;
   #cancel: () => void = () => {};
   #round: Promise<void> = Promise.resolve();
   #isWaiting = false;
   #stopped = false;
 
-  constructor(deps: UpkeepDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: UpkeepDeps) {
     deps.catalog.onLag = () => this.#hurry();
     this.#schedule();
   }
 
   #schedule(): void {
     this.#isWaiting = !this.#stopped;
-    if (this.#isWaiting) this.#cancel = this.#deps.clock.after(this.#deps.intervalMilliseconds, () => this.#begin());
+    if (this.#isWaiting) this.#cancel = this.deps.clock.after(this.deps.intervalMilliseconds, () => this.#begin());
   }
 
   #begin(): void {
@@ -57,7 +55,7 @@ export class Upkeep {
   }
 
   async #runRound(): Promise<void> {
-    const { catalog, compactor, reserve, save, report } = this.#deps;
+    const { catalog, compactor, reserve, save, report } = this.deps;
     const isStopped = () => this.#stopped;
     const failed = (err: unknown) => report('error', 'store maintenance failed', { err });
     try {
@@ -84,7 +82,7 @@ export class Upkeep {
     this.#stopped = true;
     this.#isWaiting = false;
     this.#cancel();
-    this.#deps.compactor.stop();
+    this.deps.compactor.stop();
     await this.#round;
   }
 }

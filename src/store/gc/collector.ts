@@ -57,7 +57,6 @@ type Pause = NonNullable<SweepOptions['pause']>;
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export class Collector {
-  readonly #deps: CollectorDeps;
   /** Released referrers whose blobs have not been checked yet. */
   #released: Referrer[] = [];
   /** Set when incremental runs cannot cover the garbage, for example because `#released` overflowed. */
@@ -70,8 +69,7 @@ export class Collector {
   #cancelFullScan = () => {};
   #isClosed = false;
 
-  constructor(deps: CollectorDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: CollectorDeps) {
     this.#failures = new CollectionFailures(deps.clock);
   }
 
@@ -85,8 +83,8 @@ export class Collector {
   }
 
   #scheduleFullScan(milliseconds: number): void {
-    this.#cancelFullScan = this.#deps.clock.after(milliseconds, () => {
-      const scanning = this.#deps.scansAll()
+    this.#cancelFullScan = this.deps.clock.after(milliseconds, () => {
+      const scanning = this.deps.scansAll()
         ? this.#inBackground(() => this.#fullScan(limits.backgroundPauseMillisecondsMax))
         : Promise.resolve();
       void scanning.then(() => {
@@ -105,7 +103,7 @@ export class Collector {
 
   #scheduleRun(milliseconds: number): void {
     if (this.#isClosed) return;
-    this.#cancelRun ??= this.#deps.clock.after(milliseconds, () => {
+    this.#cancelRun ??= this.deps.clock.after(milliseconds, () => {
       this.#cancelRun = undefined;
       void this.#inBackground(() => this.#collectDue());
     });
@@ -116,7 +114,7 @@ export class Collector {
     this.#callersCount++;
     try {
       return await this.#lock.run(async () => {
-        if (trustMetadata) await this.#deps.rollbackGuard.trust();
+        if (trustMetadata) await this.deps.rollbackGuard.trust();
         const collected = await this.#fullScan(undefined, signal, onProgress);
         this.#failures.clear();
         return collected;
@@ -139,8 +137,8 @@ export class Collector {
       this.#failures.clear();
     } catch (error) {
       if (this.#isClosed) return;
-      if (!this.#failures.isRepeat(error as Error)) this.#deps.onFailed(error);
-      if (this.#deps.isSuspended()) return this.#failures.clear();
+      if (!this.#failures.isRepeat(error as Error)) this.deps.onFailed(error);
+      if (this.deps.isSuspended()) return this.#failures.clear();
       this.#failures.add(error as Error);
       // The failed work is still due, so a successful retry proves that the cause is gone.
       this.#scheduleRun(limits.gcRetryMilliseconds);
@@ -150,7 +148,7 @@ export class Collector {
   async #collectDue(): Promise<Collected> {
     if (!this.#isFullScanDue) {
       const pause = this.#pauser(limits.gcPauseMillisecondsMax);
-      await this.#deps.rollbackGuard.check(() => pause(false));
+      await this.deps.rollbackGuard.check(() => pause(false));
       this.#report(await this.#collectReleased(false));
     }
     return this.#isFullScanDue ? this.#fullScan(limits.gcPauseMillisecondsMax) : nothing;
@@ -203,7 +201,7 @@ export class Collector {
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
-    const { store, rollbackGuard, listCandidates = (options) => store.list(options) } = this.#deps;
+    const { store, rollbackGuard, listCandidates = (options) => store.list(options) } = this.deps;
     const pause = this.#pauser(pauseMax, signal);
     await rollbackGuard.check(() => pause(false));
     let collected = nothing;
@@ -225,7 +223,7 @@ export class Collector {
     let collected = nothing;
     for (let at = 0; at < hashes.length; at += limits.gcBatchCountMax) {
       const step = hashes.slice(at, at + limits.gcBatchCountMax);
-      const stats = await this.#deps.store.stat(step);
+      const stats = await this.deps.store.stat(step);
       const candidates = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
       collected = sum(collected, await this.#sweep(candidates, pause));
     }
@@ -234,7 +232,7 @@ export class Collector {
 
   async #sweep(candidates: readonly Pick<Digest, 'hash' | 'size'>[], pause: Pause): Promise<Collected> {
     const hashes = candidates.map(({ hash }) => hash);
-    const deleted = new Set((await this.#deps.retaining.sweep(hashes, { pause })).map(hashKey));
+    const deleted = new Set((await this.deps.retaining.sweep(hashes, { pause })).map(hashKey));
     const bytes = candidates.reduce((total, { hash, size }) => total + (deleted.has(hashKey(hash)) ? size : 0), 0);
     await pause(false);
     return { blobs: deleted.size, bytes };
@@ -245,7 +243,7 @@ export class Collector {
    * to the event loop if `pauseMax` is undefined or a caller is waiting, and throws if the run has to stop.
    */
   #pauser(pauseMax: number | undefined, signal?: AbortSignal): Pause {
-    const throttle = new Throttle(this.#deps.clock, this.#deps.background);
+    const throttle = new Throttle(this.deps.clock, this.deps.background);
     return async (isAwaited) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'garbage collection was stopped');
       throwIfCanceled(signal);
@@ -256,7 +254,7 @@ export class Collector {
   }
 
   #report(collected: Collected): Collected {
-    if (collected.blobs > 0) this.#deps.onCollected(collected);
+    if (collected.blobs > 0) this.deps.onCollected(collected);
     return collected;
   }
 }
@@ -270,14 +268,11 @@ const permanentCodes = ['failed_precondition', 'corrupt'];
 
 /** Distinguishes persistent GC failures from transient ones, such as an election or the restart of another node. */
 class CollectionFailures {
-  readonly #clock: Pick<Clock, 'monotonic'>;
   /** The failures since the last success. `permanentSince` is undefined unless the last one has a permanent code. */
   #streak: { readonly last: Error; readonly since: number; readonly permanentSince: number | undefined } | undefined;
   #persistent: Error | undefined;
 
-  constructor(clock: Pick<Clock, 'monotonic'>) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
 
   get persistent(): Error | undefined {
     return this.#persistent;
@@ -288,7 +283,7 @@ class CollectionFailures {
   }
 
   add(error: Error): void {
-    const now = this.#clock.monotonic();
+    const now = this.clock.monotonic();
     const since = this.#streak?.since ?? now;
     const isPermanent = permanentCodes.includes(errorCode(error));
     const permanentSince = isPermanent ? (this.#streak?.permanentSince ?? now) : undefined;

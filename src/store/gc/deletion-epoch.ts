@@ -15,13 +15,10 @@ export type RootWriter = Pick<KvStore, 'txn'>;
 export class EpochChanged extends Error {}
 
 export class DeletionEpoch {
-  readonly #kv: Pick<KvStore, 'get' | 'txn'>;
   #revision = 0;
   #changesCount = 0;
 
-  constructor(kv: Pick<KvStore, 'get' | 'txn'>) {
-    this.#kv = kv;
-  }
+  constructor(private readonly kv: Pick<KvStore, 'get' | 'txn'>) {}
 
   /** The last known epoch. It is outdated if another server has advanced the epoch, or etcd was restored. */
   get revision(): number {
@@ -38,7 +35,7 @@ export class DeletionEpoch {
   }
 
   async advance(): Promise<void> {
-    const { revision } = await this.#kv.txn({ success: [{ kind: 'put', key, value: new Uint8Array(0) }] });
+    const { revision } = await this.kv.txn({ success: [{ kind: 'put', key, value: new Uint8Array(0) }] });
     this.#adopt(revision);
   }
 
@@ -47,10 +44,10 @@ export class DeletionEpoch {
     const isSame: Compare = { key, target: 'revision', is: '=', value: revision };
     return {
       txn: async (txn) => {
-        const result = await this.#kv.txn({ ...txn, compares: [...(txn.compares ?? []), isSame] });
+        const result = await this.kv.txn({ ...txn, compares: [...(txn.compares ?? []), isSame] });
         if (result.succeeded) return result;
         // A stale read only costs another attempt, since the compare decides.
-        this.#adopt((await this.#kv.get(key))?.revision ?? 0);
+        this.#adopt((await this.kv.get(key))?.revision ?? 0);
         if (this.#revision !== revision) throw new EpochChanged();
         return result;
       },

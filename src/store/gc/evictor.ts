@@ -58,7 +58,6 @@ type ProtectedBlobs = Pick<HashSet, 'has'>;
 
 export class Evictor implements Quota {
   readonly bytesMax: number;
-  readonly #deps: EvictorDeps;
   #stores: Stores | undefined;
   /** Cached, because it is expensive to compute. */
   #deadBytes = 0;
@@ -74,8 +73,7 @@ export class Evictor implements Quota {
   #cancel = () => {};
   #isClosed = false;
 
-  constructor(deps: EvictorDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: EvictorDeps) {
     this.bytesMax = deps.bytesMax;
   }
 
@@ -86,7 +84,7 @@ export class Evictor implements Quota {
   }
 
   #poll(): void {
-    const { leases, clock } = this.#deps;
+    const { leases, clock } = this.deps;
     if (this.isCrowded) void this.#makeSpace();
     this.#cancel = clock.after(limits.evictionCheckMilliseconds, () => {
       leases.advanceClock();
@@ -101,11 +99,11 @@ export class Evictor implements Quota {
   }
 
   want(hash: BlobHash): void {
-    this.#deps.leases.grant([hash]);
+    this.deps.leases.grant([hash]);
   }
 
   isWanted(hash: BlobHash): boolean {
-    return this.#deps.leases.isActive(hash);
+    return this.deps.leases.isActive(hash);
   }
 
   get isCrowded(): boolean {
@@ -139,7 +137,7 @@ export class Evictor implements Quota {
     if (bytes > fullMark * this.bytesMax) {
       return new CairnError('too_large', `a blob of ${bytes} bytes exceeds the size of this cache`);
     }
-    const seconds = Math.max(1, this.#pausedUntil - this.#deps.leases.now);
+    const seconds = Math.max(1, this.#pausedUntil - this.deps.leases.now);
     const message = `the cache is full of leased blobs: try again in ${seconds} s`;
     const obstacle = this.#stores?.obstacle?.();
     return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
@@ -151,7 +149,7 @@ export class Evictor implements Quota {
   }
 
   #makeSpace(): Promise<void> {
-    if (this.#isClosed || this.#deps.leases.now < this.#pausedUntil) return Promise.resolve();
+    if (this.#isClosed || this.deps.leases.now < this.#pausedUntil) return Promise.resolve();
     this.#round ??= this.#evict(this.#stores!)
       .then(
         () => {
@@ -159,7 +157,7 @@ export class Evictor implements Quota {
         },
         (error: Error) => {
           this.#failure = error;
-          this.#deps.onFailed(error);
+          this.deps.onFailed(error);
         },
       )
       .finally(() => {
@@ -170,7 +168,7 @@ export class Evictor implements Quota {
 
   async #evict(stores: Stores): Promise<void> {
     const { store } = stores;
-    const { leases, onEvicted } = this.#deps;
+    const { leases, onEvicted } = this.deps;
     if (!this.#isLow(store)) {
       const retained = await stores.protectedBlobs?.();
       const first = await this.#evictUntil(stores, retained, await this.#estimateCutoff(store));
@@ -190,7 +188,7 @@ export class Evictor implements Quota {
 
   /** Estimates the lease expiry up to which blobs must be evicted to reach the low watermark. */
   async #estimateCutoff(store: EvictedStore): Promise<number> {
-    const { leases, random } = this.#deps;
+    const { leases, random } = this.deps;
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {
       const after = toHash(random.bytes(32));
@@ -217,9 +215,9 @@ export class Evictor implements Quota {
     let hasWrapped = start === undefined;
     for (;;) {
       const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax });
-      const old = page.filter(({ hash }) => this.#deps.leases.expiryOf(hash) <= end && !retained?.has(hash));
+      const old = page.filter(({ hash }) => this.deps.leases.expiryOf(hash) <= end && !retained?.has(hash));
       const hashes = old.map(({ hash }) => hash);
-      const cause = { unusedSeconds: this.#deps.leases.now - end };
+      const cause = { unusedSeconds: this.deps.leases.now - end };
       const gone = new Set(
         (await retaining.sweep(hashes, { remove: (unreachable) => store.evict(unreachable), cause, evicts: true })).map(
           hashKey,

@@ -37,7 +37,6 @@ export interface ExplicitDeletesDeps {
 }
 
 export class ExplicitDeletes {
-  readonly #deps: ExplicitDeletesDeps;
   #waiting: DeleteRequest[] = [];
   /** Queued by `runExclusive`. They never reject. */
   readonly #jobs: (() => Promise<void>)[] = [];
@@ -45,9 +44,7 @@ export class ExplicitDeletes {
   #cancelRefresh = () => {};
   #isClosed = false;
 
-  constructor(deps: ExplicitDeletesDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: ExplicitDeletesDeps) {}
 
   get isAwaited(): boolean {
     return this.#waiting.length + this.#jobs.length > 0;
@@ -80,7 +77,7 @@ export class ExplicitDeletes {
   }
 
   async #runBatch(deletions: readonly DeleteRequest[]): Promise<void> {
-    const shared = this.#deps.shared();
+    const shared = this.deps.shared();
     // Fail early: the reachability query would first wait for the offline servers.
     const possible = withoutRefused(deletions, shared?.refusals?.(hashesOf(deletions)));
     const allowed = await this.#rejectReferenced(possible);
@@ -92,10 +89,10 @@ export class ExplicitDeletes {
     const others = wanted.filter((deletion) => !twoPhase.includes(deletion));
     if (shared !== undefined && twoPhase.length > 0) await this.#deleteShared(shared, twoPhase);
     if (others.length === 0) return;
-    await this.#deps.barrier.whileDeleting(async () => {
+    await this.deps.barrier.whileDeleting(async () => {
       const left = await this.#rejectReferenced(others);
       // Replication may have begun meanwhile, and then the delete needs the two-phase protocol.
-      if (shared === undefined && this.#deps.shared() !== undefined) this.#waiting.unshift(...left);
+      if (shared === undefined && this.deps.shared() !== undefined) this.#waiting.unshift(...left);
       else await this.#deleteNow(left);
     });
   }
@@ -106,7 +103,7 @@ export class ExplicitDeletes {
     try {
       const prepared = await shared.prepare(hashesOf(deletions), 'ordered');
       left = withoutRefused(deletions, prepared.refused);
-      const { deleted, aborted } = await commitUnreachable(this.#deps.epoch, prepared, async () => {
+      const { deleted, aborted } = await commitUnreachable(this.deps.epoch, prepared, async () => {
         left = await this.#rejectReferenced(left);
         return hashesOf(left);
       });
@@ -147,7 +144,7 @@ export class ExplicitDeletes {
   async #deleteNow(deletions: readonly DeleteRequest[]): Promise<void> {
     await Promise.all(
       deletions.map(({ hashes, collectableOnly, resolve, reject }) =>
-        this.#deps.store.delete(hashes, { collectableOnly }).then(resolve, reject),
+        this.deps.store.delete(hashes, { collectableOnly }).then(resolve, reject),
       ),
     );
   }
@@ -162,7 +159,7 @@ export class ExplicitDeletes {
       deletion.reject(error);
     };
     try {
-      const roots = await this.#deps.reachability.find(await this.#presentIn(unforced, refuse));
+      const roots = await this.deps.reachability.find(await this.#presentIn(unforced, refuse));
       this.scheduleRefresh();
       for (const deletion of unforced) {
         const blobs = deletion.hashes.filter((hash) => roots.has(hashKey(hash)));
@@ -200,14 +197,14 @@ export class ExplicitDeletes {
   scheduleRefresh(): void {
     this.#cancelRefresh();
     if (this.#isClosed) return;
-    this.#cancelRefresh = this.#deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
+    this.#cancelRefresh = this.deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
       this.submit({ hashes: [], force: false, isDryRun: false }).catch(() => {});
     });
   }
 
   /** Filters out missing blobs, and the empty blob, which cannot be deleted. */
   async #present(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
-    const stats = await this.#deps.store.stat(hashes);
+    const stats = await this.deps.store.stat(hashes);
     const exists = await Promise.all(hashes.map((hash, i) => stats[i] !== undefined || this.#isDamaged(hash)));
     return hashes.filter((hash, i) => exists[i] && !hashesEqual(hash, emptyDigest.hash));
   }
@@ -215,7 +212,7 @@ export class ExplicitDeletes {
   /** `stat` reports a damaged blob as missing, but it may still be partly readable, and can be deleted. */
   async #isDamaged(hash: BlobHash): Promise<boolean> {
     try {
-      const handle = await this.#deps.store.open(hash);
+      const handle = await this.deps.store.open(hash);
       await handle?.close();
       return handle !== undefined;
     } catch {

@@ -9,8 +9,6 @@ import { limits } from '../../base/limits.js';
 import { type DeletionEpoch, EpochChanged, type RootWriter } from './deletion-epoch.js';
 
 export class GcBarrier {
-  readonly #epoch: DeletionEpoch;
-  readonly #onVetoEnded: (blobs: readonly BlobHash[]) => void;
   #deletedCount = 0;
   /** Set while blobs are being deleted. `commitRoot` waits for it. */
   #blocked: Promise<void> | undefined;
@@ -21,14 +19,14 @@ export class GcBarrier {
   #vetoed = new Map<string, BlobHash>();
 
   /** `onVetoEnded` receives the vetoed blobs, so that the collector can check them again. */
-  constructor(epoch: DeletionEpoch, onVetoEnded: (blobs: readonly BlobHash[]) => void) {
-    this.#epoch = epoch;
-    this.#onVetoEnded = onVetoEnded;
-  }
+  constructor(
+    private readonly epoch: DeletionEpoch,
+    private readonly onVetoEnded: (blobs: readonly BlobHash[]) => void,
+  ) {}
 
   get deletedCount(): number {
     // Both counters only grow, so their sum changes whenever either does.
-    return this.#deletedCount + this.#epoch.changesCount;
+    return this.#deletedCount + this.epoch.changesCount;
   }
 
   async commitRoot<T>(check: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
@@ -40,13 +38,13 @@ export class GcBarrier {
       for (let tries = 1; ; tries++) {
         // Avoids starvation: checking a large tree may take longer than the interval between deletes.
         if (tries === 3) endVeto = this.#beginVeto();
-        const { revision } = this.#epoch;
+        const { revision } = this.epoch;
         if (this.deletedCount !== checkedAt) {
           checkedAt = this.deletedCount;
           await check();
         }
         try {
-          return await store(this.#epoch.writerIn(revision));
+          return await store(this.epoch.writerIn(revision));
         } catch (error) {
           if (!(error instanceof EpochChanged)) throw error;
         }
@@ -70,7 +68,7 @@ export class GcBarrier {
       if (this.#vetoesCount > 0 || this.#vetoed.size === 0) return;
       const vetoed = [...this.#vetoed.values()];
       this.#vetoed = new Map();
-      this.#onVetoEnded(vetoed);
+      this.onVetoEnded(vetoed);
     };
   }
 

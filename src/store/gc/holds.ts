@@ -34,8 +34,6 @@ export function holdBlobs({ latest, cells }: SharedHolds, hashes: readonly BlobH
 
 /** Opens and closes holds. Main thread only. */
 export class Holds {
-  readonly #shared: SharedHolds;
-  readonly #release: (referrer: Referrer) => void;
   /** The numbers of the open holds, oldest first. */
   readonly #open = new Set<number>();
   /** The open holds that pin every blob. */
@@ -44,14 +42,14 @@ export class Holds {
   #skipped = new Set<string>();
 
   /** `release` hands blobs back to the collector after the hold that saved them has ended. */
-  constructor(shared: SharedHolds, release: (referrer: Referrer) => void) {
-    this.#shared = shared;
-    this.#release = release;
-  }
+  constructor(
+    private readonly shared: SharedHolds,
+    private readonly release: (referrer: Referrer) => void,
+  ) {}
 
   /** Opens a hold, and returns a function that closes it. `ofAll` pins every blob, for a copy of the whole store. */
   begin(ofAll = false): () => void {
-    const number = Atomics.add(this.#shared.latest, 0, 1) + 1;
+    const number = Atomics.add(this.shared.latest, 0, 1) + 1;
     this.#open.add(number);
     if (ofAll) this.#ofAll.add(number);
     return () => {
@@ -63,7 +61,7 @@ export class Holds {
 
   isHeld(collectable: BlobHash): boolean {
     const [oldest] = this.#open;
-    const { cells } = this.#shared;
+    const { cells } = this.shared;
     if (oldest === undefined) return false;
     if (this.#ofAll.size === 0 && Atomics.load(cells, cellOf(collectable, cells)) < oldest) return false;
     // The next full scan finds the blobs beyond the limit.
@@ -75,7 +73,7 @@ export class Holds {
     const skipped = this.#skipped;
     if (skipped.size === 0) return;
     this.#skipped = new Set();
-    this.#release({
+    this.release({
       async mark(marks) {
         for (const key of skipped) marks.add(hashOfKey(key));
         return true;

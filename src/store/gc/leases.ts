@@ -25,24 +25,20 @@ export function shareLeases(seconds: number, cellsCount: number = limits.leaseCe
 }
 
 export class Leases {
-  readonly #shared: SharedLeases;
-
-  constructor(shared: SharedLeases) {
-    this.#shared = shared;
-  }
+  constructor(private readonly shared: SharedLeases) {}
 
   get now(): number {
-    return Atomics.load(this.#shared.now, 0);
+    return Atomics.load(this.shared.now, 0);
   }
 
   /** Main thread only, at most once a second. A stall therefore extends all leases, and none expires early. */
   advanceClock(): void {
-    Atomics.add(this.#shared.now, 0, 1);
+    Atomics.add(this.shared.now, 0, 1);
   }
 
   /** Must be called before the blobs are looked up. */
   grant(hashes: readonly BlobHash[]): void {
-    const { seconds, now, cells } = this.#shared;
+    const { seconds, now, cells } = this.shared;
     // The current, partial second does not count.
     const until = Atomics.load(now, 0) + seconds + 1;
     for (const hash of hashes) raise(cells, hash, until);
@@ -52,7 +48,7 @@ export class Leases {
 
   /** When the blob's lease expires or expired, by the lease clock. */
   expiryOf(hash: BlobHash): number {
-    const { cells } = this.#shared;
+    const { cells } = this.shared;
     return Atomics.load(cells, cellOf(hash, cells));
   }
 
@@ -63,7 +59,7 @@ export class Leases {
 
   /** Merges in the leases of the previous process. No other thread may grant leases during the call. */
   inherit({ now, cells }: { readonly now: number; readonly cells: Uint32Array }): void {
-    const own = this.#shared.cells;
+    const own = this.shared.cells;
     for (const [cell, end] of cells.entries()) {
       const until = end === 0 ? 0 : this.now + end - now + 1;
       if (until > own[cell]!) own[cell] = until;

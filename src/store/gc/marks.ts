@@ -7,21 +7,18 @@ import type { Marks } from './root.js';
 export class CallbackMarks implements Marks {
   /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashSet();
-  readonly #onMark: (blob: BlobHash, size?: number) => void;
 
   /** `onMark` may be called more than once for the same blob. */
-  constructor(onMark: (blob: BlobHash, size?: number) => void) {
-    this.#onMark = onMark;
-  }
+  constructor(private readonly onMark: (blob: BlobHash, size?: number) => void) {}
 
   enter(node: BlobHash): boolean {
-    this.#onMark(node);
+    this.onMark(node);
     if (this.#nodes.has(node)) return false;
     this.#nodes.add(node);
     return true;
   }
 
   add(blob: BlobHash, size?: number): void {
-    this.#onMark(blob, size);
+    this.onMark(blob, size);
   }
 }

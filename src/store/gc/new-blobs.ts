@@ -11,14 +11,12 @@ export interface NewBlobsDeps {
 }
 
 export class NewBlobs {
-  readonly #deps: NewBlobsDeps;
   readonly #stored: BlobHash[] = [];
   readonly #deletedCount: number;
   /** Call this once a root references the blobs, or the write is abandoned. */
   readonly release: () => void;
 
-  constructor(deps: NewBlobsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: NewBlobsDeps) {
     this.#deletedCount = deps.retention.deletedCount;
     this.release = deps.retention.hold({
       mark: async (marks) => {
@@ -31,14 +29,14 @@ export class NewBlobs {
   async write(source: BlobSource, options: Pick<WriteOptions, 'expect' | 'signal'>): Promise<Digest> {
     // Hold the blob before it is written, so that it is never unreferenced.
     if (options.expect !== undefined) this.#stored.push(options.expect.hash);
-    const { digest } = await this.#deps.store.write(source, { ...options, collectable: true });
+    const { digest } = await this.deps.store.write(source, { ...options, collectable: true });
     if (options.expect === undefined) this.#stored.push(digest.hash);
     return digest;
   }
 
   /** Fails with `conflict` if one of the blobs has been deleted since it was written. */
   async refuseDeleted(): Promise<void> {
-    const { store, retention } = this.#deps;
+    const { store, retention } = this.deps;
     if (retention.deletedCount === this.#deletedCount) return;
     const missing = (await store.stat(this.#stored, { intent: 'hold' })).indexOf(undefined);
     if (missing < 0) return;

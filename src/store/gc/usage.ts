@@ -36,12 +36,9 @@ export interface UsageMeterDeps {
 }
 
 export class UsageMeter {
-  readonly #deps: UsageMeterDeps;
   readonly #lock = new Semaphore(1);
 
-  constructor(deps: UsageMeterDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: UsageMeterDeps) {}
 
   /** Missing blobs count as zero bytes. Fails with `canceled` if the signal aborts. */
   measure(signal?: AbortSignal): Promise<Usage> {
@@ -49,7 +46,7 @@ export class UsageMeter {
   }
 
   async #measure(signal: AbortSignal | undefined): Promise<Usage> {
-    const { kv, store, kinds } = this.#deps;
+    const { kv, store, kinds } = this.deps;
     const tally = new UsageTally(store, signal);
     for (const kind of kinds) {
       if (kind.holder === undefined) continue;

@@ -9,14 +9,15 @@ import { ForwardingStore } from '../../base/forwarding-store.js';
 import { limits } from '../../base/limits.js';
 
 export class ReadReportingStore extends ForwardingStore {
-  readonly #clock: Pick<Clock, 'after'>;
   /** By `hashKey`. */
   #used = new Map<string, BlobHash>();
   #cancel: (() => void) | undefined;
 
-  constructor(store: BlobStore, clock: Pick<Clock, 'after'>) {
+  constructor(
+    store: BlobStore,
+    private readonly clock: Pick<Clock, 'after'>,
+  ) {
     super(store);
-    this.#clock = clock;
   }
 
   override open(hash: BlobHash): Promise<BlobHandle | undefined> {
@@ -32,7 +33,7 @@ export class ReadReportingStore extends ForwardingStore {
   #record(hash: BlobHash): void {
     // A blob that is dropped from a full batch will probably be read again.
     if (this.#used.size < limits.readReportCountMax) this.#used.set(hashKey(hash), hash);
-    this.#cancel ??= this.#clock.after(limits.readReportMilliseconds, () => this.#flush());
+    this.#cancel ??= this.clock.after(limits.readReportMilliseconds, () => this.#flush());
   }
 
   #flush(): void {

@@ -91,14 +91,12 @@ async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, statO
 /** Yields the chunks, up to the declared size. Ending early does not wait for the client's next message. */
 class ChunkMessages implements AsyncIterableIterator<Uint8Array, undefined>, ChunkSource {
   failure: unknown;
-  readonly #messages: AsyncIterableIterator<UploadRequest, undefined>;
-  readonly #digest: Digest;
   #receivedBytes = 0;
 
-  constructor(messages: AsyncIterableIterator<UploadRequest, undefined>, digest: Digest) {
-    this.#messages = messages;
-    this.#digest = digest;
-  }
+  constructor(
+    private readonly messages: AsyncIterableIterator<UploadRequest, undefined>,
+    private readonly digest: Digest,
+  ) {}
 
   [Symbol.asyncIterator](): this {
     return this;
@@ -106,7 +104,7 @@ class ChunkMessages implements AsyncIterableIterator<Uint8Array, undefined>, Chu
 
   async next(): Promise<IteratorResult<Uint8Array, undefined>> {
     try {
-      const step = await this.#messages.next();
+      const step = await this.messages.next();
       return step.done ? step : { done: false, value: this.#chunkOf(step.value) };
     } catch (error) {
       this.failure = error;
@@ -115,14 +113,14 @@ class ChunkMessages implements AsyncIterableIterator<Uint8Array, undefined>, Chu
   }
 
   async return(): Promise<IteratorResult<Uint8Array, undefined>> {
-    await this.#messages.return?.();
+    await this.messages.return?.();
     return { done: true, value: undefined };
   }
 
   #chunkOf(request: UploadRequest): Uint8Array {
     const chunk = chunkOf(request);
     this.#receivedBytes += chunk.length;
-    refuseExcess(this.#digest, this.#receivedBytes);
+    refuseExcess(this.digest, this.#receivedBytes);
     return chunk;
   }
 }

@@ -44,16 +44,14 @@ export async function* messageStream(
 }
 
 class Subscription {
-  readonly #deps: EventProgressDeps;
-  readonly #signal: AbortSignal;
   #kinds: ReadonlySet<EventKind> = new Set();
   #events: ReturnType<typeof eventsWithProgress> | undefined;
   #start = deferred<EventPosition>();
 
-  constructor(deps: EventProgressDeps, signal: AbortSignal) {
-    this.#deps = deps;
-    this.#signal = signal;
-  }
+  constructor(
+    private readonly deps: EventProgressDeps,
+    private readonly signal: AbortSignal,
+  ) {}
 
   async respond({ case: kind, value }: MessageStreamRequest['payload']): Promise<Payload> {
     if (kind === undefined) throw new CairnError('invalid_argument', 'the message has no known payload');
@@ -66,7 +64,7 @@ class Subscription {
       if (!isFirst && value.afterEventId !== '') {
         throw new CairnError('failed_precondition', 'after_event_id is allowed only in the first subscription');
       }
-      const position = isFirst ? await positionAfter(this.#deps, value.afterEventId) : undefined;
+      const position = isFirst ? await positionAfter(this.deps, value.afterEventId) : undefined;
       this.#kinds = new Set([...this.#kinds, ...kinds]);
       if (position !== undefined) this.#start.resolve(position);
     }
@@ -76,7 +74,7 @@ class Subscription {
   /** Returns the next event or progress report. After a failure the client must subscribe again. */
   async next(): Promise<Payload> {
     for (;;) {
-      this.#events ??= eventsWithProgress(this.#deps, await this.#start.promise, this.#signal);
+      this.#events ??= eventsWithProgress(this.deps, await this.#start.promise, this.signal);
       try {
         const { value: item } = await this.#events.next();
         if (item === undefined) continue;

@@ -42,7 +42,6 @@ function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, h
 const acceptedCompression: Compression[] = [compressionGzip];
 
 export class FastPath {
-  readonly #deps: RpcDeps;
   /** By path. */
   readonly #methods: ReadonlyMap<string, FastPathMethod>;
   readonly #calls = new Map<FastPathCall, FastPathMethod>();
@@ -50,8 +49,10 @@ export class FastPath {
   readonly #memory = new MessageMemory();
   readonly #pool = new BufferPool((messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax);
 
-  constructor(deps: RpcDeps, methods: readonly FastPathMethod[]) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: RpcDeps,
+    methods: readonly FastPathMethod[],
+  ) {
     this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
     // One listener for all calls: a signal with thousands of listeners is slow.
     deps.shutdown.addEventListener('abort', () => {
@@ -80,19 +81,19 @@ export class FastPath {
 
   #serve(method: FastPathMethod, protocol: StreamingProtocol, exchange: FastPathExchange): void {
     let cancelDeadline: (() => void) | undefined;
-    const call: FastPathCall = new FastPathCall(this.#deps, this.#pool, exchange, protocol, method, () => {
+    const call: FastPathCall = new FastPathCall(this.deps, this.#pool, exchange, protocol, method, () => {
       this.#calls.delete(call);
       cancelDeadline?.();
     });
     this.#calls.set(call, method);
     if (!this.#isChecking) this.#checkProgressLater();
-    if (this.#deps.shutdown.aborted) call.abort(this.#deps.shutdown.reason);
+    if (this.deps.shutdown.aborted) call.abort(this.deps.shutdown.reason);
     const deadline = boundedDeadline(protocol.timeoutHeader, header(exchange, protocol.timeoutHeader));
     const timeout = protocol.parseTimeout(deadline, limits.callMillisecondsMax);
     if (timeout.timeoutMs !== undefined && timeout.error === undefined)
       cancelDeadline = this.#setDeadline(call, timeout.timeoutMs);
     this.#run(call, exchange, protocol, timeout.error, method).catch((error) => {
-      logException(this.#deps.logger, error);
+      logException(this.deps.logger, error);
       exchange.destroy();
     });
   }
@@ -100,7 +101,7 @@ export class FastPath {
   /** One timer serves all calls, because a timer per call would cost more than most calls do. */
   #checkProgressLater(): void {
     this.#isChecking = true;
-    this.#deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
+    this.deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
       // The methods that need HTTP/2 are those that stream in both directions.
       for (const [call, { needsHttp2 }] of this.#calls) call.checkProgress(needsHttp2);
       this.#isChecking = false;
@@ -110,7 +111,7 @@ export class FastPath {
 
   #setDeadline(call: FastPathCall, milliseconds: number): (() => void) | undefined {
     const end = () => call.abort(new ConnectError('the operation timed out', Code.DeadlineExceeded));
-    if (milliseconds > 0) return this.#deps.clock.after(milliseconds, end);
+    if (milliseconds > 0) return this.deps.clock.after(milliseconds, end);
     end();
     return undefined;
   }
@@ -126,12 +127,12 @@ export class FastPath {
     try {
       const caller = { authorization: exchange.headers.authorization, ...exchange.connection };
       const headers = { get: (key: string) => header(exchange, key) };
-      const admitted = this.#deps.admit(name, headers, caller, exchange.session);
+      const admitted = this.deps.admit(name, headers, caller, exchange.session);
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
       // Only bidirectional streams are open-ended.
       if (needsHttp2)
-        stopWatching = this.#deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());
+        stopWatching = this.deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());
       const isGzip = isCompressed(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       call.succeed(

@@ -12,23 +12,21 @@ export interface AccessKeys {
 }
 
 export class RenewedKeys {
-  readonly #find: () => Promise<AccessKeys>;
-  readonly #clock: Clock;
   #keys: AccessKeys | undefined;
   #search: Promise<AccessKeys> | undefined;
   #searchedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(find: () => Promise<AccessKeys>, clock: Clock) {
-    this.#find = find;
-    this.#clock = clock;
-  }
+  constructor(
+    private readonly find: () => Promise<AccessKeys>,
+    private readonly clock: Clock,
+  ) {}
 
   /** Returns unexpired credentials. Shortly before they expire, renews them in the background. */
   async current(): Promise<AccessKeys> {
     const keys = this.#keys;
-    const left = (keys?.expiresAt ?? Number.POSITIVE_INFINITY) - this.#clock.now();
+    const left = (keys?.expiresAt ?? Number.POSITIVE_INFINITY) - this.clock.now();
     if (keys === undefined || left <= 0) return this.#renew();
-    const mayTry = this.#clock.monotonic() - this.#searchedAt >= limits.objectKeysRetryMilliseconds;
+    const mayTry = this.clock.monotonic() - this.#searchedAt >= limits.objectKeysRetryMilliseconds;
     if (left < limits.objectKeysRenewedMilliseconds && mayTry) this.#renew().catch(() => {});
     return keys;
   }
@@ -41,8 +39,8 @@ export class RenewedKeys {
 
   /** Concurrent callers share one lookup. */
   #renew(): Promise<AccessKeys> {
-    this.#searchedAt = this.#clock.monotonic();
-    this.#search ??= this.#find()
+    this.#searchedAt = this.clock.monotonic();
+    this.#search ??= this.find()
       .then((keys) => {
         this.#keys = keys;
         return keys;

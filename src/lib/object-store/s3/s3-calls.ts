@@ -33,7 +33,6 @@ export interface S3Request {
 }
 
 export class S3Calls {
-  readonly #deps: S3Deps;
   readonly #agent: Agent;
   readonly #partAgent: Agent;
   readonly #inFlight = new Set<AbortController>();
@@ -41,15 +40,14 @@ export class S3Calls {
   /** The server's clock minus the local one, in milliseconds. */
   #clockOffset = 0;
 
-  constructor(deps: S3Deps) {
-    this.#deps = deps;
+  constructor(private readonly deps: S3Deps) {
     this.#agent = openAgent(deps.address.origin, limits.objectConnectionsCountMax);
     this.#partAgent = openAgent(deps.address.origin, limits.objectPartConnectionsCountMax);
   }
 
   /** The bucket and its server, for errors. */
   get #place(): string {
-    const { bucket, origin } = this.#deps.address;
+    const { bucket, origin } = this.deps.address;
     return `bucket ${bucket} at ${origin.origin}`;
   }
 
@@ -68,14 +66,14 @@ export class S3Calls {
     signal?.addEventListener('abort', cancel);
     this.#inFlight.add(ending);
     const { body = [], responseBytes = 0 } = request;
-    const stopTimer = this.#deps.clock.after(millisecondsFor(sizeOf(body) + responseBytes), () =>
+    const stopTimer = this.deps.clock.after(millisecondsFor(sizeOf(body) + responseBytes), () =>
       ending.abort(new FailedAttempt('the request timed out')),
     );
     try {
       const hash = await this.#hashBody(body);
       const attempt = (idleTimeout: number) => this.#attempt(request, hash, accept, idleTimeout, ending.signal);
       // Exclude the response size, which is only an upper bound: a small read would retry a dead server for minutes.
-      return await withRetries(this.#deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
+      return await withRetries(this.deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
     } catch (error) {
       throw this.#withPlace(error, request);
     } finally {
@@ -100,7 +98,7 @@ export class S3Calls {
     idleTimeoutMilliseconds: number,
     signal: AbortSignal,
   ): Promise<T> {
-    const { address, keys, clock } = this.#deps;
+    const { address, keys, clock } = this.deps;
     const { method, body = [] } = request;
     const signers = await keys.current();
     const { accessKeyId, secretAccessKey, sessionToken } = signers;
@@ -146,7 +144,7 @@ export class S3Calls {
   /** Adopts the server's time if the local clock is skewed. Returns whether it was. */
   #setClock({ headers }: S3Response): boolean {
     const theirs = parseTime(headers.date ?? '');
-    const offset = theirs - this.#deps.clock.now();
+    const offset = theirs - this.deps.clock.now();
     // False if the response has no date, since the offset is then NaN.
     const isWrong = Math.abs(offset - this.#clockOffset) > limits.objectClockSkewMilliseconds;
     if (isWrong) this.#clockOffset = offset;
@@ -155,7 +153,7 @@ export class S3Calls {
 
   /** TLS already protects the body. Without TLS, the server verifies this hash. */
   async #hashBody(body: HttpBody): Promise<string> {
-    if (this.#deps.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
+    if (this.deps.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
     const hash = createHash('sha256');
     if ('read' in body) for await (const piece of body.read()) hash.update(piece);
     else for (const piece of body) hash.update(piece);
@@ -169,7 +167,7 @@ export class S3Calls {
     }
     if (!(error instanceof RefusedCall)) return error;
     const { refusal, message } = error;
-    const { region } = this.#deps.address;
+    const { region } = this.deps.address;
     const isElsewhere = refusal.region !== undefined && refusal.region !== region;
     const advice = isElsewhere
       ? `. The bucket is in the region ${refusal.region}, not in ${region}: set AWS_REGION`

@@ -91,29 +91,27 @@ export class StagedTail {
 
 /** Spills a chunk to its session's tail, skipping the bytes that are already staged. */
 export class TailSpill implements ChunkSpill {
-  readonly #store: Pick<BlobStore, 'write'>;
-  readonly #tail: StagedTail;
   #size = 0;
 
-  constructor(store: Pick<BlobStore, 'write'>, tail: StagedTail) {
-    this.#store = store;
-    this.#tail = tail;
-  }
+  constructor(
+    private readonly store: Pick<BlobStore, 'write'>,
+    private readonly tail: StagedTail,
+  ) {}
 
   async append(bytes: Uint8Array): Promise<void> {
-    const staged = Math.max(0, Math.min(this.#tail.size - this.#size, bytes.length));
+    const staged = Math.max(0, Math.min(this.tail.size - this.#size, bytes.length));
     this.#size += bytes.length;
-    await this.#tail.append(bytes.subarray(staged));
+    await this.tail.append(bytes.subarray(staged));
   }
 
   async finish(): Promise<Digest> {
-    return (await this.#store.write(this.#whole(), { collectable: true })).digest;
+    return (await this.store.write(this.#whole(), { collectable: true })).digest;
   }
 
   /** Yields the chunk only. The tail may end with a byte that belongs to the next chunk. */
   async *#whole(): AsyncGenerator<Uint8Array> {
     let left = this.#size;
-    for await (const piece of this.#tail.pieces()) {
+    for await (const piece of this.tail.pieces()) {
       yield piece.subarray(0, left);
       left -= Math.min(left, piece.length);
     }

@@ -22,12 +22,9 @@ interface Held {
 }
 
 export class UploadLeases {
-  readonly #clock: Clock;
   readonly #held = new Map<string, Held>();
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Clock) {}
 
   isHeld(uploadId: string): boolean {
     return this.#held.has(uploadId);
@@ -37,7 +34,7 @@ export class UploadLeases {
   async take(uploadId: string): Promise<UploadLease> {
     const held = this.#held.get(uploadId);
     if (held !== undefined) {
-      const quiet = this.#clock.monotonic() - held.lastMoved;
+      const quiet = this.clock.monotonic() - held.lastMoved;
       if (quiet < limits.uploadStalledMilliseconds) throw changedByAnother(uploadId);
       await this.interrupt(uploadId, changedByAnother(uploadId));
       // Another request that also waited may have taken the session first.
@@ -61,11 +58,11 @@ export class UploadLeases {
 
   #grant(uploadId: string): UploadLease {
     const { promise: released, resolve } = deferred();
-    const held: Held = { lastMoved: this.#clock.monotonic(), interrupt: () => {}, interrupted: undefined, released };
+    const held: Held = { lastMoved: this.clock.monotonic(), interrupt: () => {}, interrupted: undefined, released };
     this.#held.set(uploadId, held);
     return {
       moved: () => {
-        held.lastMoved = this.#clock.monotonic();
+        held.lastMoved = this.clock.monotonic();
       },
       onInterrupt: (interrupt) => {
         held.interrupt = interrupt;

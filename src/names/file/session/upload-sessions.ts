@@ -94,7 +94,6 @@ export interface AppendOptions {
 }
 
 export class UploadSessions {
-  readonly #deps: UploadSessionsDeps;
   readonly #catalog: FileCatalog;
   readonly #leases: UploadLeases;
   /** A grace period after startup, since clients could not resume while the server was down. */
@@ -103,8 +102,7 @@ export class UploadSessions {
   #cancelSweep = () => {};
   #sweeping: Promise<void> = Promise.resolve();
 
-  constructor(deps: UploadSessionsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: UploadSessionsDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.#leases = new UploadLeases(deps.clock);
     this.#expiresFrom = deps.clock.now() + limits.uploadStartupGraceMilliseconds;
@@ -129,7 +127,7 @@ export class UploadSessions {
     }
     await this.#catalog.checkNew({ name, ifExists });
     await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
-    const { kv, clock, random, chunking } = this.#deps;
+    const { kv, clock, random, chunking } = this.deps;
     const uploadId = `u_${uniqueName(random)}`;
     const createdAt = clock.now();
     const expiresAt = createdAt + limits.uploadLifetimeMilliseconds;
@@ -144,13 +142,13 @@ export class UploadSessions {
 
   /** Throws `not_found` if there is no such session, or it is complete. */
   async info(uploadId: string): Promise<UploadInfo> {
-    return this.#info((await readUpload(this.#deps.kv, uploadId)).row);
+    return this.#info((await readUpload(this.deps.kv, uploadId)).row);
   }
 
   /** Lists the unfinished sessions, sorted by id. */
   async list(request: PageRequest = {}): Promise<PageOf<UploadInfo>> {
     const resolved = resolvePage(request);
-    const { kv } = this.#deps;
+    const { kv } = this.deps;
     const range = prefixRange(uploadKeys.sessions());
     const rows = (await readPage(kv, range, resolved)).map(({ value }) => decodeUploadRow(value));
     return {
@@ -163,7 +161,7 @@ export class UploadSessions {
 
   /** Checksums of all bytes that are durable, in order. Throws `not_found` if there is no such session. */
   chunks(uploadId: string, request: PageRequest = {}): Promise<PageOf<ReceivedChunk>> {
-    return receivedChunks(this.#deps, uploadId, request);
+    return receivedChunks(this.deps, uploadId, request);
   }
 
   /**
@@ -178,7 +176,7 @@ export class UploadSessions {
     { signal, when, sender, after }: AppendOptions = {},
   ): Promise<UploadInfo> {
     return this.#working(uploadId, async (lease) => {
-      const held = await readUpload(this.#deps.kv, uploadId);
+      const held = await readUpload(this.deps.kv, uploadId);
       when?.(this.#info(held.row));
       if (held.row.offset !== offset) throw otherOffset(held.row);
       if (after !== undefined && held.row.sender !== after) throw changedByAnother(uploadId);
@@ -202,7 +200,7 @@ export class UploadSessions {
       const done = await this.#findDone(uploadId);
       if (done !== undefined) return done;
       try {
-        return await this.#complete(await readUpload(this.#deps.kv, uploadId), when);
+        return await this.#complete(await readUpload(this.deps.kv, uploadId), when);
       } catch (error) {
         // The client may be retrying after a lost connection to another server, which has since completed the upload.
         const doneThere = await this.#findDone(uploadId).catch(() => undefined);
@@ -214,15 +212,15 @@ export class UploadSessions {
 
   /** Returns the earlier result of `complete`, if there is one. */
   async #findDone(uploadId: string): Promise<CompletedUpload | undefined> {
-    const item = isUploadId(uploadId) ? await this.#deps.kv.get(uploadKeys.done(uploadId)) : undefined;
+    const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
     const { fileId, version, metadata } = decodeDoneRow(item.value);
     const { info, manifest } = await this.#catalog.find(fileId, version);
-    return { ...info, chunks: await firstChunks(this.#deps.store, manifest), metadata };
+    return { ...info, chunks: await firstChunks(this.deps.store, manifest), metadata };
   }
 
   async #complete(held: HeldUpload, when: Condition | undefined): Promise<CompletedUpload> {
-    const { store, staging } = this.#deps;
+    const { store, staging } = this.deps;
     const { uploadId, size, offset, tail, name, contentType, ifExists, metadata } = held.row;
     if (offset < size) {
       const subject = { kind: 'upload', id: uploadId } as const;
@@ -233,10 +231,10 @@ export class UploadSessions {
     const writer = await this.#openWriter(held);
     try {
       const manifest = await writer.finish();
-      const { deletedCount } = this.#deps.retention;
+      const { deletedCount } = this.deps.retention;
       await refuseMissingChunks(store, manifest).catch(async (error: unknown) => {
         // Only a new upload can replace the missing blobs. Drop the session, or clients would keep resuming it.
-        if (errorCode(error) === 'conflict') await dropUpload(this.#deps, held);
+        if (errorCode(error) === 'conflict') await dropUpload(this.deps, held);
         throw error;
       });
       const extra = this.#endOf(held);
@@ -253,17 +251,17 @@ export class UploadSessions {
     if (when !== undefined) when(await this.info(uploadId));
     await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was aborted'));
     await this.#working(uploadId, async () => {
-      const held = await readUpload(this.#deps.kv, uploadId);
+      const held = await readUpload(this.deps.kv, uploadId);
       when?.(this.#info(held.row));
-      await dropUpload(this.#deps, held);
+      await dropUpload(this.deps, held);
     });
   }
 
   /** Deletes the record of a completed session, but not its file. Throws `not_found`. */
   async forget(uploadId: string): Promise<void> {
     const key = uploadKeys.done(uploadId);
-    if (!isUploadId(uploadId) || (await this.#deps.kv.get(key)) === undefined) throw noSuchUpload(uploadId);
-    await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
+    if (!isUploadId(uploadId) || (await this.deps.kv.get(key)) === undefined) throw noSuchUpload(uploadId);
+    await this.deps.kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
   }
 
   /** Interrupts in-flight requests, and waits until the bytes that they received are durable. */
@@ -277,7 +275,7 @@ export class UploadSessions {
   /** Deletes expired sessions. Rejects if that fails. */
   async sweep(): Promise<void> {
     await sweepUploads({
-      ...this.#deps,
+      ...this.deps,
       expiresFrom: this.#expiresFrom,
       unlessHeld: async (uploadId, work) => {
         if (!this.#closed && !this.#leases.isHeld(uploadId)) await this.#working(uploadId, work);
@@ -286,8 +284,8 @@ export class UploadSessions {
   }
 
   #sweepRegularly(): void {
-    this.#sweeping = this.sweep().catch(this.#deps.report);
-    this.#cancelSweep = this.#deps.clock.after(limits.uploadSweepMilliseconds, () => {
+    this.#sweeping = this.sweep().catch(this.deps.report);
+    this.#cancelSweep = this.deps.clock.after(limits.uploadSweepMilliseconds, () => {
       void this.#sweeping.then(() => {
         if (!this.#closed) this.#sweepRegularly();
       });
@@ -308,7 +306,7 @@ export class UploadSessions {
 
   /** If staged bytes were lost, rewinds the session's offset and throws `conflict`. */
   async #openWriter(held: HeldUpload): Promise<UploadWriter> {
-    const writer = await UploadWriter.open({ ...this.#deps, store: this.#storeFor(held.row) }, held);
+    const writer = await UploadWriter.open({ ...this.deps, store: this.#storeFor(held.row) }, held);
     if (writer.offset === held.row.offset) return writer;
     try {
       await writer.save();
@@ -319,13 +317,13 @@ export class UploadSessions {
   }
 
   #storeFor({ copiesMin }: Pick<UploadRow, 'copiesMin'>): BlobStore {
-    return copiesMin ? new MinReplicasStore(this.#deps.store, copiesMin) : this.#deps.store;
+    return copiesMin ? new MinReplicasStore(this.deps.store, copiesMin) : this.deps.store;
   }
 
   /** The writes that end the session atomically with the commit of its version. */
   #endOf(held: HeldUpload): ExtraTxn {
     const { uploadId, metadata } = held.row;
-    const { kv, clock } = this.#deps;
+    const { kv, clock } = this.deps;
     const expiresAt = clock.now() + limits.uploadLifetimeMilliseconds;
     return {
       compares: [uploadUnchanged(held)],

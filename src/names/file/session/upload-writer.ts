@@ -49,7 +49,6 @@ export function uploadUnchanged({ row, revision }: HeldUpload): Compare {
 
 /** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
 export class UploadWriter {
-  readonly #deps: UploadWriterDeps;
   readonly #writer: ChunkWriter;
   #held: HeldUpload;
   #savedAt: number;
@@ -63,9 +62,12 @@ export class UploadWriter {
   /** Releases the GC hold on blobs that the row does not reference yet. */
   readonly #release: () => void;
 
-  private constructor(deps: UploadWriterDeps, held: HeldUpload, builder: ManifestBuilder) {
+  private constructor(
+    private readonly deps: UploadWriterDeps,
+    held: HeldUpload,
+    builder: ManifestBuilder,
+  ) {
     const { store, budget } = deps;
-    this.#deps = deps;
     this.#held = held;
     this.#savedAt = deps.clock.monotonic();
     this.#storedCut = builder.bytes;
@@ -109,7 +111,7 @@ export class UploadWriter {
     const { uploadSaveBytes, uploadSaveMilliseconds } = limits;
     return (
       this.offset - this.#held.row.offset >= uploadSaveBytes &&
-      this.#deps.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
+      this.deps.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
     );
   }
 
@@ -127,7 +129,7 @@ export class UploadWriter {
 
   /** Makes all bytes durable and updates the row. Throws `conflict` if another process has changed the row. */
   async save(): Promise<void> {
-    const { kv, clock, staging } = this.#deps;
+    const { kv, clock, staging } = this.deps;
     await this.#writer.settle();
     const tail = await this.#saveTail();
     const { builder } = this.#writer;
@@ -160,7 +162,7 @@ export class UploadWriter {
   async #takeTail(): Promise<void> {
     const { tail } = this.#held.row;
     if (tail === undefined) return;
-    const { staging, store } = this.#deps;
+    const { staging, store } = this.deps;
     let staged = await StagedTail.open(staging, tail);
     if (staged === undefined || !(await staged.isIntact())) {
       await staged?.close();
@@ -180,7 +182,7 @@ export class UploadWriter {
     if (this.#tail?.cut !== cut) {
       await this.#dropTail();
       const name = `${this.#held.row.uploadId}.${cut}`;
-      this.#tail = { cut, staged: await StagedTail.create(this.#deps.staging, name) };
+      this.#tail = { cut, staged: await StagedTail.create(this.deps.staging, name) };
     }
     return this.#tail!.staged;
   }
@@ -202,8 +204,8 @@ export class UploadWriter {
     for (const bytes of this.#writer.openBytesFrom(staged.size)) await staged.append(bytes);
     const sha256 = Buffer.from(this.#writer.openSha256()).toString('hex');
     const row = { ...(await staged.sync()), sha256 };
-    if (!this.#deps.isShared()) return row;
-    const { digest } = await this.#deps.store.write(staged.pieces(), { collectable: true });
+    if (!this.deps.isShared()) return row;
+    const { digest } = await this.deps.store.write(staged.pieces(), { collectable: true });
     this.#tailBlob = digest.hash;
     return { ...row, blob: formatHash(digest.hash) };
   }

@@ -5,11 +5,10 @@
 
 import { join } from 'node:path';
 import type { RepositoryStore } from '../../../backup/repository.js';
-import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
-import { type Random, uniqueName } from '../../../base/random.js';
+import { uniqueName } from '../../../base/random.js';
 import { privateFileSystem as fs } from '../../../lib/log/node-file-system.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
@@ -21,17 +20,14 @@ import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
 import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { serverConfig } from '../../config/config.js';
-import type { createLogger } from '../../config/logger.js';
+import type { Runtime } from '../../config/runtime.js';
 import { Closers } from '../../open/closers.js';
 import { SavedMetadata } from '../../open/saved-metadata.js';
 
-export interface BucketBackupDeps {
+export interface BucketBackupDeps extends Runtime {
   /** Closed together with the repository. */
   readonly objects: ObjectStore;
   readonly isWritable: boolean;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: ReturnType<typeof createLogger>;
 }
 
 export async function openBucketBackup(deps: BucketBackupDeps): Promise<RepositoryStore> {

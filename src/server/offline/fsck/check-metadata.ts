@@ -64,9 +64,7 @@ export interface ReferencedDamage {
   readonly referrer: string;
 }
 
-/**
- * Marks from all GC roots, and returns one referrer for each reachable blob that is damaged or missing, by `hashKey`.
- */
+/** Marks from all GC roots, and returns one referrer for each reachable blob that is damaged or missing, by `hashKey`. */
 export async function findReferencedDamage(
   { report }: Pick<CheckDeps, 'report'>,
   kv: KvStore,

@@ -33,7 +33,6 @@ export interface CacheReads {
 }
 
 export class ObjectCache {
-  readonly #deps: ObjectCacheDeps;
   readonly #file: OpenFile;
   readonly #slots: CacheSlots;
   /** Pages that are being fetched or are not yet in the file, by object and page. */
@@ -43,8 +42,10 @@ export class ObjectCache {
   #writingBytes = 0;
   #isClosed = false;
 
-  private constructor(deps: ObjectCacheDeps, file: OpenFile) {
-    this.#deps = deps;
+  private constructor(
+    private readonly deps: ObjectCacheDeps,
+    file: OpenFile,
+  ) {
     this.#file = file;
     this.#slots = new CacheSlots(Math.floor(deps.bytesMax / pageBytes));
   }
@@ -152,7 +153,7 @@ export class ObjectCache {
 
   #fetch(name: string, objectBytes: number, firstPage: number, endPage: number): void {
     const range = { start: firstPage * pageBytes, end: Math.min(endPage * pageBytes, objectBytes) };
-    const bytes = this.#deps.objects.get(name, range).then((found) => {
+    const bytes = this.deps.objects.get(name, range).then((found) => {
       if (found === undefined) throw new CairnError('not_found', `the object ${name} is missing`);
       if (found.length === range.end - range.start) return found;
       throw new CairnError('corrupt', `the object ${name} has fewer than ${objectBytes} bytes`);
@@ -210,6 +211,6 @@ export class ObjectCache {
     this.#isClosed = true;
     await Promise.all(this.#writes);
     await this.#file.close();
-    await this.#deps.fs.remove(this.#deps.path);
+    await this.deps.fs.remove(this.deps.path);
   }
 }

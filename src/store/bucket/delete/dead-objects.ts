@@ -35,12 +35,9 @@ export function decodeReplaced({ value }: Pick<KeyValue, 'value'>): string[] {
 }
 
 export class DeadObjects {
-  readonly #deps: DeadObjectsDeps;
   #discarded: Discarded[] = [];
 
-  constructor(deps: DeadObjectsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: DeadObjectsDeps) {}
 
   add(names: readonly string[], revision: number): void {
     if (names.length > 0 && this.#discarded.length < limits.bucketGarbageCountMax) {
@@ -50,13 +47,13 @@ export class DeadObjects {
 
   /** Whether every object is deleted that was discarded here, or replaced on any node, up to this revision. */
   async isCleanUpTo(revision: number): Promise<boolean> {
-    const { items, more } = await this.#deps.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
+    const { items, more } = await this.deps.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
     return !more && [...items, ...this.#discarded].every((each) => each.revision > revision);
   }
 
   /** Deletes the objects below all read watermarks. `ofAll` includes those that other nodes maintain. */
   async clean({ ofAll = false } = {}): Promise<void> {
-    const { kv, objects, commitLog, fence } = this.#deps;
+    const { kv, objects, commitLog, fence } = this.deps;
     const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
     const replaced = page.items.filter(
       ({ key }) => ofAll || commitLog.maintains(sessionOf(nameAfter(replacedPrefix, key))),

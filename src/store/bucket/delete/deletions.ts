@@ -31,7 +31,6 @@ export interface PreparedDelete {
 }
 
 export class Deletions {
-  readonly #deps: DeletionsDeps;
   readonly #batcher = new Batcher({
     select: sameKind,
     run: async (batch) => {
@@ -41,9 +40,7 @@ export class Deletions {
     },
   });
 
-  constructor(deps: DeletionsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: DeletionsDeps) {}
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions): Promise<boolean[]> {
     return this.#batcher.add({ hashes, options });
@@ -51,7 +48,7 @@ export class Deletions {
 
   /** Returns the `hashKey`s of the blobs that existed. */
   async #deleteAll(batch: readonly Deletion[]): Promise<Set<string>> {
-    const { commitLog, twoPhaseDelete } = this.#deps;
+    const { commitLog, twoPhaseDelete } = this.deps;
     const { collectableOnly = false, isHeld } = batch[0]!.request.options;
     await commitLog.catchUp();
     const wanted = new Map(batch.flatMap(({ request }) => request.hashes.map((hash) => [hashKey(hash), hash])));
@@ -70,7 +67,7 @@ export class Deletions {
 
   /** Commits the delete and discards the blobs' large objects. Returns the deleted blobs. */
   async #commit(pending: OpenDelete, candidates: readonly BlobHash[]): Promise<BlobHash[]> {
-    const { commitLog, deadObjects, largeObjectOf } = this.#deps;
+    const { commitLog, deadObjects, largeObjectOf } = this.deps;
     /** By `hashKey`. Orphan collection finds any object whose lookup fails, once its session has ended. */
     const largeObjects = new Map<string, string>();
     for (const hash of candidates) {
@@ -84,13 +81,13 @@ export class Deletions {
   }
 
   #isPresent(hash: BlobHash, collectableOnly: boolean): boolean {
-    const row = unlessKeyRecord(this.#deps.rows.catalog.find(hash));
+    const row = unlessKeyRecord(this.deps.rows.catalog.find(hash));
     return row !== undefined && (!collectableOnly || row.collectable === true);
   }
 
   /** Prepares a delete: until `commit`, no client may rely on the blobs. Skips those that the cause does not cover. */
   async prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
-    const { commitLog, rows } = this.#deps;
+    const { commitLog, rows } = this.deps;
     await commitLog.catchUp();
     const isExplicit = cause === 'ordered';
     const isEligible = (hash: BlobHash) => {
@@ -101,7 +98,7 @@ export class Deletions {
     const present = blobs.filter(isEligible);
     if (present.length === 0) return { blobs: [], commit: async () => ({ deleted: [], aborted: [] }) };
     const existed = new Set(present.map(hashKey));
-    const pending = await this.#deps.twoPhaseDelete.prepare(termsOf(cause), present);
+    const pending = await this.deps.twoPhaseDelete.prepare(termsOf(cause), present);
     return {
       // An explicit delete also lists blobs that a vote excluded, so that its caller learns that they were retained.
       blobs: present.filter((hash) => isExplicit || pending.has(hash)),

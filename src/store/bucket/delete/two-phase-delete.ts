@@ -52,16 +52,13 @@ export interface OpenDelete {
 const revisionIs = (key: Uint8Array, value: number): Compare => ({ key, target: 'revision', is: '=', value });
 
 export class TwoPhaseDelete {
-  readonly #deps: TwoPhaseDeleteDeps;
   #count = 0;
 
-  constructor(deps: TwoPhaseDeleteDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: TwoPhaseDeleteDeps) {}
 
   /** Votes on another node's pending delete, whose blobs are already blocked here. Never rejects. */
   async vote({ id, terms, blobs }: PendingDelete): Promise<void> {
-    const { commitLog, changes, session } = this.#deps;
+    const { commitLog, changes, session } = this.deps;
     while (commitLog.pendingDeletes.get(id) !== undefined) {
       try {
         const retained = await this.#findRetained(terms, [...blobs.values()]);
@@ -79,14 +76,14 @@ export class TwoPhaseDelete {
 
   async #findRetained({ kind, unusedSeconds }: DeleteTerms, hashes: readonly BlobHash[]): Promise<BlobHash[]> {
     if (kind === 'all') return [];
-    const stored = hashes.filter(this.#deps.isStoring);
-    if (kind === 'unused') return [...stored, ...this.#deps.findUsed(hashes, unusedSeconds)];
-    return kind === 'ordered' ? stored : [...stored, ...(await this.#deps.findHeld(hashes))];
+    const stored = hashes.filter(this.deps.isStoring);
+    if (kind === 'unused') return [...stored, ...this.deps.findUsed(hashes, unusedSeconds)];
+    return kind === 'ordered' ? stored : [...stored, ...(await this.deps.findHeld(hashes))];
   }
 
   /** Resolves when no pending delete blocks this access to the blobs. Withdraws them from deletes that allow it. */
   async awaitRelease(hashes: readonly BlobHash[], from: Access): Promise<void> {
-    const { commitLog } = this.#deps;
+    const { commitLog } = this.deps;
     for (const pending of commitLog.pendingDeletes.blocking(hashes, from)) {
       if (pending.terms.kind !== 'all') await this.#withdrawBlobs(pending, hashes);
     }
@@ -95,7 +92,7 @@ export class TwoPhaseDelete {
   }
 
   async #withdrawBlobs(pending: PendingDelete, hashes: readonly BlobHash[]): Promise<void> {
-    const { changes, session } = this.#deps;
+    const { changes, session } = this.deps;
     const { id, terms, blobs, revision } = pending;
     // This node's own deletes have a local entry and one in the commit log. The local entry is authoritative.
     const isLocal = id.includes(`${session}/`);
@@ -116,7 +113,7 @@ export class TwoPhaseDelete {
 
   /** Prepares a delete and collects the votes. Fails with `unavailable` if a node does not vote in time. */
   async prepare(terms: DeleteTerms, hashes: readonly BlobHash[]): Promise<OpenDelete> {
-    const { commitLog, session } = this.#deps;
+    const { commitLog, session } = this.deps;
     const id = `${session}/${++this.#count}`;
     const local = commitLog.pendingDeletes.begin({ id: `own/${id}`, terms }, hashes);
     const roster = commitLog.ready.every((name) => name === session) ? commitLog.rosterRevision : undefined;
@@ -137,7 +134,7 @@ export class TwoPhaseDelete {
 
   /** Publishes the pending delete and waits for all votes. On failure the caller must call `#abort`. */
   async #announce(id: string, local: PendingDelete): Promise<void> {
-    const { commitLog, changes } = this.#deps;
+    const { commitLog, changes } = this.deps;
     const value = encodePendingDelete(local.terms, [...local.blobs.values()]);
     await changes.make({ success: [{ kind: 'put', key: pendingDeleteKey(id), value }] });
     const hasAllVotes = () => commitLog.pendingDeletes.get(id)?.awaited.size === 0;
@@ -146,7 +143,7 @@ export class TwoPhaseDelete {
 
   /** Unblocks the blobs on all nodes, after this session's earlier changes have settled for good. Never rejects. */
   async #abort(id: string): Promise<void> {
-    const { commitLog, changes } = this.#deps;
+    const { commitLog, changes } = this.deps;
     while (!commitLog.isOver) {
       const isDone = await changes.make({ success: endOfDelete(id) }).then(
         () => true,
@@ -173,7 +170,7 @@ export class TwoPhaseDelete {
       // Another session has become ready, so votes are needed after all.
       local.isDecided = false;
     }
-    const { commitLog } = this.#deps;
+    const { commitLog } = this.deps;
     try {
       if (roster !== undefined) await this.#announce(id, local);
       for (;;) {
@@ -200,7 +197,7 @@ export class TwoPhaseDelete {
     candidates: readonly BlobHash[],
     change: { readonly compares: readonly Compare[]; readonly success: readonly Operation[] },
   ): Promise<BlobHash[] | undefined> {
-    const { writer, changes } = this.#deps;
+    const { writer, changes } = this.deps;
     // From here on, no blob can be withdrawn.
     local.isDecided = true;
     announced.isDecided = true;

@@ -37,14 +37,10 @@ export interface Comparison {
 }
 
 export class Generations {
-  readonly #deps: GenerationsDeps;
-
-  constructor(deps: GenerationsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: GenerationsDeps) {}
 
   async compare(): Promise<Comparison> {
-    const { kv, objects } = this.#deps;
+    const { kv, objects } = this.deps;
     const listed: string[] = [];
     for await (const { name } of objects.list(folder)) listed.push(name);
     // Read after the listing, so that it has every generation that another server of this deployment has stored.
@@ -59,7 +55,7 @@ export class Generations {
 
   /** Whether the bucket has this generation, and no probe for it. Costs less than a listing. */
   async isQuiet(name: string): Promise<boolean> {
-    const { objects, signal } = this.#deps;
+    const { objects, signal } = this.deps;
     const read = (object: string) => objects.get(object, undefined, { signal });
     return (await read(name)) !== undefined && (await read(name + probeSuffix)) === undefined;
   }
@@ -74,7 +70,7 @@ export class Generations {
    * must `store` it. Undefined if another server has recorded one since the comparison.
    */
   async record({ recorded, listed, foreign, isUnchanged }: Comparison): Promise<string | undefined> {
-    const { kv, objects, random } = this.#deps;
+    const { kv, objects, random } = this.deps;
     const obsolete = listed.filter((name) => recorded.length > 0 && numberOf(name) < numberOf(recorded.at(-1)!));
     if (obsolete.length > 0) await objects.delete(obsolete);
     const number = 1 + Math.max(0, ...[...recorded, ...foreign].map(numberOf));
@@ -91,7 +87,7 @@ export class Generations {
   }
 
   store(name: string): Promise<void> {
-    const { objects, signal } = this.#deps;
+    const { objects, signal } = this.deps;
     return objects.put(name, content, { signal });
   }
 }

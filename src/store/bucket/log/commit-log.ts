@@ -64,7 +64,6 @@ const range = prefixRange(textKey(commitLogPrefix));
 
 export class CommitLog {
   readonly pendingDeletes = new PendingDeletes();
-  readonly #deps: CommitLogDeps;
   readonly #sessions = new Map<string, Session>();
   readonly #observers = new Map<string, CommitObserver>();
   /** Registered objects that could not be read, so their entries are unknown to this node. */
@@ -83,9 +82,7 @@ export class CommitLog {
   #headRead: Promise<unknown> = Promise.resolve();
   #nextHeadRead: Promise<void> | undefined;
 
-  constructor(deps: CommitLogDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: CommitLogDeps) {}
 
   /** Every change up to this revision has been applied. */
   get applied(): number {
@@ -118,12 +115,12 @@ export class CommitLog {
 
   /** Whether this session runs the deployment-wide tasks. The server session with the lowest name does. */
   get isCoordinator(): boolean {
-    return this.servers.sort()[0] === this.#deps.session;
+    return this.servers.sort()[0] === this.deps.session;
   }
 
   /** Each node maintains its own objects. The coordinator also maintains those of ended sessions. */
   maintains(session: string): boolean {
-    return session === this.#deps.session || (!this.isLive(session) && this.isCoordinator);
+    return session === this.deps.session || (!this.isLive(session) && this.isCoordinator);
   }
 
   /** How many sessions have ended since this one began. */
@@ -138,7 +135,7 @@ export class CommitLog {
 
   /** Whether this session has ended. */
   get isOver(): boolean {
-    return this.#stopping.signal.aborted || !this.isLive(this.#deps.session);
+    return this.#stopping.signal.aborted || !this.isLive(this.deps.session);
   }
 
   /** Changes whenever another session becomes ready. */
@@ -149,7 +146,7 @@ export class CommitLog {
   /** Loads the current state. Register the session first, so that other nodes delete no object that it reads. */
   async load(): Promise<void> {
     const { items, revision } = await this.#readAll();
-    const { rows } = this.#deps;
+    const { rows } = this.deps;
     const objects: { readonly row: ObjectRow; readonly position: number }[] = [];
     const registered = new Set<string>();
     for (const item of items) {
@@ -229,7 +226,7 @@ export class CommitLog {
   async #readHead(): Promise<void> {
     await this.#headRead;
     this.#nextHeadRead = undefined;
-    const reading = this.#deps.kv.get(headKey);
+    const reading = this.deps.kv.get(headKey);
     this.#headRead = reading.catch(() => {});
     const revision = (await reading)?.revision ?? 0;
     await this.until(() => this.#applied >= revision);
@@ -239,7 +236,7 @@ export class CommitLog {
   async until(isTrue: () => boolean, milliseconds: number = limits.bucketTimeoutMilliseconds): Promise<void> {
     const isOver = () => this.#stopping.signal.aborted;
     const onChange = (listener: () => void) => this.#onChange(listener);
-    const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.#deps.clock, milliseconds);
+    const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.deps.clock, milliseconds);
     if (isOver()) throw new CairnError('unavailable', "this node's session has ended; try again");
     if (!isInTime)
       throw new CairnError('unavailable', 'timed out waiting for the other nodes, the metadata or the bucket');
@@ -255,7 +252,7 @@ export class CommitLog {
   }
 
   async #readAll(): Promise<{ readonly items: readonly KeyValue[]; readonly revision: number }> {
-    const { kv } = this.#deps;
+    const { kv } = this.deps;
     let page = await kv.range(range);
     const { revision } = page;
     const items = [...page.items];
@@ -268,7 +265,7 @@ export class CommitLog {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, random, onTrouble, onOver } = this.#deps;
+    const { kv, clock, random, onTrouble, onOver } = this.deps;
     const { signal } = this.#stopping;
     for (let failures = 0; !signal.aborted; failures++) {
       // The last queued apply. Applies still in flight when the watch ends belong to this attempt.
@@ -322,7 +319,7 @@ export class CommitLog {
    * as missing. Fails if the object is gone and this session has expired.
    */
   async #contentsOf(row: ObjectRow): Promise<Contents> {
-    const { clock, random, onTrouble } = this.#deps;
+    const { clock, random, onTrouble } = this.deps;
     const { signal } = this.#stopping;
     const { name, contents } = row;
     const known = this.#observers.get(name)?.contents ?? contents;
@@ -349,7 +346,7 @@ export class CommitLog {
   /** Undefined when there is no such object. */
   async #read({ name, contentsBytes }: ObjectRow): Promise<Contents | undefined> {
     const { signal } = this.#stopping;
-    const bytes = await this.#deps.objects.get(name, { start: 0, end: contentsBytes }, { signal });
+    const bytes = await this.deps.objects.get(name, { start: 0, end: contentsBytes }, { signal });
     return bytes && new Contents(name, bytes);
   }
 
@@ -366,7 +363,7 @@ export class CommitLog {
       });
       if (found === undefined) continue;
       const over = new CairnError('unavailable', `the lost object ${row.name} is readable again`);
-      this.#deps.onOver(over);
+      this.deps.onOver(over);
       throw over;
     }
     return this.#lost.size === 0;
@@ -383,7 +380,7 @@ export class CommitLog {
    * ends the session, so that the next one reloads all locations.
    */
   async isUpToDate(number: number, stillPointsToIt: () => boolean): Promise<boolean> {
-    const { kv, rows, onOver } = this.#deps;
+    const { kv, rows, onOver } = this.deps;
     const object = rows.object(number);
     if (object !== undefined && (await kv.get(objectKey(object.name))) !== undefined) return true;
     // It may have been packed just now.
@@ -395,13 +392,13 @@ export class CommitLog {
   }
 
   async #refuseWhenOver(): Promise<void> {
-    const { kv, session } = this.#deps;
+    const { kv, session } = this.deps;
     if ((await kv.get(sessionKey(session))) !== undefined) return;
     throw new CairnError('failed_precondition', "this node's session has expired");
   }
 
   #apply({ revision, events }: WatchBatch, contents: ReadonlyMap<string, Contents>): void {
-    const { rows, session, onOver } = this.#deps;
+    const { rows, session, onOver } = this.deps;
     // Apply puts before deletes: a pack must be applied while the objects it replaces are still known.
     for (const event of events) {
       if (event.kind === 'delete') continue;
@@ -425,7 +422,7 @@ export class CommitLog {
       else if (key?.kind === 'difference') this.#difference = noDifference;
       else if (key?.kind === 'session') {
         this.#endedCount++;
-        if (this.#sessions.get(key.session)?.isGuest === false) this.#deps.onEnded(key.session);
+        if (this.#sessions.get(key.session)?.isGuest === false) this.deps.onEnded(key.session);
         this.#sessions.delete(key.session);
         this.pendingDeletes.sessionEnded(key.session);
         if (key.session === session) onOver(new CairnError('unavailable', "this node's session has expired"));
@@ -437,7 +434,7 @@ export class CommitLog {
 
   #add(row: ObjectRow, revision: number, contents: Contents | undefined): void {
     assert(contents !== undefined, 'the contents of every new object were fetched');
-    const { rows } = this.#deps;
+    const { rows } = this.deps;
     const observer = this.#observers.get(row.name);
     if (row.packedAt === undefined) rows.commit(row, revision, contents, (wasPresent) => observer?.onEntry(wasPresent));
     else rows.pack(row, contents);
@@ -446,7 +443,7 @@ export class CommitLog {
   }
 
   #applyPendingDelete(id: string, { value, revision }: KeyValue): void {
-    const { session, onPrepared } = this.#deps;
+    const { session, onPrepared } = this.deps;
     const { terms, hashes } = decodePendingDelete(value);
     const known = this.pendingDeletes.get(id);
     if (known !== undefined) {

@@ -31,7 +31,6 @@ interface Waiting {
 }
 
 export class CommitWriter {
-  readonly #deps: CommitWriterDeps;
   #queue: Waiting[] = [];
   #queueBytes = 0;
   #inFlight = 0;
@@ -41,9 +40,7 @@ export class CommitWriter {
   #hasAlarm = false;
   #waitingForSpace: (() => void)[] = [];
 
-  constructor(deps: CommitWriterDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: CommitWriterDeps) {}
 
   /** The number of commits started. */
   get count(): number {
@@ -75,7 +72,7 @@ export class CommitWriter {
    */
   #plan(): void {
     if (this.#isPlanned || this.#queue.length === 0 || this.#inFlight >= limits.bucketCommitsConcurrencyMax) return;
-    const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.#deps.clock.monotonic();
+    const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.deps.clock.monotonic();
     if (this.#isFull || this.#inFlight === 0 || wait <= 0) {
       this.#isPlanned = true;
       // Let appends from the same event loop turn join the batch.
@@ -86,7 +83,7 @@ export class CommitWriter {
       });
     } else if (!this.#hasAlarm) {
       this.#hasAlarm = true;
-      this.#deps.clock.after(wait, () => {
+      this.deps.clock.after(wait, () => {
         this.#hasAlarm = false;
         this.#plan();
       });
@@ -97,7 +94,7 @@ export class CommitWriter {
   async #commitSome(): Promise<void> {
     const batch = this.#take();
     this.#inFlight++;
-    this.#lastBegun = this.#deps.clock.monotonic();
+    this.#lastBegun = this.deps.clock.monotonic();
     try {
       const existed = (await this.commit(batch.map(({ item }) => item)))!;
       for (const [i, { resolve }] of batch.entries()) resolve(existed[i]!);
@@ -135,7 +132,7 @@ export class CommitWriter {
     items: readonly LogItem[],
     { compares, success = [] }: Partial<Change> = {},
   ): Promise<readonly boolean[] | undefined> {
-    const { objects, inline, cache, commitLog, changes, session } = this.#deps;
+    const { objects, inline, cache, commitLog, changes, session } = this.deps;
     const name = logName(session, `${++this.#lastObject}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision: commitLog.applied, replaces: [] }, items);
     const isStored = await inline.put(name, { bytes, contents });

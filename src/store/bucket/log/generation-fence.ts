@@ -35,7 +35,6 @@ const supersededMessage =
   'if the metadata was restored and no other deployment uses the bucket, run `cairn rebuild` with the flags of a server';
 
 export class GenerationFence {
-  readonly #deps: GenerationFenceDeps;
   readonly #generations: Generations;
   #isVerified: boolean;
   #isSuperseded = false;
@@ -44,8 +43,7 @@ export class GenerationFence {
   /** `commitsCount` at this session's last periodic generation check; -1 before the first. */
   #commitsCount = -1;
 
-  constructor(deps: GenerationFenceDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: GenerationFenceDeps) {
     this.#generations = new Generations(deps);
     this.#isVerified = deps.isOff;
   }
@@ -60,19 +58,19 @@ export class GenerationFence {
 
   /** Whether, as far as this session knows, the metadata lists every committed object in the bucket. */
   get isTrusted(): boolean {
-    return this.isCurrent && this.#deps.commitLog.difference.forgotten === 0;
+    return this.isCurrent && this.deps.commitLog.difference.forgotten === 0;
   }
 
   /** To be called before the session serves anything. */
   async open(): Promise<void> {
-    if (this.#deps.isOff) return;
+    if (this.deps.isOff) return;
     await this.#compare();
     this.#isVerified = !this.#isSuperseded && this.#others().length === 0 && !(await this.#hasTimedOut());
   }
 
   /** Verifies the session, then responds to probes until the signal aborts. Never rejects. */
   async run(): Promise<void> {
-    const { clock, signal, report, isOff } = this.#deps;
+    const { clock, signal, report, isOff } = this.deps;
     while (!isOff && !signal.aborted) {
       await this.#step().catch((err: unknown) => {
         if (!signal.aborted) report('warn', "checking the bucket's generation failed", { err });
@@ -90,7 +88,7 @@ export class GenerationFence {
     if (!this.#isSuperseded && !this.#isVerified) await this.#verify();
     if (!this.isCurrent) return;
     // Without a later generation, a last commit that restored metadata has lost would look unacknowledged.
-    const commitsCount = this.#deps.commitsCount();
+    const commitsCount = this.deps.commitsCount();
     const hasWritten = commitsCount !== this.#commitsCount;
     if (!hasWritten && this.#newest !== undefined && (await this.#generations.isQuiet(this.#newest))) return;
     const found = await this.#compare();
@@ -109,13 +107,13 @@ export class GenerationFence {
     await this.#compare();
     if (this.#isSuperseded) return;
     // A snapshot that is newer than the last generation shows only in the names of the objects that were written after it.
-    if (wasSilent) await this.#deps.compareObjects();
+    if (wasSilent) await this.deps.compareObjects();
     this.#isVerified = true;
   }
 
   /** Probes, and waits until servers on other metadata would have responded. Returns false if there can be none. */
   async #awaitResponses(before: Comparison, hasResponse: () => boolean, canceled?: AbortSignal): Promise<boolean> {
-    const { commitLog, heartbeat, clock, signal } = this.#deps;
+    const { commitLog, heartbeat, clock, signal } = this.deps;
     const others = this.#others();
     const isInDoubt = async () => before.foreign.length > 0 || (await this.#hasTimedOut());
     if (others.length === 0 && !(await isInDoubt())) return false;
@@ -139,16 +137,16 @@ export class GenerationFence {
   }
 
   #others(): string[] {
-    const { commitLog, session } = this.#deps;
+    const { commitLog, session } = this.deps;
     return commitLog.sessions.filter((other) => other !== session);
   }
 
   async #hasTimedOut(): Promise<boolean> {
-    return (await this.#deps.kv.get(timedOutKey)) !== undefined;
+    return (await this.deps.kv.get(timedOutKey)) !== undefined;
   }
 
   async #compare(): Promise<Comparison> {
-    const { kv, commitLog, report } = this.#deps;
+    const { kv, commitLog, report } = this.deps;
     const found = await this.#generations.compare();
     const { recorded, foreign, isUnchanged } = found;
     if (foreign.length > 0 && !this.#isSuperseded) report('warn', supersededMessage, { generations: foreign });
@@ -169,7 +167,7 @@ export class GenerationFence {
 
   /** Resolves when the session is current. Fails with `unavailable` if it is superseded, or stays unverified for too long. */
   async untilCurrent(): Promise<void> {
-    const { clock, signal } = this.#deps;
+    const { clock, signal } = this.deps;
     const end = clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds;
     while (!this.isCurrent) {
       this.refuseSuperseded();
@@ -182,7 +180,7 @@ export class GenerationFence {
 
   /** Whether the caller may delete the objects it has already chosen. If so, older metadata is now fenced off. */
   async confirmDeletion(): Promise<boolean> {
-    if (!this.isTrusted || this.#deps.isOff) return this.isTrusted;
+    if (!this.isTrusted || this.deps.isOff) return this.isTrusted;
     const found = await this.#compare();
     if (this.#isSuperseded) return false;
     const name = findUnstored(found) ?? (await this.#generations.record(found));
@@ -196,7 +194,7 @@ export class GenerationFence {
 
   /** For a rebuild. Fails with `failed_precondition` if servers with other metadata are using the bucket. */
   async refuseOtherDeployment(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#deps.isOff) return;
+    if (this.deps.isOff) return;
     const before = await this.#compare();
     await this.#awaitResponses(before, () => false, signal);
     if ((await this.#compare()).foreign.every((name) => before.foreign.includes(name))) return;
@@ -209,7 +207,7 @@ export class GenerationFence {
 
   /** At the end of a rebuild: makes this metadata the current one, and supersedes all others. */
   async takeOver(): Promise<void> {
-    if (this.#deps.isOff) return;
+    if (this.deps.isOff) return;
     const mustNotice = this.#isSuperseded && this.#others().length > 0;
     let name: string | undefined;
     while (name === undefined) name = await this.#generations.record(await this.#generations.compare());
@@ -217,6 +215,6 @@ export class GenerationFence {
     await this.#compare();
     this.#isVerified = true;
     // The running servers accept writes again by the time the rebuild ends.
-    if (mustNotice) await sleep(this.#deps.clock, 2 * limits.bucketHeartbeatMilliseconds, this.#deps.signal);
+    if (mustNotice) await sleep(this.deps.clock, 2 * limits.bucketHeartbeatMilliseconds, this.deps.signal);
   }
 }

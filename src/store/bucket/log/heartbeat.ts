@@ -55,7 +55,6 @@ export function endOfSession(session: string): Operation[] {
 }
 
 export class Heartbeat {
-  readonly #deps: HeartbeatDeps;
   readonly #stopping = new AbortController();
   readonly #heard = new Map<string, Heard>();
   #validUntil: number;
@@ -68,14 +67,16 @@ export class Heartbeat {
   #over: CairnError | undefined;
 
   /** `begunAt`: a monotonic time no later than the session's registration. */
-  constructor(deps: HeartbeatDeps, begunAt: number) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: HeartbeatDeps,
+    begunAt: number,
+  ) {
     this.#validUntil = begunAt + limits.bucketLeaseMilliseconds;
   }
 
   /** Whether the lease is valid. While it is, other nodes wait for this node's vote before they delete a blob. */
   get isValid(): boolean {
-    return this.#deps.clock.monotonic() < this.#validUntil;
+    return this.deps.clock.monotonic() < this.#validUntil;
   }
 
   /** The metadata has refused the last heartbeat for lack of space. It still serves reads. */
@@ -87,7 +88,7 @@ export class Heartbeat {
   async tryToRenew(): Promise<boolean> {
     if (this.isValid) return true;
     const done = new AbortController();
-    const late = sleep(this.#deps.clock, limits.bucketRenewalMilliseconds, done.signal);
+    const late = sleep(this.deps.clock, limits.bucketRenewalMilliseconds, done.signal);
     const renew = async () => {
       // A heartbeat that was already in flight may be too old.
       while (!this.isValid && !done.signal.aborted) await this.beat();
@@ -126,7 +127,7 @@ export class Heartbeat {
   }
 
   async #beat(): Promise<void> {
-    const { kv, clock, session, reading, applied, confirmedChange, onOver } = this.#deps;
+    const { kv, clock, session, reading, applied, confirmedChange, onOver } = this.deps;
     const sentAt = clock.monotonic();
     const [knownRevision, knownChange] = [applied(), confirmedChange()];
     const key = beatKey(session);
@@ -161,7 +162,7 @@ export class Heartbeat {
 
   /** Never rejects. */
   async #run(): Promise<void> {
-    const { clock } = this.#deps;
+    const { clock } = this.deps;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       try {
@@ -176,7 +177,7 @@ export class Heartbeat {
   }
 
   async #endSilent(): Promise<void> {
-    const { kv, clock, session: self } = this.#deps;
+    const { kv, clock, session: self } = this.deps;
     const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
     const now = clock.monotonic();
     const alive = new Set<string>();

@@ -22,17 +22,14 @@ export interface InlineObjectsDeps {
 }
 
 export class InlineObjects {
-  readonly #deps: InlineObjectsDeps;
   readonly #names = new Set<string>();
 
-  constructor(deps: InlineObjectsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: InlineObjectsDeps) {}
 
   /** False if the bucket refused an object without blobs. The caller must then inline it in its row and call `add`. */
   async put(name: string, { bytes, contents }: EncodedObject): Promise<boolean> {
     try {
-      await this.#deps.objects.put(name, [bytes]);
+      await this.deps.objects.put(name, [bytes]);
       return true;
     } catch (error) {
       if (bytes.length > Math.min(contents.length, limits.bucketInlineObjectBytesMax)) throw error;
@@ -46,7 +43,7 @@ export class InlineObjects {
   }
 
   async save(): Promise<void> {
-    const { kv, objects, rows } = this.#deps;
+    const { kv, objects, rows } = this.deps;
     for (const name of this.#names) {
       const bytes = rows.has(name) ? await readInlineObject(kv, name) : undefined;
       if (bytes !== undefined) await objects.put(name, [bytes]);

@@ -2,17 +2,14 @@
 // all watermarks have passed it.
 
 export class OpenReads {
-  readonly #applied: () => number;
   /** The number of open reads by starting revision, in ascending order. */
   readonly #open = new Map<number, number>();
 
-  constructor(applied: () => number) {
-    this.#applied = applied;
-  }
+  constructor(private readonly applied: () => number) {}
 
   /** Returns the function that ends the read. */
   begin(): () => void {
-    const revision = this.#applied();
+    const revision = this.applied();
     this.#open.set(revision, (this.#open.get(revision) ?? 0) + 1);
     return () => {
       const left = this.#open.get(revision)! - 1;
@@ -23,7 +20,7 @@ export class OpenReads {
 
   /** The earliest revision whose objects may still be read. */
   get oldest(): number {
-    const [oldest = this.#applied()] = this.#open.keys();
+    const [oldest = this.applied()] = this.#open.keys();
     return oldest;
   }
 }

@@ -44,12 +44,10 @@ export interface SavedRowsDeps {
 }
 
 export class SavedRows {
-  readonly #deps: SavedRowsDeps;
   readonly #manifestPath: string;
   readonly #tablePath: string;
 
-  constructor(deps: SavedRowsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: SavedRowsDeps) {
     this.#manifestPath = join(deps.directory, 'objects');
     this.#tablePath = join(deps.directory, 'table');
   }
@@ -69,7 +67,7 @@ export class SavedRows {
   }
 
   async #load(revision: number): Promise<Pick<KnownRows, 'memory' | 'index' | 'usage'> | undefined> {
-    const { fs, index: home, indexMemoryBytes } = this.#deps;
+    const { fs, index: home, indexMemoryBytes } = this.deps;
     const saved = await loadTable(fs, this.#tablePath);
     const shares = sharesOf(indexMemoryBytes);
     if (saved === undefined || saved.position.segment !== revision) return undefined;
@@ -93,7 +91,7 @@ export class SavedRows {
 
   /** The catalog must not change during or after the call. */
   async save(catalog: Catalog, manifest: Manifest): Promise<void> {
-    const { fs } = this.#deps;
+    const { fs } = this.deps;
     await catalog.flush();
     if (!(await catalog.saveMemory((source) => saveTable(fs, this.#tablePath, source)))) return;
     const text = JSON.stringify(manifest);
@@ -102,7 +100,7 @@ export class SavedRows {
 
   /** Reads and removes the manifest, so that it cannot be reused after a crash. */
   async #takeManifest(): Promise<Manifest | undefined> {
-    const { fs, directory } = this.#deps;
+    const { fs, directory } = this.deps;
     const file = await fs.open(this.#manifestPath, 'read');
     if (file === undefined) return undefined;
     const bytes = Buffer.alloc(await file.size());

@@ -29,15 +29,12 @@ export interface SessionChangesDeps {
 }
 
 export class SessionChanges {
-  readonly #deps: SessionChangesDeps;
   #last = 0;
   #confirmed = 0;
   /** The most recently queued change. Never rejects. */
   #before: Promise<unknown> = Promise.resolve();
 
-  constructor(deps: SessionChangesDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: SessionChangesDeps) {}
 
   /** The number of the last confirmed change. Metadata with a lower number has been rolled back. */
   get confirmed(): number {
@@ -51,14 +48,14 @@ export class SessionChanges {
 
   /** False if a compare failed. Fails with `unavailable` if the metadata times out; the outcome is then unknown. */
   make(change: Change): Promise<boolean> {
-    const end = this.#deps.clock.monotonic() + limits.bucketTimeoutMilliseconds;
+    const end = this.deps.clock.monotonic() + limits.bucketTimeoutMilliseconds;
     const made = this.#before.then(() => this.#make(change, end));
     this.#before = made.catch(() => {});
     return made;
   }
 
   async #make({ compares = [], success }: Change, end: number): Promise<boolean> {
-    const { kv, clock, random, session, onOver } = this.#deps;
+    const { kv, clock, random, session, onOver } = this.deps;
     // The deadline may have passed while this change was queued.
     if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not respond');
     const number = ++this.#last;

@@ -63,19 +63,16 @@ export interface LostObjectsDeps extends Omit<FindInBucketDeps, 'objects'>, Inve
 }
 
 export class LostObjects {
-  readonly #deps: LostObjectsDeps;
   /** Never rejects. */
   #running: Promise<unknown> = Promise.resolve();
   #next: Promise<Inventory> | undefined;
   #missingCount = 0;
 
-  constructor(deps: LostObjectsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: LostObjectsDeps) {}
 
   /** Whether another node has found more lost objects than this one. That node may not know which blobs they held. */
   get isOutdated(): boolean {
-    return this.#deps.commitLog.difference.missing > this.#missingCount;
+    return this.deps.commitLog.difference.missing > this.#missingCount;
   }
 
   /** Compares the whole bucket with the metadata. Concurrent callers share the next comparison. */
@@ -96,10 +93,10 @@ export class LostObjects {
   }
 
   async #check(): Promise<Inventory> {
-    const { kv, commitLog, rows, report } = this.#deps;
-    const inventory = await takeInventory(this.#deps);
+    const { kv, commitLog, rows, report } = this.deps;
+    const inventory = await takeInventory(this.deps);
     const isMissing = new Set(inventory.missing.map(({ number }) => number));
-    const lost = await findLostBlobs(this.#deps, isMissing);
+    const lost = await findLostBlobs(this.deps, isMissing);
     // A rebuild may have removed them meanwhile.
     await commitLog.catchUp();
     const large = lost.filter(({ hash, row }) => !isMissing.has(row.segment) && rows.isAt(hash, row));
@@ -118,7 +115,7 @@ export class LostObjects {
   }
 
   async #markDamaged(lost: readonly LostBlob[]): Promise<void> {
-    const { rows, writer } = this.#deps;
+    const { rows, writer } = this.deps;
     for (let at = 0; at < lost.length; at += limits.bucketCommitBlobsCountMax) {
       const marks = lost.slice(at, at + limits.bucketCommitBlobsCountMax).map(async ({ hash, row }) => {
         const object = rows.object(row.segment);

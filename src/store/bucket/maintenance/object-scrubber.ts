@@ -29,18 +29,14 @@ export interface ObjectScrubberDeps {
 }
 
 export class ObjectScrubber {
-  readonly #deps: ObjectScrubberDeps;
-
-  constructor(deps: ObjectScrubberDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: ObjectScrubberDeps) {}
 
   /** Fails with `canceled` if the signal aborts. Damaged blobs count as missing by the time this resolves. */
   async scrub({ signal, onProgress = () => {} }: ScrubOptions): Promise<Scrubbed> {
     let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
-    const release = this.#deps.reads.begin();
+    const release = this.deps.reads.begin();
     try {
-      for (const object of [...this.#deps.rows.objects()]) {
+      for (const object of [...this.deps.rows.objects()]) {
         throwIfCanceled(signal);
         for await (const { size, isDamaged } of this.#checkObject(object)) {
           throwIfCanceled(signal);
@@ -57,7 +53,7 @@ export class ObjectScrubber {
 
   /** Yields a result for each blob whose row points into the object. */
   async *#checkObject(object: LogObject): AsyncGenerator<{ readonly size: number; readonly isDamaged: boolean }> {
-    const { objects, rows, damaged } = this.#deps;
+    const { objects, rows, damaged } = this.deps;
     const errors: Promise<CairnError>[] = [];
     const bytes = await objects.get(object.name);
     const contents = bytes && readContents(object.name, bytes);
@@ -81,7 +77,7 @@ export class ObjectScrubber {
 
   /** Stores a blob again that is marked as damaged but intact. Returns whether it did. */
   async #recover(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<boolean> {
-    const { rows, storeAgain } = this.#deps;
+    const { rows, storeAgain } = this.deps;
     if (storeAgain === undefined || (await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
     const record = recordIn(bytes, row.offset, object.name)!;
     const pieces = row.large ? this.#readLarge(decodeLargeObjectRecord(record)) : [record.payload];
@@ -101,7 +97,7 @@ export class ObjectScrubber {
   /** The fallback for an object whose table of contents is unreadable. */
   *#rowsInto({ number }: LogObject): Generator<{ readonly hash: BlobHash; readonly row: BlobRow }> {
     const found: { readonly hash: BlobHash; readonly row: BlobRow }[] = [];
-    this.#deps.rows.catalog.table.forEach((hash, row) => {
+    this.deps.rows.catalog.table.forEach((hash, row) => {
       if (row.segment === number) found.push({ hash, row });
     });
     yield* found;
@@ -128,7 +124,7 @@ export class ObjectScrubber {
   }: ReturnType<typeof decodeLargeObjectRecord>): AsyncGenerator<Uint8Array> {
     for (let start = 0; start < size; start += limits.bucketScrubReadBytes) {
       const end = Math.min(size, start + limits.bucketScrubReadBytes);
-      const bytes = await this.#deps.objects.get(object, { start, end });
+      const bytes = await this.deps.objects.get(object, { start, end });
       if (bytes?.length !== end - start) return;
       yield bytes;
     }

@@ -27,15 +27,11 @@ export interface OrphansDeps extends FindInBucketDeps {
 const nothingMissing: ReadonlySet<number> = new Set();
 
 export class Orphans {
-  readonly #deps: OrphansDeps;
-
-  constructor(deps: OrphansDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: OrphansDeps) {}
 
   /** Passes the orphans to `DeadObjects`, and aborts abandoned multipart uploads. */
   async sweep(inventory: Inventory): Promise<void> {
-    const { kv, commitLog, deadObjects, objects } = this.#deps;
+    const { kv, commitLog, deadObjects, objects } = this.deps;
     const left: string[] = [];
     for await (const { name } of objects.list(leaseHandOverFolder))
       if (!commitLog.isLive(sessionOf(name))) left.push(name);
@@ -58,7 +54,7 @@ export class Orphans {
 
   /** The blobs that exist only in this log object. Undefined if it is unreadable, in which case it is retained. */
   async #findLacking(name: string): Promise<BlobHash[] | undefined> {
-    const contents = await readContents(this.#deps.objects, name).catch((error: unknown) => {
+    const contents = await readContents(this.deps.objects, name).catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
       return 'damaged' as const;
     });
@@ -66,14 +62,14 @@ export class Orphans {
     const lacking: BlobHash[] = [];
     for (const { kind, hash } of contents?.entries() ?? []) {
       const isBlob = kind === 'packed' || kind === 'large';
-      if (isBlob && !(await hasCopy(this.#deps, hash, nothingMissing))) lacking.push(hash);
+      if (isBlob && !(await hasCopy(this.deps, hash, nothingMissing))) lacking.push(hash);
     }
     return lacking;
   }
 
   /** Finds the large objects of ended sessions that no record points to. */
   async #findLarge(retained: ReadonlySet<string>): Promise<string[]> {
-    const { kv, objects, commitLog } = this.#deps;
+    const { kv, objects, commitLog } = this.deps;
     const isOver = new Map<string, boolean>();
     const found: string[] = [];
     for await (const { name } of objects.list(largeFolder)) {
@@ -90,7 +86,7 @@ export class Orphans {
   }
 
   async #isReferred(name: string, retained: ReadonlySet<string>): Promise<boolean> {
-    const { cache, rows } = this.#deps;
+    const { cache, rows } = this.deps;
     const hash = parseHash(name.slice(name.lastIndexOf('-') + 1));
     if (retained.has(hashKey(hash))) return true;
     if (rows.catalog.find(hash)?.large !== true) return false;

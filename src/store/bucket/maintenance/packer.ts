@@ -43,16 +43,13 @@ interface Source {
 }
 
 export class Packer {
-  readonly #deps: PackerDeps;
   /** Names of objects that are unreadable or contain damaged blobs. */
   readonly #skipped = new Set<string>();
   /** The lowest number of remarks since the last scan. */
   #remarksKept = 0;
   #count = 0;
 
-  constructor(deps: PackerDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: PackerDeps) {}
 
   /** Runs one round of packing if it is worthwhile. Returns whether it did any work. */
   async packSome(): Promise<boolean> {
@@ -72,7 +69,7 @@ export class Packer {
 
   /** Repacks every node's objects that hold deleted or replaced blobs. Returns how many could not be repacked. */
   async purge(): Promise<number> {
-    const { objects, rows } = this.#deps;
+    const { objects, rows } = this.deps;
     const dead: (LogObject & Candidate)[] = [];
     for (const object of this.#measured(({ bytes, contentsBytes }) => bytes > contentsBytes)) {
       const isDead = (entry: Entry) => {
@@ -91,12 +88,12 @@ export class Packer {
 
   /** Drops obsolete remarks if enough have accumulated. Returns whether it scanned for them. */
   async #forgetRemarks(): Promise<boolean> {
-    const { rows, remarksMin } = this.#deps;
+    const { rows, remarksMin } = this.deps;
     const countAll = () => this.#candidates().reduce((sum, { remarksCount }) => sum + remarksCount, 0);
     const count = countAll();
     this.#remarksKept = Math.min(this.#remarksKept, count);
     const isDue = count - this.#remarksKept >= Math.max(remarksMin, remarksFractionMin * rows.catalog.usage.rows);
-    const mentions = isDue ? await Mentions.read(this.#deps) : undefined;
+    const mentions = isDue ? await Mentions.read(this.deps) : undefined;
     if (mentions === undefined) return false;
     const isFull = ({ entriesCount, remarksCount }: LogObject) => 2 * remarksCount > entriesCount;
     for (const batch of splitPacks(this.#candidates().filter(isFull))) await this.#packAll(batch, mentions);
@@ -105,7 +102,7 @@ export class Packer {
   }
 
   async #packAll(chosen: readonly LogObject[], mentions?: Mentions): Promise<boolean> {
-    const { commitLog } = this.#deps;
+    const { commitLog } = this.deps;
     // Fail early if the metadata is unreachable, since the pack could not be registered.
     await commitLog.catchUp();
     const sources: Source[] = [];
@@ -122,12 +119,12 @@ export class Packer {
   }
 
   #candidates(): (LogObject & Candidate)[] {
-    const { commitLog } = this.#deps;
+    const { commitLog } = this.deps;
     return this.#measured(({ name }) => !this.#skipped.has(name) && commitLog.maintains(sessionOf(name)));
   }
 
   #measured(isWanted: (object: LogObject) => boolean): (LogObject & Candidate)[] {
-    const { rows } = this.#deps;
+    const { rows } = this.deps;
     return [...rows.objects()].filter(isWanted).map((object) => ({
       ...object,
       liveBytes: object.contentsBytes + rows.catalog.usage.blobBytes(object.number),
@@ -135,7 +132,7 @@ export class Packer {
   }
 
   async #read(object: LogObject): Promise<Source | undefined> {
-    const { kv, objects } = this.#deps;
+    const { kv, objects } = this.deps;
     const bytes = (await objects.get(object.name)) ?? (await readInlineObject(kv, object.name));
     if (bytes === undefined) return undefined;
     try {
@@ -147,7 +144,7 @@ export class Packer {
   }
 
   async #pack(sources: readonly Source[], mentions: Mentions | undefined): Promise<boolean> {
-    const { objects, inline, commitLog, changes, session } = this.#deps;
+    const { objects, inline, commitLog, changes, session } = this.deps;
     // Collect the items without yielding, so that all reflect this revision.
     const revision = commitLog.applied;
     const items = this.#collectItems(sources, mentions);
@@ -194,7 +191,7 @@ export class Packer {
 
   /** The pack's entries and records. Undefined if a source has a damaged live blob and must be left alone. */
   #collectItems(sources: readonly Source[], mentions: Mentions | undefined): LogItem[] | undefined {
-    const { rows } = this.#deps;
+    const { rows } = this.deps;
     const { catalog } = rows;
     const numbers = new Set(sources.map(({ object }) => object.number));
     /** The position of the oldest object that is neither replaced nor covered by `mentions`. */

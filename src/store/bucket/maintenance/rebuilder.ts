@@ -96,11 +96,7 @@ class Unregistered {
 }
 
 export class Rebuilder {
-  readonly #deps: RebuilderDeps;
-
-  constructor(deps: RebuilderDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: RebuilderDeps) {}
 
   /**
    * Resolves when every readable blob is indexed. May be retried after a failure. Fails with `failed_precondition`
@@ -112,10 +108,10 @@ export class Rebuilder {
     onFound = () => {},
     onDone = () => {},
   }: RebuildOptions = {}): Promise<Rebuilt> {
-    const { kv, objects, fence } = this.#deps;
+    const { kv, objects, fence } = this.deps;
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
-    const { unregistered, missing, isNewer } = await takeInventory(this.#deps);
+    const { unregistered, missing, isNewer } = await takeInventory(this.deps);
     if (isNewer || fence.isSuperseded) await onForgetful();
     const found = await this.#readAll(unregistered, signal);
     onFound(found.objects.reduce((sum, { bytes }) => sum + bytes, 0));
@@ -131,7 +127,7 @@ export class Rebuilder {
       onDone(bytes);
     }
     // Only after the import: these tombstones would otherwise hide copies in objects that are not imported yet.
-    const lost = await this.#forget(await findLostBlobs(this.#deps, isMissing));
+    const lost = await this.#forget(await findLostBlobs(this.deps, isMissing));
     await this.#dropObjects(missing);
     await fence.takeOver();
     await publishDifference(kv, noDifference);
@@ -140,7 +136,7 @@ export class Rebuilder {
 
   /** Waits for silent sessions to expire: those of crashed servers, and those restored from a backup. */
   async #awaitSilent(signal: AbortSignal | undefined): Promise<void> {
-    const { commitLog, heartbeat, clock, session } = this.#deps;
+    const { commitLog, heartbeat, clock, session } = this.deps;
     while (commitLog.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
       throwIfCanceled(signal);
       if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
@@ -157,7 +153,7 @@ export class Rebuilder {
       found.add(object, contents, (name) => names.has(name)),
     );
     // Registered objects hold the later tombstones.
-    await this.#readEach([...this.#deps.rows.objects()], signal, (_, contents) => found.addDeletions(contents));
+    await this.#readEach([...this.deps.rows.objects()], signal, (_, contents) => found.addDeletions(contents));
     return found.sort();
   }
 
@@ -167,7 +163,7 @@ export class Rebuilder {
     onRead: (object: T, contents: Contents) => void,
   ): Promise<void> {
     await this.#inSteps(objects, signal, async (object) => {
-      const contents = await readContents(this.#deps.objects, object.name).catch((error: unknown) => {
+      const contents = await readContents(this.deps.objects, object.name).catch((error: unknown) => {
         if (errorCode(error) !== 'corrupt') throw error;
         return undefined;
       });
@@ -188,7 +184,7 @@ export class Rebuilder {
 
   /** Deletes the lost blobs, except those that were stored again. Returns how many it deleted. */
   async #forget(lost: readonly LostBlob[]): Promise<number> {
-    const { rows, deletions } = this.#deps;
+    const { rows, deletions } = this.deps;
     const places = new Map(lost.map(({ hash, row }) => [hashKey(hash), row]));
     // Until all nodes have voted, a client may store the blob again.
     const isHeld = (hash: BlobHash) => !rows.isAt(hash, places.get(hashKey(hash))!);
@@ -201,7 +197,7 @@ export class Rebuilder {
     found: Unregistered,
     isMissing: ReadonlySet<number>,
   ): Promise<{ readonly blobs: number; readonly bytes: number }> {
-    const bytes = await this.#deps.objects.get(name);
+    const bytes = await this.deps.objects.get(name);
     let taken = { blobs: 0, bytes: 0 };
     if (bytes === undefined) return taken;
     const contents = new Contents(name, bytes);
@@ -213,7 +209,7 @@ export class Rebuilder {
       if (found.isDeletedSince(entry.hash, contents) || (await isKnown(entry))) return;
       const item = await this.#itemOf(entry, bytes, name);
       if (item === undefined) return;
-      await this.#deps.store.importEntry(entry.hash, item);
+      await this.deps.store.importEntry(entry.hash, item);
       if (entry.kind === 'keyRecord') return;
       taken = { blobs: taken.blobs + 1, bytes: taken.bytes + entry.size };
     };
@@ -228,21 +224,21 @@ export class Rebuilder {
   }
 
   #hasLaterKeyRecord({ hash }: PlacedEntry, { revision }: Contents, isMissing: ReadonlySet<number>): boolean {
-    const { rows } = this.#deps;
+    const { rows } = this.deps;
     const row = rows.catalog.find(hash);
     if (row === undefined || row.damaged || isMissing.has(row.segment)) return false;
     return (rows.object(row.segment)?.position ?? 0) > revision;
   }
 
   async #isStored({ hash, collectable }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
-    const isCollectable = this.#deps.rows.catalog.find(hash)?.collectable === true;
-    return (collectable === true || !isCollectable) && (await hasCopy(this.#deps, hash, isMissing));
+    const isCollectable = this.deps.rows.catalog.find(hash)?.collectable === true;
+    return (collectable === true || !isCollectable) && (await hasCopy(this.deps, hash, isMissing));
   }
 
   /** Undefined if the entry's bytes are damaged or gone. */
   async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<LogItem | undefined> {
     const { hash, size, kind } = entry;
-    const collectable = entry.collectable && this.#deps.rows.staysCollectable(hash);
+    const collectable = entry.collectable && this.deps.rows.staysCollectable(hash);
     const record = recordIn(bytes, entry.offset, name);
     if (record === undefined) return undefined;
     if (kind === 'packed') {
@@ -250,13 +246,13 @@ export class Rebuilder {
     }
     if (kind === 'keyRecord') return { entry: { kind, hash, size, collectable }, record };
     const large = decodeLargeObjectRecord(record);
-    const isPresent = hashesEqual(large.digest.hash, hash) && (await hasObject(this.#deps.objects, large.object, size));
+    const isPresent = hashesEqual(large.digest.hash, hash) && (await hasObject(this.deps.objects, large.object, size));
     return isPresent ? { entry: { kind, hash, size, collectable }, record } : undefined;
   }
 
   /** Unregisters the objects. */
   async #dropObjects(missing: readonly LogObject[]): Promise<void> {
-    const { changes, session } = this.#deps;
+    const { changes, session } = this.deps;
     const step = limits.kvOperationsCountMax / 2;
     for (let at = 0; at < missing.length; at += step) {
       const keys = missing.slice(at, at + step).map(({ name }) => objectKey(name));

@@ -24,7 +24,6 @@ interface Entry {
 }
 
 export class OpenLargeFiles {
-  readonly #clock: Clock;
   readonly #budget = new ByteBudget(limits.openLargeFilesBytesMax);
   /** The cached files, least recently used first. */
   readonly #cached = new Map<string, Entry>();
@@ -32,9 +31,7 @@ export class OpenLargeFiles {
   #cancelSweep: (() => void) | undefined;
   #closed = false;
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Clock) {}
 
   /** A handle of the file that this row refers to, if it is open. `damaged` is called if a read of the handle finds damage. */
   find(hash: BlobHash, row: BlobRow, damaged: DamageReporter): BlobHandle | undefined {
@@ -108,8 +105,8 @@ export class OpenLargeFiles {
       await entry.file.close();
       return;
     }
-    entry.idleSince = this.#clock.monotonic();
-    this.#cancelSweep ??= this.#clock.after(limits.openLargeFileIdleMilliseconds, () => this.#sweep());
+    entry.idleSince = this.clock.monotonic();
+    this.#cancelSweep ??= this.clock.after(limits.openLargeFileIdleMilliseconds, () => this.#sweep());
   }
 
   /** Evicts idle files to fit a blob of this size. Returns the bytes taken from the budget, or 0 on failure. */
@@ -139,7 +136,7 @@ export class OpenLargeFiles {
 
   #sweep(): void {
     this.#cancelSweep = undefined;
-    const now = this.#clock.monotonic();
+    const now = this.clock.monotonic();
     let wait = Number.POSITIVE_INFINITY;
     for (const entry of [...this.#cached.values()]) {
       if (entry.readers > 0) continue;
@@ -147,7 +144,7 @@ export class OpenLargeFiles {
       if (left <= 0) this.#evict(entry);
       else wait = Math.min(wait, left);
     }
-    if (wait < Number.POSITIVE_INFINITY) this.#cancelSweep = this.#clock.after(Math.ceil(wait), () => this.#sweep());
+    if (wait < Number.POSITIVE_INFINITY) this.#cancelSweep = this.clock.after(Math.ceil(wait), () => this.#sweep());
   }
 }
 

@@ -7,13 +7,10 @@ import type { Staging, StagingArea } from '../../../base/staging.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 
 export class StagingFiles implements StagingArea {
-  readonly #fs: FileSystem;
-  readonly #directory: string;
-
-  private constructor(fs: FileSystem, directory: string) {
-    this.#fs = fs;
-    this.#directory = directory;
-  }
+  private constructor(
+    private readonly fs: FileSystem,
+    private readonly directory: string,
+  ) {}
 
   /** Creates the directory if it is missing. No other process may use it. */
   static async open(fs: FileSystem, directory: string): Promise<StagingFiles> {
@@ -23,8 +20,8 @@ export class StagingFiles implements StagingArea {
 
   async open(name: string, size: number): Promise<Staging | undefined> {
     const path = this.#path(name);
-    const found = await this.#fs.open(path, 'write');
-    if (found === undefined) return size === 0 ? this.#staged(await this.#fs.create(path), 0) : undefined;
+    const found = await this.fs.open(path, 'write');
+    if (found === undefined) return size === 0 ? this.#staged(await this.fs.create(path), 0) : undefined;
     try {
       const length = await found.size();
       if (length > size) await found.truncate(size);
@@ -38,20 +35,20 @@ export class StagingFiles implements StagingArea {
   }
 
   #staged(file: OpenFile, size: number): Staging {
-    return new StagedFile(file, size, () => this.#fs.syncDirectory(this.#directory));
+    return new StagedFile(file, size, () => this.fs.syncDirectory(this.directory));
   }
 
   names(): Promise<string[]> {
-    return this.#fs.list(this.#directory);
+    return this.fs.list(this.directory);
   }
 
   remove(name: string): Promise<void> {
-    return this.#fs.remove(this.#path(name));
+    return this.fs.remove(this.#path(name));
   }
 
   #path(name: string): string {
     assert(/^[\w-]+(\.[\w-]+)*$/.test(name), 'the name is a plain file name');
-    return join(this.#directory, name);
+    return join(this.directory, name);
   }
 }
 

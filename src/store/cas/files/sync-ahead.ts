@@ -6,14 +6,11 @@ import { limits } from '../../../base/limits.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 
 export class SyncAhead {
-  readonly #file: OpenFile;
   #unsyncedBytes = 0;
   #running: Promise<void> | undefined;
   #failure: { readonly reason: unknown } | undefined;
 
-  constructor(file: OpenFile) {
-    this.#file = file;
-  }
+  constructor(private readonly file: OpenFile) {}
 
   /** Must be called after each write. Throws if an earlier sync has failed. */
   wrote(bytes: number): void {
@@ -21,7 +18,7 @@ export class SyncAhead {
     this.#unsyncedBytes += bytes;
     if (this.#running !== undefined || this.#unsyncedBytes < limits.syncAheadBytes) return;
     this.#unsyncedBytes = 0;
-    this.#running = this.#file.sync().then(
+    this.#running = this.file.sync().then(
       () => this.#end(undefined),
       (reason: unknown) => this.#end({ reason }),
     );

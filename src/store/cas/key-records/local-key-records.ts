@@ -45,15 +45,13 @@ type Replaces = Parameters<LocalKeyRecordStore['write']>[1];
 
 export class LocalKeyRecords implements LocalKeyRecordStore {
   onWritten: (keyRecord: Digest) => void = () => {};
-  readonly #deps: LocalKeyRecordsDeps;
   /** Callers waiting for a key record; separate from those waiting for blobs. */
   readonly #waiting = new CommitQueue();
   readonly #reader: KeyRecordReader;
   /** Bypasses the cache, so that listing and scrubbing read the disk. */
   readonly #uncachedReader: KeyRecordReader;
 
-  constructor(deps: LocalKeyRecordsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: LocalKeyRecordsDeps) {
     this.#reader = new KeyRecordReader(deps.locator, new RecentKeyRecords());
     this.#uncachedReader = new KeyRecordReader(deps.locator);
   }
@@ -63,8 +61,8 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   }
 
   async write(keyRecords: readonly KeyRecord[], replaces?: Replaces): Promise<void> {
-    await this.#deps.run(async () => {
-      const { reserve, allow, log } = this.#deps;
+    await this.deps.run(async () => {
+      const { reserve, allow, log } = this.deps;
       if (reserve.isFull) await reserve.refill();
       await allow('keyRecords');
       await log.waitForSpace();
@@ -79,7 +77,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   #write(keyRecord: KeyRecord, replaces: Replaces): Promise<boolean> {
     const { key, bytes } = keyRecord;
     assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
-    const { log, catalog, commits, syncFailure, reserve } = this.#deps;
+    const { log, catalog, commits, syncFailure, reserve } = this.deps;
     const append = async () => {
       syncFailure.refuseWrites();
       reserve.refuseWhenFull();
@@ -102,11 +100,11 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   }
 
   get count(): number {
-    return this.#deps.catalog.usage.keyRecords;
+    return this.deps.catalog.usage.keyRecords;
   }
 
   async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]> {
-    const { catalog } = this.#deps;
+    const { catalog } = this.deps;
     const keys = (await catalog.list({ after, limit, end, keyRecordsOnly: true })).map(({ hash }) => hash);
     // Take the versions first, so that a concurrent write cannot pass for the version that was read.
     const versions = keys.map((key) => versionOf(catalog.find(key)));
@@ -115,14 +113,14 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   }
 
   delete(keys: readonly BlobHash[]): Promise<boolean[]> {
-    return this.#deps.deleteRows(keys, { isExempt: (row) => !row.keyRecord });
+    return this.deps.deleteRows(keys, { isExempt: (row) => !row.keyRecord });
   }
 
   async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
     const versions = new Set(keyRecords.map(({ version }) => version));
     const keys = keyRecords.map(({ key }) => key);
     const isExempt = (row: BlobRow) => !row.keyRecord || !versions.has(versionOf(row));
-    return (await this.#deps.deleteRows(keys, { isExempt, isHeld })).filter((existed) => existed).length;
+    return (await this.deps.deleteRows(keys, { isExempt, isHeld })).filter((existed) => existed).length;
   }
 
   /** Reads the key records whose keys start with this byte, which quarantines the damaged ones. */

@@ -17,11 +17,9 @@ export interface SharedKeyRecordsDeps {
 }
 
 export class SharedKeyRecords implements KeyRecordStore {
-  readonly #deps: SharedKeyRecordsDeps;
   readonly #reader: KeyRecordReader;
 
-  constructor(deps: SharedKeyRecordsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: SharedKeyRecordsDeps) {
     this.#reader = new KeyRecordReader(deps.locator, new RecentKeyRecords());
   }
 
@@ -30,7 +28,7 @@ export class SharedKeyRecords implements KeyRecordStore {
   }
 
   write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    return this.#deps.mainThread.writeNotes(keyRecords);
+    return this.deps.mainThread.writeNotes(keyRecords);
   }
 
   keep(keyRecords: readonly KeyRecord[]): Promise<void> {
@@ -39,7 +37,7 @@ export class SharedKeyRecords implements KeyRecordStore {
 
   /** Delays the call to the main thread, since most waiters cancel before then. */
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
-    const { mainThread, clock } = this.#deps;
+    const { mainThread, clock } = this.deps;
     return new Promise((resolve, reject) => {
       const cancel = clock.after(limits.sharedStoredPollMilliseconds, () =>
         mainThread.keyRecordWritten(key, signal).then(resolve, reject),

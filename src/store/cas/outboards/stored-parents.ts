@@ -14,16 +14,13 @@ export interface StoredParentsDeps {
 }
 
 export class StoredParents implements Parents {
-  readonly #deps: StoredParentsDeps;
   #file: OpenFile | undefined;
   #signal: AbortSignal | undefined;
   readonly #page = new Uint8Array(limits.outboardPageBytes);
   /** The page's offset in the file. */
   #pageStart = Number.POSITIVE_INFINITY;
 
-  constructor(deps: StoredParentsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: StoredParentsDeps) {}
 
   get isOpen(): boolean {
     return this.#file !== undefined;
@@ -54,13 +51,13 @@ export class StoredParents implements Parents {
   }
 
   async #openNew(): Promise<void> {
-    await this.#deps.make(this.#signal);
+    await this.deps.make(this.#signal);
     if (!(await this.#openFile())) throw new CairnError('not_found', 'the blob was deleted meanwhile');
   }
 
   async #openFile(): Promise<boolean> {
     this.#pageStart = Number.POSITIVE_INFINITY;
-    this.#file = await this.#deps.fs.open(this.#deps.path, 'read');
+    this.#file = await this.deps.fs.open(this.deps.path, 'read');
     return this.isOpen;
   }
 

@@ -266,16 +266,13 @@ function decodeShardHeader(
 
 /** A buffered sequential writer. */
 class PieceWriter {
-  readonly #file: OpenFile;
   readonly #piece = new Uint8Array(limits.tablePieceBytesMax);
   #filled = 0;
   #position = 0;
   /** Once set, a running CRC-32 of all further bytes. */
   checksum: number | undefined;
 
-  constructor(file: OpenFile) {
-    this.#file = file;
-  }
+  constructor(private readonly file: OpenFile) {}
 
   async put(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length; ) {
@@ -291,7 +288,7 @@ class PieceWriter {
   }
 
   async flush(): Promise<void> {
-    await this.#file.write([this.#piece.subarray(0, this.#filled)], this.#position);
+    await this.file.write([this.#piece.subarray(0, this.#filled)], this.#position);
     this.#position += this.#filled;
     this.#filled = 0;
   }

@@ -61,7 +61,6 @@ const { scrubRoundMilliseconds: roundTime } = limits;
 const rangeTime = roundTime / scrubRangeCount;
 
 export class Scrubber {
-  readonly #deps: ScrubberDeps;
   #record: ScrubRecord;
   #isSaved = true;
   #savedAt: number;
@@ -71,8 +70,10 @@ export class Scrubber {
   /** The number of `scrubNow` calls in flight. Any of them disables throttling. */
   #hurried = 0;
 
-  private constructor(deps: ScrubberDeps, record: ScrubRecord) {
-    this.#deps = deps;
+  private constructor(
+    private readonly deps: ScrubberDeps,
+    record: ScrubRecord,
+  ) {
     this.#record = record;
     this.#savedAt = deps.clock.monotonic();
   }
@@ -96,7 +97,7 @@ export class Scrubber {
     return {
       checkedSince: Math.min(...checkedAt),
       checkedPart: checkedAt.filter((time) => time > 0).length / scrubRangeCount,
-      damaged: this.#deps.store.damagedCount,
+      damaged: this.deps.store.damagedCount,
       unreadable: unreadable.reduce((sum, count) => sum + count, 0),
     };
   }
@@ -141,7 +142,7 @@ export class Scrubber {
 
   /** Never rejects. */
   async #runInBackground(): Promise<void> {
-    const { clock, report } = this.#deps;
+    const { clock, report } = this.deps;
     const { signal } = this.#closing;
     for (let pause: number = limits.scrubDelayMilliseconds; ; ) {
       await sleep(clock, pause, signal);
@@ -161,7 +162,7 @@ export class Scrubber {
   /** The delay before the next range; 0 if a range is overdue. */
   #dueIn(): number {
     const { checkedAt } = this.#record;
-    const now = this.#deps.clock.now();
+    const now = this.deps.clock.now();
     if (Math.min(...checkedAt) <= now - roundTime) return 0;
     // The system's clock may have been set back.
     return Math.min(rangeTime, Math.max(0, Math.max(...checkedAt) + rangeTime - now));
@@ -180,7 +181,7 @@ export class Scrubber {
 
   /** Checks a range, or resumes the one in progress. */
   async #checkRange(range: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
-    const { store, clock } = this.#deps;
+    const { store, clock } = this.deps;
     let at: RangeInProgress = this.#record.inProgress ?? {
       range,
       began: clock.now(),
@@ -205,7 +206,7 @@ export class Scrubber {
         await this.#saveSometimes();
       }
     }
-    await this.#deps.checkKeyRecords?.(range);
+    await this.deps.checkKeyRecords?.(range);
     const { checkedAt, unreadable } = this.#record;
     this.#change({
       checkedAt: checkedAt.with(range, at.began),
@@ -216,7 +217,7 @@ export class Scrubber {
   }
 
   async #check({ hash, size }: Digest, unreadable: number, rest: (bytes: number) => Promise<void>): Promise<Scrubbed> {
-    const { store, repair, report } = this.#deps;
+    const { store, repair, report } = this.deps;
     const found = { blobs: 1, bytes: size, damaged: 0, unreadable: 0 };
     try {
       if ((await store.verify(hash, rest)) !== 'damaged') return found;
@@ -233,7 +234,7 @@ export class Scrubber {
 
   /** Returns a throttle to await after each read, which leaves the thread and the disk to other work. */
   #throttle(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
-    const { clock, background } = this.#deps;
+    const { clock, background } = this.deps;
     let resumed = clock.monotonic();
     let worked = 0;
     let bytesRead = 0;
@@ -263,12 +264,12 @@ export class Scrubber {
   }
 
   async #saveSometimes(): Promise<void> {
-    if (this.#deps.clock.monotonic() - this.#savedAt >= limits.scrubSaveMilliseconds) await this.#save();
+    if (this.deps.clock.monotonic() - this.#savedAt >= limits.scrubSaveMilliseconds) await this.#save();
   }
 
   /** Never rejects: if the record cannot be written, a restart only checks more blobs again. */
   async #save(): Promise<void> {
-    const { place, clock, report } = this.#deps;
+    const { place, clock, report } = this.deps;
     this.#savedAt = clock.monotonic();
     this.#isSaved = true;
     await place.write(this.#record).catch((err: unknown) => {

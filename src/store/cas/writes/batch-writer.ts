@@ -40,7 +40,6 @@ export interface BatchWriterDeps {
 }
 
 export class BatchWriter implements AppendObserver {
-  readonly #deps: BatchWriterDeps;
   readonly #blobs: readonly NamedBlob[];
   /** For a blob in flight, this holds the result that it gets on success. */
   readonly #results: (WriteResult | CairnError)[];
@@ -50,8 +49,10 @@ export class BatchWriter implements AppendObserver {
   /** The first error that is not a `CairnError`. It means a bug, so the whole call fails with it. */
   #defect: unknown;
 
-  constructor(deps: BatchWriterDeps, blobs: readonly NamedBlob[]) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: BatchWriterDeps,
+    blobs: readonly NamedBlob[],
+  ) {
     this.#blobs = blobs;
     this.#results = new Array(blobs.length);
   }
@@ -60,8 +61,8 @@ export class BatchWriter implements AppendObserver {
   async run(): Promise<(WriteResult | CairnError)[]> {
     for (let next = 0; next < this.#blobs.length; ) {
       const { end, cost } = this.#slice(next);
-      await this.#deps.turns.take(cost);
-      await this.#deps.log.waitForSpace();
+      await this.deps.turns.take(cost);
+      await this.deps.log.waitForSpace();
       for (; next < end; next++) this.#begin(next, this.#blobs[next]!);
     }
     await Promise.all(this.#others);
@@ -85,7 +86,7 @@ export class BatchWriter implements AppendObserver {
   }
 
   #begin(index: number, blob: NamedBlob): void {
-    const { syncFailure, signal, areVerified } = this.#deps;
+    const { syncFailure, signal, areVerified } = this.deps;
     try {
       throwIfCanceled(signal);
       syncFailure.refuseWrites();
@@ -102,7 +103,7 @@ export class BatchWriter implements AppendObserver {
   }
 
   #beginSmall(index: number, blob: NamedBlob, digest: Digest): void {
-    const { log, catalog, commits, reserve, quota, collectable } = this.#deps;
+    const { log, catalog, commits, reserve, quota, collectable } = this.deps;
     quota?.want(digest.hash);
     const existed =
       digest.size === 0 || (collectable ? catalog.hasIntact(digest.hash) : catalog.hasStandalone(digest.hash));
@@ -111,7 +112,7 @@ export class BatchWriter implements AppendObserver {
       this.#writeOther(index, blob);
       return;
     }
-    this.#results[index] = { digest, existed, durability: this.#deps.durability };
+    this.#results[index] = { digest, existed, durability: this.deps.durability };
     if (existed) return;
     this.#inFlight++;
     try {
@@ -131,26 +132,26 @@ export class BatchWriter implements AppendObserver {
 
   durable(index: number, place: RecordPlace): void {
     const digest = this.#digestOf(index);
-    this.#deps.appear(digest, place);
-    this.#deps.quota?.settle(digest.size);
+    this.deps.appear(digest, place);
+    this.deps.quota?.settle(digest.size);
     this.#end(digest);
   }
 
   failed(index: number, error: unknown): void {
     const digest = this.#digestOf(index);
     this.#refuse(index, error);
-    this.#deps.quota?.settle(digest.size);
+    this.deps.quota?.settle(digest.size);
     this.#end(digest);
   }
 
   #end({ hash }: Digest): void {
-    this.#deps.commits.end(hash);
+    this.deps.commits.end(hash);
     if (--this.#inFlight === 0) this.#onIdle?.();
   }
 
   #writeOther(index: number, blob: NamedBlob): void {
     this.#others.push(
-      this.#deps.writeOne(blob).then(
+      this.deps.writeOne(blob).then(
         (result) => {
           this.#results[index] = result;
         },

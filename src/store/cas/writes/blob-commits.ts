@@ -29,22 +29,19 @@ export interface BlobCommitsDeps extends OldFilesDeps {
 }
 
 export class BlobCommits {
-  readonly #deps: BlobCommitsDeps;
   readonly queue = new CommitQueue();
 
-  constructor(deps: BlobCommitsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: BlobCommitsDeps) {}
 
   /** Takes ownership of `spooled`. */
   async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
-    const { catalog, files } = this.#deps;
+    const { catalog, files } = this.deps;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
-      if (collectable) await this.#deps.allow('collectable');
-      await this.#deps.log.waitForSpace();
+      if (collectable) await this.deps.allow('collectable');
+      await this.deps.log.waitForSpace();
       const existed = await this.queue.run(
         digest.hash,
         () => (collectable ? catalog.hasIntact(digest.hash) : this.#hasStandalone(digest.hash)),
@@ -59,22 +56,22 @@ export class BlobCommits {
   }
 
   #hasStandalone(hash: BlobHash): boolean {
-    this.#deps.quota?.want(hash);
-    return this.#deps.catalog.hasStandalone(hash);
+    this.deps.quota?.want(hash);
+    return this.deps.catalog.hasStandalone(hash);
   }
 
   result(digest: Digest, existed: boolean): WriteResult {
-    return { digest, existed, durability: this.#deps.durability };
+    return { digest, existed, durability: this.deps.durability };
   }
 
   /** A collectable write that repairs a damaged standalone blob must leave it standalone, safe from GC. */
   #staysCollectable(hash: BlobHash): true | undefined {
-    const replaced = this.#deps.catalog.find(hash);
+    const replaced = this.deps.catalog.find(hash);
     return replaced === undefined || replaced.collectable === true || undefined;
   }
 
   async #commitNew(spooled: Spooled, collectable: true | undefined): Promise<void> {
-    const { syncFailure, reserve, quota } = this.#deps;
+    const { syncFailure, reserve, quota } = this.deps;
     const { size } = spooled.digest;
     syncFailure.refuseWrites();
     reserve.refuseWhenFull();
@@ -90,13 +87,13 @@ export class BlobCommits {
 
   #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, collectable: true | undefined): Promise<void> {
     const record = packedBlobRecord(digest.hash, bytes, collectable);
-    return this.#deps.log.append(record, (place) => this.appear(digest, place, { large: false, collectable }));
+    return this.deps.log.append(record, (place) => this.appear(digest, place, { large: false, collectable }));
   }
 
   /** Runs in log order, when the blob's record is durable. */
   appear(digest: Digest, { segment, offset }: RecordPlace, kind: Pick<BlobRow, 'large' | 'collectable'>): void {
-    if (!kind.collectable) this.#deps.quota?.want(digest.hash);
-    this.#deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
+    if (!kind.collectable) this.deps.quota?.want(digest.hash);
+    this.deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
     if (!kind.collectable) this.queue.announce(digest);
   }
 
@@ -104,7 +101,7 @@ export class BlobCommits {
     { digest, file, checksums }: Spooled & { kind: 'large' },
     collectable: true | undefined,
   ): Promise<void> {
-    const { log, files, durability, lagging, syncFailure } = this.#deps;
+    const { log, files, durability, lagging, syncFailure } = this.deps;
     const lazily = durability === 'memory';
     if (!lazily) await syncFailure.guard(() => file.sync());
     const replaced = await this.#replacedFile(digest.hash);
@@ -124,14 +121,14 @@ export class BlobCommits {
       throw error;
     }
     if (replaced === undefined) return;
-    await closeForAll(this.#deps, digest.hash);
+    await closeForAll(this.deps, digest.hash);
     // If this fails, the next recovery removes the old file.
-    await dropFile(this.#deps, replaced.name).catch(() => {});
+    await dropFile(this.deps, replaced.name).catch(() => {});
   }
 
   /** The file of the damaged or collectable copy that a commit replaces. No `name` if its record is unreadable. */
   async #replacedFile(hash: BlobHash): Promise<{ readonly name: LargeFileName | undefined } | undefined> {
-    const row = this.#deps.catalog.find(hash);
-    return row?.large ? { name: await fileOf(this.#deps, hash, row).catch(() => undefined) } : undefined;
+    const row = this.deps.catalog.find(hash);
+    return row?.large ? { name: await fileOf(this.deps, hash, row).catch(() => undefined) } : undefined;
   }
 }

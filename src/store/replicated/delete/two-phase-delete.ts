@@ -67,16 +67,14 @@ function isPreparedAt({ prepared }: Pick<DeleteTransaction, 'prepared'>, blob: B
 
 export class TwoPhaseDeletes {
   readonly preparesExplicitDeletes = true;
-  readonly #deps: TwoPhaseDeletesDeps;
   readonly #nodes: NodeStores<DeleteParticipant>;
 
-  constructor(deps: TwoPhaseDeletesDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: TwoPhaseDeletesDeps) {
     this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock });
   }
 
   refusals(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError> {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     if (map.isCurrent) return this.#refusals(blobs, () => (nodeId) => map.isUp(nodeId));
     const reason = cutOff();
     return new Map(blobs.map((blob) => [hashKey(blob), reason]));
@@ -87,7 +85,7 @@ export class TwoPhaseDeletes {
     blobs: readonly BlobHash[],
     reaches: (blob: BlobHash) => (nodeId: string) => boolean,
   ): ReadonlyMap<string, CairnError> {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     const impossible = blobs.filter((blob) => !canDelete(map, blob, reaches(blob)));
     return new Map(impossible.map((blob) => [hashKey(blob), refusalToDelete(map, blob, reaches(blob))]));
   }
@@ -117,7 +115,7 @@ export class TwoPhaseDeletes {
 
   /** Collects the votes: returns the blobs that no client on any node holds. */
   async #unheld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
-    const { clientNodes, nodeOf } = this.#deps;
+    const { clientNodes, nodeOf } = this.deps;
     if (blobs.length === 0) return [];
     const nodeIds = await clientNodes();
     const responses = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs)));
@@ -126,7 +124,7 @@ export class TwoPhaseDeletes {
   }
 
   async #begin(blobs: readonly BlobHash[], cause: DeletionCause): Promise<DeleteTransaction> {
-    const { map, clock, random } = this.#deps;
+    const { map, clock, random } = this.deps;
     const name = uniqueName(random);
     const beganAt = clock.monotonic();
     const requests = new Map<string, BlobHash[]>();
@@ -169,11 +167,11 @@ export class TwoPhaseDeletes {
       if (!isEnough(done)) return 'open';
       return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isBackedOff(nodeId)) ? 'enough' : 'over';
     };
-    return (await awaitQuorum(attempts, judge, this.#deps.clock)).done;
+    return (await awaitQuorum(attempts, judge, this.deps.clock)).done;
   }
 
   #commit(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
-    return this.#deps.changes.add(unreachable, this.#recordAndDelete(transaction, unreachable));
+    return this.deps.changes.add(unreachable, this.#recordAndDelete(transaction, unreachable));
   }
 
   /**
@@ -181,8 +179,8 @@ export class TwoPhaseDeletes {
    * restored snapshot brings one back, it is collected or evicted again.
    */
   async #recordAndDelete(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
-    if (transaction.cause === 'ordered' && this.#deps.map.isCurrent) {
-      await this.#deps.tombstones.record(unreachable, 'deleted').catch(async (error: unknown) => {
+    if (transaction.cause === 'ordered' && this.deps.map.isCurrent) {
+      await this.deps.tombstones.record(unreachable, 'deleted').catch(async (error: unknown) => {
         await this.#delete(transaction, []);
         throw error;
       });
@@ -194,7 +192,7 @@ export class TwoPhaseDeletes {
     { name, cause, beganAt, prepared }: DeleteTransaction,
     unreachable: readonly BlobHash[],
   ): Promise<CommitResult> {
-    const { map, clock, staleMarks, tombstones } = this.#deps;
+    const { map, clock, staleMarks, tombstones } = this.deps;
     // After a long pause the replicas may have aborted the transaction.
     const isLate = clock.monotonic() - beganAt > limits.pendingDeleteMilliseconds / 2;
     const deletable = isLate || !map.isCurrent ? [] : unreachable;
@@ -240,7 +238,7 @@ export class TwoPhaseDeletes {
 
   /** Whether these nodes are a delete quorum. GC and eviction need only a majority, since they can be repeated. */
   #isEnough(cause: DeletionCause, blob: BlobHash, takesPart: (nodeId: string) => boolean): boolean {
-    const { placement, withPreexistingBlobs } = this.#deps.map;
+    const { placement, withPreexistingBlobs } = this.deps.map;
     return canDelete(
       { placement, withPreexistingBlobs: cause === 'ordered' ? withPreexistingBlobs : [] },
       blob,

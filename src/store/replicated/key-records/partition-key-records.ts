@@ -19,15 +19,11 @@ export interface PartitionKeyRecordsDeps {
 }
 
 export class PartitionKeyRecords {
-  readonly #deps: PartitionKeyRecordsDeps;
-
-  constructor(deps: PartitionKeyRecordsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: PartitionKeyRecordsDeps) {}
 
   /** Merges the partition's records from each of the nodes into the local replica. */
   async backfill(partition: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
-    const { nodes, local } = this.#deps;
+    const { nodes, local } = this.deps;
     for (const nodeId of nodeIds) {
       const list = (after: BlobHash | undefined) => nodes.call(nodeId, (keyRecords) => keyRecords.listNotes(after));
       for await (const keyRecords of this.#pages(partition, list, signal)) await local.mergeNotes(keyRecords);
@@ -35,13 +31,13 @@ export class PartitionKeyRecords {
   }
 
   async hasLocal(partition: number, signal: AbortSignal | undefined): Promise<boolean> {
-    const pages = this.#pages(partition, (after) => this.#deps.local.listNotes(after), signal);
+    const pages = this.#pages(partition, (after) => this.deps.local.listNotes(after), signal);
     return (await pages.next()).done !== true;
   }
 
   /** Writes the local records of the partition to its replicas, and deletes them here. */
   async leave(partition: number, signal: AbortSignal | undefined): Promise<void> {
-    const { replicated, local } = this.#deps;
+    const { replicated, local } = this.deps;
     for await (const keyRecords of this.#pages(partition, (after) => local.listNotes(after), signal)) {
       await replicated.write(keyRecords);
       await local.delete(keyRecords.map(({ key }) => key));
@@ -50,11 +46,11 @@ export class PartitionKeyRecords {
 
   /** Returns the next page of the cluster's records after `after`, in key order; an empty page is the end. */
   async list(after: BlobHash | undefined): Promise<readonly KeyRecord[]> {
-    const { nodes, map } = this.#deps;
+    const { nodes, map } = this.deps;
     const { placement } = map;
     const first = after === undefined ? 0 : partitionOf(placement, after);
     for (let partition = first; partition < placement.partitions.length; partition++) {
-      const readers = readersOf(this.#deps, partition);
+      const readers = readersOf(this.deps, partition);
       if (readers.length === 0) continue;
       const list = (from: BlobHash | undefined) =>
         firstToSucceed(readers.map((nodeId) => () => nodes.call(nodeId, (keyRecords) => keyRecords.listNotes(from))));
@@ -71,7 +67,7 @@ export class PartitionKeyRecords {
     signal: AbortSignal | undefined,
     from?: BlobHash,
   ): AsyncGenerator<KeyRecord[], undefined> {
-    const { placement } = this.#deps.map;
+    const { placement } = this.deps.map;
     const end = lastBefore(placement, partition + 1)!;
     for (let after = from ?? lastBefore(placement, partition); ; ) {
       throwIfCanceled(signal);

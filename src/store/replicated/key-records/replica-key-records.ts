@@ -24,20 +24,17 @@ export interface ReplicaKeyRecordsDeps {
 const nothing = new Uint8Array(0);
 
 export class ReplicaKeyRecords implements NodeKeyRecords {
-  readonly #deps: ReplicaKeyRecordsDeps;
   /** The keys that each running `drop` is about to remove, by `hashKey`. A write removes its key from these sets. */
   readonly #unused = new Set<Set<string>>();
 
-  constructor(deps: ReplicaKeyRecordsDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: ReplicaKeyRecordsDeps) {}
 
   readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#deps.keyRecords.read(keys);
+    return this.deps.keyRecords.read(keys);
   }
 
   async mergeNotes(keyRecords: readonly KeyRecord[]): Promise<void> {
-    const { map, clock, isLater } = this.#deps;
+    const { map, clock, isLater } = this.deps;
     const { self } = map;
     const keeps = ({ key }: KeyRecord) => {
       const { replicas, joining } = map.placement.partitions[partitionOf(map.placement, key)]!;
@@ -51,14 +48,14 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
         `${self} is not a replica for these key records: the sender's placement is outdated`,
       );
     }
-    await this.#deps.keyRecords.write(keyRecords, (known, { key, bytes }) => {
+    await this.deps.keyRecords.write(keyRecords, (known, { key, bytes }) => {
       for (const unused of this.#unused) unused.delete(hashKey(key));
       return isLater(bytes, known);
     });
   }
 
   async listNotes(after: BlobHash | undefined): Promise<KeyRecord[]> {
-    const { keyRecords, map } = this.#deps;
+    const { keyRecords, map } = this.deps;
     if (keyRecords.count === 0) return [];
     // Stop at the end of the partition, which is all that the caller wants: records may be sparse among many blobs.
     const end = partitionEndAfter(map.placement, after);
@@ -68,7 +65,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
   }
 
   findReferences(blobs: readonly BlobHash[]) {
-    return this.#deps.findReferences(blobs);
+    return this.deps.findReferences(blobs);
   }
 
   /**
@@ -81,7 +78,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     try {
       for (const key of await findHeld()) unused.delete(key);
       const stale = keyRecords.filter(({ key }) => unused.has(hashKey(key)));
-      if (stale.length > 0) await this.#deps.keyRecords.drop(stale, (key) => !unused.has(hashKey(key)));
+      if (stale.length > 0) await this.deps.keyRecords.drop(stale, (key) => !unused.has(hashKey(key)));
     } finally {
       this.#unused.delete(unused);
     }
@@ -89,6 +86,6 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
 
   /** For records that have been handed off. */
   async delete(keys: readonly BlobHash[]): Promise<void> {
-    await this.#deps.keyRecords.delete(keys);
+    await this.deps.keyRecords.delete(keys);
   }
 }

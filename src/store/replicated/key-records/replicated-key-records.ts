@@ -30,10 +30,8 @@ export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecor
 
 export class ReplicatedKeyRecords implements KeyRecordStore {
   readonly written: KeyRecordStore['written'];
-  readonly #deps: ReplicatedKeyRecordsDeps;
 
-  constructor(deps: ReplicatedKeyRecordsDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: ReplicatedKeyRecordsDeps) {
     this.written = deps.written;
   }
 
@@ -47,8 +45,8 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       if (this.#missesNothing(nearest, partition)) believed.add(partition);
       return [nearest];
     };
-    const nearest = await queryReplicas(this.#deps, keys, nearestOf, call, ({ unresponsive }) =>
-      unresponsive.has(this.#deps.map.self) ? 'open' : 'enough',
+    const nearest = await queryReplicas(this.deps, keys, nearestOf, call, ({ unresponsive }) =>
+      unresponsive.has(this.deps.map.self) ? 'open' : 'enough',
     );
     const found = nearest.map(({ values }) => values[0]);
     const left = keys.flatMap((key, at) => {
@@ -57,21 +55,21 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       return isKnown ? [] : [at];
     });
     const others = await queryReplicas(
-      this.#deps,
+      this.deps,
       left.map((at) => keys[at]!),
       (partition) => this.#readers(partition).slice(1),
       call,
       ({ unresponsive }, i) => {
         const at = left[i]!;
         const isHidden = this.#mayHideWrite(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
-        return isHidden ? 'open' : verdictWithout(this.#deps, unresponsive);
+        return isHidden ? 'open' : verdictWithout(this.deps, unresponsive);
       },
     );
     for (const [i, { values, unresponsive }] of others.entries()) {
       const at = left[i]!;
       const keyRecords = values.filter((keyRecord) => keyRecord !== undefined);
       found[at] = keyRecords.reduce<Uint8Array | undefined>(
-        (last, keyRecord) => (last === undefined || this.#deps.isLater(keyRecord, last) ? keyRecord : last),
+        (last, keyRecord) => (last === undefined || this.deps.isLater(keyRecord, last) ? keyRecord : last),
         undefined,
       );
       if (found[at] === undefined)
@@ -81,22 +79,22 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   }
 
   #readers(partition: number): string[] {
-    return readersOf(this.#deps, partition);
+    return readersOf(this.deps, partition);
   }
 
   #partitionOf(key: BlobHash): number {
-    return partitionOf(this.#deps.map.placement, key);
+    return partitionOf(this.deps.map.placement, key);
   }
 
   #missesNothing(nodeId: string, partition: number): boolean {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     const isReplica = map.placement.partitions[partition]!.replicas.includes(nodeId);
     return isReplica && map.isCurrent && !map.isStale(nodeId, partition);
   }
 
   /** Whether the latest write could exist only on these nodes. */
   #mayHideWrite(key: BlobHash, unresponsive: readonly string[]): boolean {
-    return mayHideWrite(this.#deps.map, this.#partitionOf(key), unresponsive);
+    return mayHideWrite(this.deps.map, this.#partitionOf(key), unresponsive);
   }
 
   /** Throws if a record that was not found could be on a quorum of unresponsive nodes. */
@@ -110,11 +108,11 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   }
 
   async #write(keyRecords: readonly KeyRecord[], isLast: boolean): Promise<void> {
-    const { map, nodes, clock } = this.#deps;
+    const { map, nodes, clock } = this.deps;
     const batches = new Map<string, Set<KeyRecord>>();
     const partitions = [...new Set(keyRecords.map(({ key }) => map.placement.partitions[this.#partitionOf(key)]!))];
     const writers = new Map(
-      partitions.map((partition) => [partition, writersOf(this.#deps, partition, majority(partition))]),
+      partitions.map((partition) => [partition, writersOf(this.deps, partition, majority(partition))]),
     );
     for (const keyRecord of keyRecords) {
       for (const nodeId of writers.get(map.placement.partitions[this.#partitionOf(keyRecord.key)]!)!) {
@@ -133,7 +131,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const outcomes = await awaitQuorum(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
     const failed = partitions.filter((partition) => verdictOn(partition, majority(partition), outcomes) !== 'enough');
     if (failed.length > 0) {
-      const woken = failed.filter((partition) => retrySkipped(this.#deps, partition, outcomes));
+      const woken = failed.filter((partition) => retrySkipped(this.deps, partition, outcomes));
       if (woken.length === 0 || isLast) throw failureOf(outcomes.failed, undefined);
       return this.#write(keyRecords, true);
     }
@@ -142,7 +140,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       const has = (nodeId: string) => outcomes.done.has(nodeId) && batches.get(nodeId)!.has(keyRecord);
       return { hash: keyRecord.key, done: { has } };
     });
-    const haveQuorum = await markStale(this.#deps, written);
+    const haveQuorum = await markStale(this.deps, written);
     const left = keyRecords.filter((_, at) => !haveQuorum[at]);
     if (left.length > 0) await this.#write(left, isLast);
   }
@@ -155,7 +153,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   /** Queries all nodes. Fails with `unavailable` if so many are unresponsive that a reference could be missed. */
   async findReferences(blobs: readonly BlobHash[]): Promise<BlobReference[]> {
     if (blobs.length === 0) return [];
-    const { map, nodes, clock } = this.#deps;
+    const { map, nodes, clock } = this.deps;
     // Adjacent partitions are often the same object.
     const partitions = [...new Set(map.placement.partitions)];
     // A node with pre-existing data may have references that no other node has.

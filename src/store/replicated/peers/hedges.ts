@@ -5,19 +5,16 @@ import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 
 export class Hedges {
-  readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
   #tokens: number = limits.hedgesCountMax;
   #usualMilliseconds: number = limits.hedgeMilliseconds.least;
 
-  constructor(clock: Pick<Clock, 'after' | 'monotonic'>) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Pick<Clock, 'after' | 'monotonic'>) {}
 
   /** Calls back after a multiple of the average latency, if a token is available. Returns a cancel function. */
   after(callback: () => void): () => void {
     const { least, most, factor } = limits.hedgeMilliseconds;
     const milliseconds = Math.min(Math.max(factor * this.#usualMilliseconds, least), most);
-    return this.#clock.after(milliseconds, () => {
+    return this.clock.after(milliseconds, () => {
       if (this.#tokens < 1) return;
       this.#tokens--;
       callback();
@@ -26,9 +23,9 @@ export class Hedges {
 
   /** Runs a remote read, adds its latency to the moving average, and refills the token bucket. */
   async measure<T>(read: () => Promise<T>): Promise<T> {
-    const began = this.#clock.monotonic();
+    const began = this.clock.monotonic();
     const result = await read();
-    this.#usualMilliseconds += (this.#clock.monotonic() - began - this.#usualMilliseconds) / 16;
+    this.#usualMilliseconds += (this.clock.monotonic() - began - this.#usualMilliseconds) / 16;
     this.#tokens = Math.min(this.#tokens + 1 / limits.readsPerHedge, limits.hedgesCountMax);
     return result;
   }

@@ -26,29 +26,26 @@ interface Backoff {
 }
 
 export class NodeStores<Store = BlobStore> {
-  readonly #deps: NodeStoresDeps<Store>;
   readonly #backoffs = new Map<string, Backoff>();
   readonly #respondedAt = new Map<string, number>();
 
-  constructor(deps: NodeStoresDeps<Store>) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: NodeStoresDeps<Store>) {}
 
   isBackedOff(nodeId: string): boolean {
     const backoff = this.#backoffs.get(nodeId);
-    return backoff !== undefined && backoff.until > this.#deps.clock.monotonic();
+    return backoff !== undefined && backoff.until > this.deps.clock.monotonic();
   }
 
   /** A node counts as unresponsive if `signal` aborts with `tooSlow` and no other call to it succeeded meanwhile. */
   async call<T>(nodeId: string, request: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
-    const { clock } = this.#deps;
+    const { clock } = this.deps;
     const sentAt = clock.monotonic();
     const backoff = this.#backoffs.get(nodeId);
     if (backoff !== undefined && backoff.until <= sentAt) {
       this.#backoffs.set(nodeId, { ...backoff, until: sentAt + backoff.milliseconds });
     }
     try {
-      const result = await request(this.#deps.of(nodeId));
+      const result = await request(this.deps.of(nodeId));
       this.#respondedAt.set(nodeId, clock.monotonic());
       this.#backoffs.delete(nodeId);
       return result;
@@ -62,14 +59,14 @@ export class NodeStores<Store = BlobStore> {
   /** Ends the node's backoff early, because it is needed for a quorum. Another failure still doubles the backoff. */
   endBackoff(nodeId: string): void {
     const backoff = this.#backoffs.get(nodeId);
-    if (backoff !== undefined) this.#backoffs.set(nodeId, { ...backoff, until: this.#deps.clock.monotonic() });
+    if (backoff !== undefined) this.#backoffs.set(nodeId, { ...backoff, until: this.deps.clock.monotonic() });
   }
 
   #backoff(nodeId: string, sentAt: number): void {
     const before = this.#backoffs.get(nodeId);
     // Concurrent calls fail together, and count as one failure.
     if (before !== undefined && sentAt <= before.begunAt) return;
-    const begunAt = this.#deps.clock.monotonic();
+    const begunAt = this.deps.clock.monotonic();
     const { first, most } = limits.nodeBackoffMilliseconds;
     const milliseconds = Math.min(Math.max(2 * (before?.milliseconds ?? 0), first), most);
     this.#backoffs.set(nodeId, { milliseconds, begunAt, until: begunAt + milliseconds });

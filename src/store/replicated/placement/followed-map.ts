@@ -25,7 +25,6 @@ export interface FollowedMapDeps {
 }
 
 export class FollowedMap implements ClusterMap {
-  readonly #deps: FollowedMapDeps;
   #placement = noPlacement;
   #placementRevision = 0;
   #staleMarks: PartitionsByNode = new Map();
@@ -35,8 +34,7 @@ export class FollowedMap implements ClusterMap {
   readonly #listeners = new Listeners();
   readonly #stopFollowing: readonly (() => void)[];
 
-  constructor(deps: FollowedMapDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: FollowedMapDeps) {
     const changed = () => {
       this.#needsRead = true;
       this.#listeners.emit();
@@ -45,7 +43,7 @@ export class FollowedMap implements ClusterMap {
   }
 
   get self(): string {
-    return this.#deps.self;
+    return this.deps.self;
   }
 
   get placement(): Placement {
@@ -54,7 +52,7 @@ export class FollowedMap implements ClusterMap {
   }
 
   get revision(): number {
-    return this.#deps.rows.revision;
+    return this.deps.rows.revision;
   }
 
   get placementRevision(): number {
@@ -63,7 +61,7 @@ export class FollowedMap implements ClusterMap {
   }
 
   get isCurrent(): boolean {
-    return this.#deps.rows.isCurrent;
+    return this.deps.rows.isCurrent;
   }
 
   /** The move reports that the placement does not reflect yet. */
@@ -73,17 +71,17 @@ export class FollowedMap implements ClusterMap {
   }
 
   isUp(nodeId: string): boolean {
-    return nodeId === this.self || this.#deps.nodes.find(nodeId)?.isOnline === true;
+    return nodeId === this.self || this.deps.nodes.find(nodeId)?.isOnline === true;
   }
 
   acceptsWrites(nodeId: string): boolean {
-    return this.isUp(nodeId) && this.#deps.nodes.find(nodeId)?.state !== 'maintenance';
+    return this.isUp(nodeId) && this.deps.nodes.find(nodeId)?.state !== 'maintenance';
   }
 
   absenceOf(nodeId: string): ReturnType<ClusterMap['absenceOf']> {
     if (this.acceptsWrites(nodeId)) return undefined;
     if (this.isUp(nodeId)) return 'in maintenance';
-    return this.#deps.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
+    return this.deps.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
   }
 
   isStale(nodeId: string, partition: number): boolean {
@@ -97,12 +95,12 @@ export class FollowedMap implements ClusterMap {
   }
 
   get withPreexistingBlobs(): readonly string[] {
-    const nodes = this.#deps.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
+    const nodes = this.deps.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return nodes.map(({ nodeId }) => nodeId);
   }
 
   get recordsDeletions(): boolean {
-    return this.#deps.nodes
+    return this.deps.nodes
       .list()
       .every(
         ({ capabilities }) => !capabilities.includes(supportsTwoPhaseDelete) || capabilities.includes(writesTombstones),
@@ -111,7 +109,7 @@ export class FollowedMap implements ClusterMap {
 
   distance(nodeId: string): number {
     if (nodeId === this.self) return 0;
-    const { nodes } = this.#deps;
+    const { nodes } = this.deps;
     const zone = nodes.find(this.self)?.zone;
     return zone !== undefined && zone !== '' && zone === nodes.find(nodeId)?.zone ? 1 : 2;
   }
@@ -127,7 +125,7 @@ export class FollowedMap implements ClusterMap {
   #read(): void {
     if (!this.#needsRead) return;
     this.#needsRead = false;
-    const { rows } = this.#deps;
+    const { rows } = this.deps;
     const row = rows.get(placementKey);
     if (row !== undefined && row.revision !== this.#placementRevision) {
       this.#placement = decodePlacement(row.value);

@@ -37,15 +37,12 @@ export interface PlacementControllerDeps {
 }
 
 export class PlacementController {
-  readonly #deps: PlacementControllerDeps;
   #cancel = () => {};
   #working: Promise<void> | undefined;
   #isFailing = false;
   #isClosed = false;
 
-  constructor(deps: PlacementControllerDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: PlacementControllerDeps) {}
 
   /** Runs a step unless one is running. Call this after every change; a timer also calls it periodically. */
   reconcile(): void {
@@ -57,7 +54,7 @@ export class PlacementController {
         return isChanged;
       })
       .catch((error: unknown) => {
-        if (!this.#isFailing) this.#deps.onFailed(error);
+        if (!this.#isFailing) this.deps.onFailed(error);
         this.#isFailing = true;
         return false;
       })
@@ -65,7 +62,7 @@ export class PlacementController {
         this.#working = undefined;
         // After a change, the map takes a short time to reflect it.
         if (!this.#isClosed) {
-          this.#cancel = this.#deps.clock.after(
+          this.#cancel = this.deps.clock.after(
             isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds,
             () => this.reconcile(),
           );
@@ -81,11 +78,11 @@ export class PlacementController {
 
   /** Returns whether the placement was changed. */
   async #step(): Promise<boolean> {
-    const { kv, state, compare } = this.#deps;
+    const { kv, state, compare } = this.deps;
     const now = state();
     if (now === undefined) return false;
     const { row, target, holders } = now;
-    if (row === undefined) await this.#deps.beginsPlacing();
+    if (row === undefined) await this.deps.beginsPlacing();
     // A node that was marked stale after its backfill has to repeat it. The other reports do not wait for that.
     const isDue = ({ nodeId, partition, outcome }: MoveReport) =>
       outcome !== 'filled' || !target.isStale(nodeId, partition);

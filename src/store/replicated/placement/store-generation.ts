@@ -53,7 +53,6 @@ const prefix = 'retain/generations/';
 export class StoreGeneration {
   /** Whether the store may lack recent changes although its generation is current. */
   readonly needsComparison: boolean;
-  readonly #deps: StoreGenerationDeps;
   readonly #key: Uint8Array;
   readonly #stopping = new AbortController();
   #generation: number;
@@ -63,8 +62,11 @@ export class StoreGeneration {
   #running: Promise<void> | undefined;
   #writing: Promise<void> = Promise.resolve();
 
-  private constructor(deps: StoreGenerationDeps, found: GenerationRecord | undefined, remembered: number) {
-    this.#deps = deps;
+  private constructor(
+    private readonly deps: StoreGenerationDeps,
+    found: GenerationRecord | undefined,
+    remembered: number,
+  ) {
     this.#key = textKey(prefix + deps.nodeId);
     this.#generation = found?.generation ?? 0;
     this.#isReplica = found?.isReplica ?? false;
@@ -98,7 +100,7 @@ export class StoreGeneration {
     const done = new AbortController();
     const closing = this.#running.then(() => this.#attempt(() => this.#step(true, isClean)));
     void closing.then(() => done.abort());
-    await sleep(this.#deps.clock, limits.generationCloseMillisecondsMax, done.signal);
+    await sleep(this.deps.clock, limits.generationCloseMillisecondsMax, done.signal);
     this.#isClosed = true;
     await this.#writing.catch(() => {});
   }
@@ -113,19 +115,19 @@ export class StoreGeneration {
       this.#isReplica ||= isNewReplica;
       await this.#attempt(() => this.#step(count !== counted || isNewReplica || this.#isFailing, false));
       counted = count;
-      await sleep(this.#deps.clock, limits.generationMilliseconds, signal);
+      await sleep(this.deps.clock, limits.generationMilliseconds, signal);
     }
   }
 
   /** Checks an idle store, too: a VM can be restored together with its memory. */
   async #step(hasChanged: boolean, isClean: boolean): Promise<void> {
-    const row = await this.#deps.kv.get(this.#key);
+    const row = await this.deps.kv.get(this.#key);
     if ((await this.#check(row)) || hasChanged) await this.#increment(row, isClean);
   }
 
   /** Returns whether the store was rolled back. */
   async #check(row: KeyValue | undefined): Promise<boolean> {
-    const { kv, nodeId, storeId, onRolledBack } = this.#deps;
+    const { kv, nodeId, storeId, onRolledBack } = this.deps;
     const expected = rememberedIn(row, storeId);
     if (this.#generation >= expected) return false;
     await demoteStore(kv, nodeId, `${storeId} at generation ${expected}`);
@@ -135,7 +137,7 @@ export class StoreGeneration {
   }
 
   async #increment(row: KeyValue | undefined, isClean: boolean): Promise<void> {
-    const { kv, file, clusterId, storeId } = this.#deps;
+    const { kv, file, clusterId, storeId } = this.deps;
     // The data directory may belong to another process by now.
     if (this.#isClosed) return;
     const generation = this.#generation + 1;
@@ -151,7 +153,7 @@ export class StoreGeneration {
       await work();
       this.#isFailing = false;
     } catch (error) {
-      if (!this.#isFailing && !this.#stopping.signal.aborted) this.#deps.onFailed(error);
+      if (!this.#isFailing && !this.#stopping.signal.aborted) this.deps.onFailed(error);
       this.#isFailing = true;
     }
   }

@@ -31,15 +31,11 @@ export interface TombstonesDeps {
 const prefix = 'retain/tombstones/';
 
 export class Tombstones {
-  readonly #deps: TombstonesDeps;
-
-  constructor(deps: TombstonesDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: TombstonesDeps) {}
 
   /** Writes durable tombstones. Call it (again) after marking a node that missed the delete: see `weighTombstone`. */
   async record(blobs: readonly BlobHash[], kind: TombstoneKind): Promise<void> {
-    const { kv, random } = this.#deps;
+    const { kv, random } = this.deps;
     const value = textKey(kind);
     const distinct = [...new Map(blobs.map((blob) => [hashKey(blob), blob])).values()];
     await Promise.all(
@@ -64,7 +60,7 @@ export class Tombstones {
    * while one is in the cluster, every blob is reported as just deleted.
    */
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
-    const { kv, map } = this.#deps;
+    const { kv, map } = this.deps;
     if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
     const semaphore = new Semaphore(limits.tombstoneReadsConcurrencyMax);
     const pages = await Promise.all(blobs.map((blob) => semaphore.run(() => kv.range({ start: keyOf(blob) }))));
@@ -73,7 +69,7 @@ export class Tombstones {
 
   /** How many rows of this kind the blob's shard keeps. It keeps more explicit deletes while a replica is stale. */
   #countMax(blob: BlobHash, kind: TombstoneKind): number {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     const partition = partitionOf(map.placement, blob);
     const { replicas, joining, leaving } = map.placement.partitions[partition]!;
     const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isStale(nodeId, partition));
@@ -81,7 +77,7 @@ export class Tombstones {
   }
 
   async #prune(shard: string, kind: TombstoneKind, countMax: number): Promise<void> {
-    const { kv } = this.#deps;
+    const { kv } = this.deps;
     const rows: KeyValue[] = [];
     for (let more = true; more; ) {
       const page = await kv.range(prefixRange(textKey(prefix + shard)), { after: rows.at(-1)?.key });

@@ -50,7 +50,6 @@ export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promis
 }
 
 class ReplicaSearch {
-  readonly #deps: OpenNearestDeps;
   readonly #hash: BlobHash;
   /** The nodes that have not responded, including those not queried yet. */
   readonly #unresponsive: Set<string>;
@@ -58,21 +57,24 @@ class ReplicaSearch {
   #found: ReplicatedHandleDeps['first'] | undefined;
   #isOver = false;
 
-  constructor(deps: OpenNearestDeps, hash: BlobHash, readers: readonly string[]) {
-    this.#deps = deps;
+  constructor(
+    private readonly deps: OpenNearestDeps,
+    hash: BlobHash,
+    readers: readonly string[],
+  ) {
     this.#hash = hash;
     this.#unresponsive = new Set(readers);
   }
 
   /** Whether the blob was not found, but may still be on the remaining nodes. */
   get isOpen(): boolean {
-    return this.#found === undefined && mayHideBlob(this.#deps.map, this.#hash, [...this.#unresponsive]);
+    return this.#found === undefined && mayHideBlob(this.deps.map, this.#hash, [...this.#unresponsive]);
   }
 
   /** Resolves when a replica is found or `judge` ends the round. Does nothing if an earlier round found one. */
   async query(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
     if (this.#found !== undefined || nodeIds.length === 0) return;
-    const { map, nodes, clock } = this.#deps;
+    const { map, nodes, clock } = this.deps;
     if (nodeIds[0] === map.self && nodeIds.length === 1) {
       await nodes.call(map.self, (store) => this.#openAt(map.self, store)).catch(() => {});
       return;
@@ -107,7 +109,7 @@ class ReplicaSearch {
     this.#isOver = true;
     if (this.#found !== undefined) return this.#found;
     if (this.#failures.length > 0) throw this.#failures[0];
-    throwIfInconclusive(this.#deps.map, this.#hash, [...this.#unresponsive]);
+    throwIfInconclusive(this.deps.map, this.#hash, [...this.#unresponsive]);
     return undefined;
   }
 }

@@ -20,7 +20,6 @@ export interface ReplicatedHandleDeps {
 
 export class ReplicatedHandle implements BlobHandle {
   readonly digest: Digest;
-  readonly #deps: ReplicatedHandleDeps;
   readonly #handles = new Map<string, Promise<BlobHandle | undefined>>();
   /** Handles on which a read has failed. They stay open until `close`, because other reads may still be using them. */
   readonly #spent: Promise<BlobHandle | undefined>[] = [];
@@ -28,22 +27,21 @@ export class ReplicatedHandle implements BlobHandle {
   #nodes: readonly string[];
   #isClosed = false;
 
-  constructor(deps: ReplicatedHandleDeps) {
+  constructor(private readonly deps: ReplicatedHandleDeps) {
     const { nodeId, handle } = deps.first;
-    this.#deps = deps;
     this.digest = handle.digest;
     this.#handles.set(nodeId, Promise.resolve(handle));
     this.#nodes = [nodeId, ...deps.others];
   }
 
   get localPath(): string | undefined {
-    const { self, first } = this.#deps;
+    const { self, first } = this.deps;
     return first.nodeId === self ? first.handle.localPath : undefined;
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     assert(!this.#isClosed, 'read from a closed handle');
-    const { self, hedges } = this.#deps;
+    const { self, hedges } = this.deps;
     const isHere = this.#nodes[0] === self;
     const attempts = this.#nodes.map((nodeId, index) => async () => {
       // Concurrent attempts must not share a buffer. Only a local first attempt, which is never hedged, uses `scratch`.
@@ -56,7 +54,7 @@ export class ReplicatedHandle implements BlobHandle {
   }
 
   async #readAt(nodeId: string, range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array> {
-    const opening = this.#handles.get(nodeId) ?? this.#deps.openAt(nodeId);
+    const opening = this.#handles.get(nodeId) ?? this.deps.openAt(nodeId);
     this.#handles.set(nodeId, opening);
     try {
       const handle = await opening;
@@ -66,7 +64,7 @@ export class ReplicatedHandle implements BlobHandle {
       // A later read reopens the blob, since the node may have recovered.
       if (this.#handles.get(nodeId) === opening) this.#handles.delete(nodeId);
       this.#spent.push(opening);
-      if (errorCode(error) === 'corrupt') this.#deps.onLost(nodeId);
+      if (errorCode(error) === 'corrupt') this.deps.onLost(nodeId);
       throw error;
     }
   }

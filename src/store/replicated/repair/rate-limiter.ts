@@ -5,25 +5,23 @@ import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 
 export class RateLimiter {
-  readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
-  readonly #bytesPerSecond: () => number | undefined;
   readonly #lock = new Semaphore(1);
   /** Bytes that were granted in advance of the rate, as of `#countedAt`. */
   #debtBytes = 0;
   #countedAt = 0;
 
   /** An undefined rate means no limit. A new rate also applies to callers that are already waiting. */
-  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, bytesPerSecond: () => number | undefined) {
-    this.#clock = clock;
-    this.#bytesPerSecond = bytesPerSecond;
-  }
+  constructor(
+    private readonly clock: Pick<Clock, 'after' | 'monotonic'>,
+    private readonly bytesPerSecond: () => number | undefined,
+  ) {}
 
   /** Resolves when this many more bytes may be transferred, or when the signal aborts. */
   take(bytes: number, signal?: AbortSignal): Promise<void> {
     return this.#lock.run(async () => {
       while (!signal?.aborted) {
-        const rate = this.#bytesPerSecond();
-        const now = this.#clock.monotonic();
+        const rate = this.bytesPerSecond();
+        const now = this.clock.monotonic();
         const paidBytes = rate === undefined ? this.#debtBytes : (rate * (now - this.#countedAt)) / 1000;
         this.#debtBytes = Math.max(0, this.#debtBytes - paidBytes);
         this.#countedAt = now;
@@ -33,7 +31,7 @@ export class RateLimiter {
           return;
         }
         await sleep(
-          this.#clock,
+          this.clock,
           Math.min(Math.ceil((1000 * this.#debtBytes) / rate), limits.rateLimiterCheckMilliseconds),
           signal,
         );

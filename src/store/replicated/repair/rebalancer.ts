@@ -35,7 +35,6 @@ interface Move {
 type Obstacle = number | 'no space';
 
 export class Rebalancer {
-  readonly #deps: RebalancerDeps;
   readonly #stopping = new AbortController();
   readonly #inFlight = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
   readonly #failures = new Map<Obstacle, number>();
@@ -50,25 +49,24 @@ export class Rebalancer {
   #stopFollowing = () => {};
   #checks: Promise<unknown> | undefined;
 
-  constructor(deps: RebalancerDeps) {
-    this.#deps = deps;
+  constructor(private readonly deps: RebalancerDeps) {
     // Every move in progress listens to this signal.
     setMaxListeners(0, this.#stopping.signal);
   }
 
   start(): void {
-    this.#stopFollowing = this.#deps.map.onChange(() => this.#schedule());
+    this.#stopFollowing = this.deps.map.onChange(() => this.#schedule());
     this.#checks = Promise.all([this.#runAntiEntropy(), this.#reportStrays()]);
     this.#schedule();
   }
 
   /** Whether the comparisons that `needsComparison` requires have finished. */
   get isCompared(): boolean {
-    return this.#deps.map.placement.partitions.every((_, partition) => !this.#awaitsComparison(partition));
+    return this.deps.map.placement.partitions.every((_, partition) => !this.#awaitsComparison(partition));
   }
 
   #awaitsComparison(partition: number): boolean {
-    const { map, needsComparison = false } = this.#deps;
+    const { map, needsComparison = false } = this.deps;
     if (!needsComparison) return false;
     const { bits, partitions } = map.placement;
     const { replicas } = partitions[partition]!;
@@ -83,7 +81,7 @@ export class Rebalancer {
   }
 
   #schedule(): void {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     if (this.#stopping.signal.aborted || !map.isCurrent) return;
     const isShown = (partition: number) => (this.#done.get(partition) ?? 0) <= map.revision;
     for (const move of this.#due()) {
@@ -108,7 +106,7 @@ export class Rebalancer {
 
   /** Whether the partition has writes in flight. If so, schedules the moves again when they have ended. */
   #isWritten(partition: number): boolean {
-    const { local } = this.#deps;
+    const { local } = this.deps;
     if (this.#written.has(partition)) return true;
     if (!local.isWritten(partition)) return false;
     this.#written.add(partition);
@@ -120,7 +118,7 @@ export class Rebalancer {
   }
 
   *#due(): Generator<Move> {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     const { self } = map;
     for (const [partition, { replicas, joining, leaving }] of map.placement.partitions.entries()) {
       const isStale = map.isStale(self, partition);
@@ -149,7 +147,7 @@ export class Rebalancer {
       this.#isFailing = false;
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
-      if (!this.#isFailing) this.#deps.onFailed(error);
+      if (!this.#isFailing) this.deps.onFailed(error);
       this.#isFailing = true;
       this.#backOff(errorCode(error) === 'no_space' ? 'no space' : partition);
     }
@@ -158,7 +156,7 @@ export class Rebalancer {
   #backOff(obstacle: Obstacle): void {
     // Concurrent moves may fail on the same obstacle.
     if (this.#backedOff.has(obstacle)) return;
-    const { clock, random } = this.#deps;
+    const { clock, random } = this.deps;
     const failures = this.#failures.get(obstacle) ?? 0;
     this.#failures.set(obstacle, failures + 1);
     this.#backedOff.add(obstacle);
@@ -171,12 +169,12 @@ export class Rebalancer {
 
   /** Repeats the backfill until no change was missed during it. Returns the revision at which it completed. */
   async #backfill(partition: number): Promise<number> {
-    const { map } = this.#deps;
+    const { map } = this.deps;
     const { signal } = this.#stopping;
     for (;;) {
       const { bits, partitions } = map.placement;
       const areAllUp = partitions[partition]!.replicas.every((nodeId) => map.isUp(nodeId));
-      const revision = await runToEnd(backfillPartition(this.#deps, partition, signal));
+      const revision = await runToEnd(backfillPartition(this.deps, partition, signal));
       if (areAllUp) this.#compared.add(`${bits}/${partition}`);
       if (revision !== undefined) return revision;
       throwIfCanceled(signal);
@@ -184,18 +182,18 @@ export class Rebalancer {
   }
 
   async #leave(partition: number): Promise<number> {
-    await runToEnd(handOffPartition(this.#deps, partition, this.#stopping.signal));
+    await runToEnd(handOffPartition(this.deps, partition, this.#stopping.signal));
     return this.#report(partition, 'left');
   }
 
   async #report(partition: number, outcome: MoveOutcome): Promise<number> {
-    const key = textKey(movedKey({ nodeId: this.#deps.map.self, partition }));
-    return (await this.#deps.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
+    const key = textKey(movedKey({ nodeId: this.deps.map.self, partition }));
+    return (await this.deps.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
   }
 
   /** Anti-entropy: compares the partitions round-robin, each at least once per `antiEntropyMilliseconds`. */
   async #runAntiEntropy(): Promise<void> {
-    const { map, clock, onFailed } = this.#deps;
+    const { map, clock, onFailed } = this.deps;
     const { signal } = this.#stopping;
     for (let turn = 1; ; turn++) {
       const pause = limits.antiEntropyMilliseconds / map.placement.partitions.length;
@@ -214,7 +212,7 @@ export class Rebalancer {
 
   /** Reports data in partitions that do not name this node: at startup, and while it has pre-existing blobs. */
   async #reportStrays(): Promise<void> {
-    const { clock, onFailed, hasPreexistingBlobs } = this.#deps;
+    const { clock, onFailed, hasPreexistingBlobs } = this.deps;
     const { signal } = this.#stopping;
     for (let isKnown = false; !signal.aborted && (!isKnown || hasPreexistingBlobs()); ) {
       try {
@@ -228,7 +226,7 @@ export class Rebalancer {
   }
 
   async #scanForStrays(): Promise<void> {
-    const { map, onInPlace } = this.#deps;
+    const { map, onInPlace } = this.deps;
     // There is no placement yet.
     if (map.placement.partitions.every(({ replicas }) => replicas.length === 0)) return;
     let isInPlace = true;
@@ -244,7 +242,7 @@ export class Rebalancer {
   }
 
   async #hasData(partition: number): Promise<boolean> {
-    const { map, local, keyRecords } = this.#deps;
+    const { map, local, keyRecords } = this.deps;
     const [first] = await local.list({ after: lastBefore(map.placement, partition), limit: 1 });
     const hasBlob = first !== undefined && partitionOf(map.placement, first.hash) === partition;
     return hasBlob || keyRecords.hasLocal(partition, this.#stopping.signal);

@@ -33,11 +33,7 @@ interface RebalanceRow {
 const rebalanceKey = 'cluster/rebalance';
 
 export class ReplicaRebalancing implements Rebalancing {
-  readonly #deps: ReplicaRebalancingDeps;
-
-  constructor(deps: ReplicaRebalancingDeps) {
-    this.#deps = deps;
-  }
+  constructor(private readonly deps: ReplicaRebalancingDeps) {}
 
   /** The rate limit for the whole cluster; undefined for none. */
   get bytesPerSecond(): number | undefined {
@@ -45,8 +41,8 @@ export class ReplicaRebalancing implements Rebalancing {
   }
 
   async start(_strategy: RebalanceStrategy, bytesPerSecond: number | undefined): Promise<RebalanceInfo> {
-    const { kv, clock, countMoves } = this.#deps;
-    const blobsPerGroup = await this.#deps.blobsPerGroup();
+    const { kv, clock, countMoves } = this.deps;
+    const blobsPerGroup = await this.deps.blobsPerGroup();
     const row: RebalanceRow = { startedAt: clock.now(), moves: countMoves(), blobsPerGroup, bytesPerSecond };
     await kv.txn({ success: [put(this.#isDone() ? completed(row) : row)] });
     return this.#infoOf(row);
@@ -54,7 +50,7 @@ export class ReplicaRebalancing implements Rebalancing {
 
   /** Removes the rate limit once the rebalance is complete. One node must call this regularly. */
   async endIfDone(): Promise<void> {
-    const { kv, rows } = this.#deps;
+    const { kv, rows } = this.deps;
     const row = this.#row();
     if (row?.bytesPerSecond === undefined || !this.#isDone()) return;
     await kv.txn({
@@ -64,7 +60,7 @@ export class ReplicaRebalancing implements Rebalancing {
   }
 
   #isDone(): boolean {
-    return !this.#deps.isHandingOff() && this.#deps.countMoves() === 0;
+    return !this.deps.isHandingOff() && this.deps.countMoves() === 0;
   }
 
   info(): RebalanceInfo {
@@ -72,7 +68,7 @@ export class ReplicaRebalancing implements Rebalancing {
   }
 
   #infoOf(row: RebalanceRow | undefined): RebalanceInfo {
-    const { clock, countMoves } = this.#deps;
+    const { clock, countMoves } = this.deps;
     if (row === undefined) {
       const nothing = { migratedChunks: 0, totalChunks: 0, startedAt: undefined, estimatedCompletion: undefined };
       return { state: this.#isDone() ? 'idle' : 'running', ...nothing };
@@ -85,7 +81,7 @@ export class ReplicaRebalancing implements Rebalancing {
     const now = clock.now();
     const isKnown = done > 0 && left > 0;
     return {
-      state: left === 0 && !this.#deps.isHandingOff() ? 'completed' : 'running',
+      state: left === 0 && !this.deps.isHandingOff() ? 'completed' : 'running',
       migratedChunks: Math.round(done * blobsPerGroup),
       totalChunks: Math.round(moves * blobsPerGroup),
       startedAt,
@@ -94,7 +90,7 @@ export class ReplicaRebalancing implements Rebalancing {
   }
 
   #row(): RebalanceRow | undefined {
-    const row = this.#deps.rows.get(rebalanceKey);
+    const row = this.deps.rows.get(rebalanceKey);
     return row && (decodeJsonRow(row.value) as RebalanceRow);
   }
 }

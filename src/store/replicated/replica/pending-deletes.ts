@@ -25,12 +25,9 @@ export interface PendingDeletesOptions {
 }
 
 export class PendingDeletes {
-  readonly #options: PendingDeletesOptions;
   readonly #transactions = new Map<string, DeleteTransaction>();
 
-  constructor(options: PendingDeletesOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: PendingDeletesOptions) {}
 
   get isFull(): boolean {
     return this.#transactions.size >= limits.pendingDeletesCountMax;
@@ -58,13 +55,13 @@ export class PendingDeletes {
   }
 
   #publishCount(): void {
-    const { count } = this.#options;
+    const { count } = this.options;
     if (count !== undefined) Atomics.store(count, 0, this.#transactions.size);
   }
 
   /** Never rejects. */
   async #abortOnTimeout(name: string, transaction: DeleteTransaction): Promise<void> {
-    const { clock, onLost } = this.#options;
+    const { clock, onLost } = this.options;
     const { signal } = transaction.ending;
     for (;;) {
       await sleep(clock, limits.pendingDeleteMilliseconds, signal);
@@ -102,7 +99,7 @@ export class PendingDeletes {
   async decided(asked: readonly BlobHash[]): Promise<void> {
     for (const { blobs, ending } of [...this.#transactions.values()]) {
       if (!asked.some((blob) => blobs.has(hashKey(blob)))) continue;
-      await sleep(this.#options.clock, limits.pendingDeleteWaitMilliseconds, ending.signal);
+      await sleep(this.options.clock, limits.pendingDeleteWaitMilliseconds, ending.signal);
     }
   }
 }

@@ -11,18 +11,16 @@ import type { NodeStores } from '../peers/node-stores.js';
 import { isDeferred } from '../quorum/deferred-blobs.js';
 
 export class NodeWrites {
-  readonly #self: string;
-  readonly #nodes: Pick<NodeStores, 'call'>;
   /** The batches of collectable and of standalone blobs, by node id. */
   readonly #collectable = new Map<string, BatchedWrites>();
   readonly #standalone = new Map<string, BatchedWrites>();
   /** The functions that send the current batches. */
   #due: (() => void)[] = [];
 
-  constructor(self: string, nodes: Pick<NodeStores, 'call'>) {
-    this.#self = self;
-    this.#nodes = nodes;
-  }
+  constructor(
+    private readonly self: string,
+    private readonly nodes: Pick<NodeStores, 'call'>,
+  ) {}
 
   async writeMany(
     nodeId: string,
@@ -33,8 +31,8 @@ export class NodeWrites {
     const write = () => this.#write(nodeId, blobs, { collectable, signal });
     // A local write cannot be abandoned, because it reads the caller's buffers until it ends. A remote node rejects
     // bytes that the caller has changed since.
-    if (nodeId === this.#self) return write();
-    return this.#nodes.call(nodeId, () => unlessCanceled(write(), signal), signal);
+    if (nodeId === this.self) return write();
+    return this.nodes.call(nodeId, () => unlessCanceled(write(), signal), signal);
   }
 
   async #write(
@@ -46,7 +44,7 @@ export class NodeWrites {
     const deferred = results.flatMap((result, at) => (isDeferred(result) ? [at] : []));
     if (deferred.length === 0) return results;
     const some = deferred.map((at) => blobs[at]!);
-    const late = await this.#nodes.call(nodeId, (store) => store.writeMany(some, { collectable, signal }));
+    const late = await this.nodes.call(nodeId, (store) => store.writeMany(some, { collectable, signal }));
     for (const [i, at] of deferred.entries()) results[at] = late[i]!;
     return results;
   }
@@ -56,7 +54,7 @@ export class NodeWrites {
     let batch = byNode.get(nodeId);
     if (batch === undefined) {
       batch = new BatchedWrites(
-        (blobs, signal) => this.#nodes.call(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
+        (blobs, signal) => this.nodes.call(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
         (send) => this.#sendLater(send),
       );
       byNode.set(nodeId, batch);
