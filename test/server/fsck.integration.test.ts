@@ -77,7 +77,7 @@ it('reports a damaged blob and its referrer', async () => {
   expect(await check()).toEqual([
     {
       where: formatHash(hash),
-      what: 'the blob is damaged (its bytes are damaged); needed by "c" of the tree "docs@1"',
+      what: 'the blob is damaged (its bytes are damaged); referenced by "c" of the tree "docs@1"',
       advice: 'store the same bytes again once the server runs',
     },
   ]);

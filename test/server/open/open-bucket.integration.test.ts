@@ -151,7 +151,7 @@ it('checks a bucket, reports the names that have lost blobs, and rebuilds the me
     objects.delete(lost!);
     expect((await check()).join()).toMatch(/the bucket does not have it,.*the blob is .*needed by .*"film"/);
     expect((await rebuildBucket(config())).lost).toBeGreaterThan(0);
-    expect((await check()).join()).toMatch(/^the blob is missing; needed by .*"film"/);
+    expect((await check()).join()).toMatch(/^the blob is missing; referenced by .*"film"/);
   }));
 
 it('backs up the data of build tools', () =>

@@ -22,7 +22,7 @@ const data = {} as Parameters<typeof startRaftThread>[0]['data'];
 
 it.each([
   { name: 'throws', work: "setTimeout(() => { throw new Error('broken'); })" },
-  { name: 'ends', work: 'exits' },
+  { name: 'exits', work: 'setTimeout(() => process.exit(0))' },
 ])('a thread that $name is reported once, and later calls fail', async ({ work }) => {
   const onFailed = vi.fn();
   const { kv } = await startRaftThread({ data, logger, onFailed, script: thread(work) });
