@@ -73,7 +73,7 @@ it('becomes of servers that kept everything, when all were stopped', async () =>
     for (const name of group.names) await group.kill(name);
     await Promise.all(group.names.map((name) => group.start(name, flags)));
     await group.kill('master-3');
-    await expect(group.start('master-3')).rejects.toThrow('give all servers of a cluster --max-size');
+    await expect(group.start('master-3')).rejects.toThrow('start all servers of a cluster with --max-size');
   } finally {
     await group.stop();
     rmSync(work, { recursive: true });

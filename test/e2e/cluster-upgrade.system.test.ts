@@ -58,7 +58,7 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
         // From the first copy on, the release before is refused, which would delete what others need.
         await expect.poll(() => countUnsettled(group.urls)).toBeLessThan(Number.POSITIVE_INFINITY);
         group.program = program;
-        await expect(group.join('late')).rejects.toThrow('it needs a newer release');
+        await expect(group.join('late')).rejects.toThrow('upgrade it to a newer release');
         group.program = undefined;
         await expect.poll(() => countUnsettled(group.urls), { timeout: 600_000, interval: 5000 }).toBe(0);
         for (const ledger of ledgers.values()) {

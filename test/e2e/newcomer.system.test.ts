@@ -64,7 +64,7 @@ describeWith('somebody new', 'script of util-linux', terminalProgram, () => {
   it('is told that a port is taken, and takes another', async () => {
     const refused = await server.type(`npm start -- --listen 127.0.0.1:${taken}`);
     expect(refused).toContain(
-      `cairn: port ${taken} of 127.0.0.1 is taken: give another, as with --listen 127.0.0.1:${taken + 1}`,
+      `cairn: port ${taken} on 127.0.0.1 is already in use: choose another, for example --listen 127.0.0.1:${taken + 1}`,
     );
     const listening = await server.type(`npm start -- --listen 127.0.0.1:${free}`, '/blobs');
     expect(listening).toMatch(
@@ -85,15 +85,15 @@ Or open http://127.0.0.1:${free} in a browser.`),
     await sees(`export CAIRN_SERVER=http://127.0.0.1:${taken}`, '');
     await sees(
       'bin/cairn put LICENSE',
-      `cairn: 127.0.0.1:${taken} answers, but not as Cairn does (HTTP 200): is this its address?`,
+      `cairn: 127.0.0.1:${taken} responded, but is not a Cairn server (HTTP 200): is the address correct?`,
     );
     await sees(`export CAIRN_SERVER=http://127.0.0.1:${free}`, '');
     await sees(
       'bin/cairn status',
       `
 server  http://127.0.0.1:${free}, version ${some}
-you     anybody: it has no accounts
-stored  0 blobs of 0 B, 0 files, room for ${some}
+you     anonymous: the server has no accounts
+stored  0 blobs of 0 B, 0 files, ${some} free
 all is well`,
     );
   });
@@ -145,11 +145,11 @@ blake3:e62340e9${some}`,
     expect(await person.reply('correct horse')).toMatch(screenful(`me admin ${some}`));
     await sees(
       'bin/cairn ls notes',
-      `cairn: this server asks for credentials; log in with "bin/cairn login", or present an account with --user, or a token with --token or $CAIRN_TOKEN`,
+      `cairn: this server requires credentials; log in with "bin/cairn login", or pass --user, --token or $CAIRN_TOKEN`,
     );
     await sees(
       'CAIRN_TOKEN=wrong bin/cairn ls notes',
-      `cairn: the token is not good; it is that of $CAIRN_TOKEN: unset it, and log in with "bin/cairn login", ${some}`,
+      `cairn: the token is invalid; the token comes from $CAIRN_TOKEN: unset it and log in with "bin/cairn login", ${some}`,
     );
     expect(await person.type('bin/cairn login', 'Account:')).toBe('Account:');
     expect(await person.reply('me', 'Password of me:')).toBe('Password of me:');

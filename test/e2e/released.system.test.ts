@@ -106,8 +106,8 @@ describe.each((await readdir(archives)).filter((name) => name.endsWith('.tar.gz'
 
   it('is whole as the first of a group, and from then on only there', async () => {
     const place = await expectWhole(name, 'raft');
-    await expect(start(place, kind)).rejects.toThrow('is that of a raft group');
+    await expect(start(place, kind)).rejects.toThrow('belongs to a Raft group');
     const accounts = await runCairn(['user', 'list', '--data', join(place, 'data')]);
-    expect(accounts.stderr).toContain('has its accounts from a raft group');
+    expect(accounts.stderr).toContain('belong to a Raft group: an admin must change them');
   });
 });
