@@ -1,4 +1,5 @@
-// The real build tools, as they are, with one server for all: each builds, forgets what it has made, and then finds it in Cairn.
+// Real, unmodified build tools against one shared server. Each builds, drops its local outputs, and gets a cache hit
+// from Cairn.
 
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,7 +14,7 @@ let directory: string;
 let server: CairnServerProcess;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-build-tools-'));
-  // With workers, as a server has them by default.
+  // Servers have workers by default.
   server = await startCairnServer(['--data', join(directory, 'data'), '--gateway', 'all', '--workers', '1']);
 });
 afterAll(async () => {
@@ -31,8 +32,8 @@ async function workspace(name: string, files: Readonly<Record<string, string>>):
   return place;
 }
 
-/** Runs a program in a workspace, and answers all that it said. */
-async function tell(
+/** Runs a program in a workspace and returns its output. */
+async function runTool(
   cwd: string,
   program: string,
   args: readonly string[],
@@ -58,14 +59,14 @@ describeWith(
       tools = await npmTools();
     });
 
-    it('Bazel, over gRPC, over HTTP, and at a server that has lost the one which was told', async () => {
+    it('Bazel, over gRPC, over HTTP, and after the loss of the node that took the writes', async () => {
       const packaged = join(tools, '@bazel/bazel-linux_x64');
       const bazel = join(packaged, (await readdir(packaged)).find((name) => /^bazel-.*x86_64$/.test(name))!);
       const place = await workspace('bazel', {
         WORKSPACE: '',
         BUILD: 'genrule(name = "g", outs = ["made"], cmd = "echo made > $@")',
       });
-      // It lives too briefly for its best compiler to pay.
+      // The JVM exits too soon to benefit from its optimizing compiler.
       const startup = [
         `--output_user_root=${join(directory, 'bazel-root')}`,
         '--host_jvm_args=-XX:TieredStopAtLevel=1',
@@ -73,8 +74,8 @@ describeWith(
       const buildWith = async (remote: string) => {
         const instance = remote.startsWith('grpc') ? ['--remote_instance_name=team/main'] : [];
         const build = ['build', '--jobs=1', `--remote_cache=${remote}`, ...instance, '//:g'];
-        const said = await tell(place, bazel, [...startup, ...build]);
-        await tell(place, bazel, [...startup, 'clean']);
+        const said = await runTool(place, bazel, [...startup, ...build]);
+        await runTool(place, bazel, [...startup, 'clean']);
         return said;
       };
       const grpc = (url: string) => `grpc://${new URL(url).host}`;
@@ -90,7 +91,7 @@ describeWith(
         expect(await buildWith(grpc(cluster.urlOf(second)!))).toContain('1 remote cache hit');
       } finally {
         await cluster.stop();
-        await tell(place, bazel, [...startup, 'shutdown']);
+        await runTool(place, bazel, [...startup, 'shutdown']);
       }
     });
 
@@ -102,14 +103,14 @@ describeWith(
         'app/moon.yml': "tasks:\n  build:\n    command: 'cp in out'\n    inputs: ['in']\n    outputs: ['out']\n",
         'app/in': 'made',
       });
-      // It must ask nobody else, such as for its newest version.
+      // Keeps moon from contacting other hosts, for example to check for updates.
       const env = { CAIRN_CACHE_TOKEN: 'any', MOON_TOOLCHAIN_FORCE_GLOBALS: 'true', PROTO_OFFLINE: 'true' };
-      await tell(place, 'git', ['init', '-q', '.']);
+      await runTool(place, 'git', ['init', '-q', '.']);
       const someone = ['-c', 'user.name=a', '-c', 'user.email=a@example.org'];
-      await tell(place, 'git', [...someone, 'commit', '-q', '--allow-empty', '-m', 'a']);
-      await tell(place, moon, ['run', 'app:build'], env);
+      await runTool(place, 'git', [...someone, 'commit', '-q', '--allow-empty', '-m', 'a']);
+      await runTool(place, moon, ['run', 'app:build'], env);
       await forget(join(place, 'app/out'), join(place, '.moon/cache'));
-      expect(await tell(place, moon, ['run', 'app:build'], env)).toContain('cached from remote');
+      expect(await runTool(place, moon, ['run', 'app:build'], env)).toContain('cached from remote');
       expect(await readFile(join(place, 'app/out'), 'utf8')).toBe('made');
     });
 
@@ -121,7 +122,7 @@ describeWith(
         'app/package.json': json({ name: 'app', scripts: { build: 'mkdir -p dist && echo made > dist/out' } }),
       });
       const env = { TURBO_API: server.url, TURBO_TOKEN: 'any', TURBO_TEAM: 'web' };
-      const build = () => tell(place, join(tools, '.bin/turbo'), ['run', 'build'], env);
+      const build = () => runTool(place, join(tools, '.bin/turbo'), ['run', 'build'], env);
       await build();
       await forget(
         join(place, '.turbo'),
@@ -150,7 +151,7 @@ describeWith(
         ...{ NX_DAEMON: 'false', NX_NO_CLOUD: 'true', NX_TUI: 'false' },
       };
       await symlink(tools, join(place, 'node_modules'));
-      const build = () => tell(place, join(tools, '.bin/nx'), ['run', 'app:build'], env);
+      const build = () => runTool(place, join(tools, '.bin/nx'), ['run', 'app:build'], env);
       await build();
       await forget(join(place, '.nx'), join(place, 'dist'));
       expect(await build()).toContain('read the output from the cache');
@@ -167,18 +168,18 @@ describeWith('ccache', 'ccache', installed('ccache'), () => {
       CCACHE_REMOTE_STORAGE: `${server.url}/cache/ccache-${layout}|layout=${layout}`,
       CCACHE_REMOTE_ONLY: 'true',
     };
-    const compile = () => tell(place, 'ccache', ['gcc', '-c', 'a.c', '-o', 'a.o'], env);
+    const compile = () => runTool(place, 'ccache', ['gcc', '-c', 'a.c', '-o', 'a.o'], env);
     await compile();
     const made = await readFile(join(place, 'a.o'));
     await forget(join(place, 'a.o'), join(place, 'local'));
     await compile();
     expect((await readFile(join(place, 'a.o'))).equals(made)).toBe(true);
-    expect(await tell(place, 'ccache', ['--print-stats'], env)).toMatch(/^remote_storage_hit\t[1-9]/m);
+    expect(await runTool(place, 'ccache', ['--print-stats'], env)).toMatch(/^remote_storage_hit\t[1-9]/m);
   });
 });
 
 describeWith('Gradle', 'gradle', installed('gradle'), () => {
-  it('stores what a task has made, and finds it again', async () => {
+  it('stores the output of a task, and gets a cache hit', async () => {
     const place = await workspace('gradle', {
       'settings.gradle': `buildCache {
         local(DirectoryBuildCache) { enabled = false }
@@ -192,7 +193,7 @@ describeWith('Gradle', 'gradle', installed('gradle'), () => {
     });
     const home = join(place, 'home');
     const build = () =>
-      tell(place, 'gradle', ['--no-daemon', '--build-cache', '--console=plain', 'make'], {
+      runTool(place, 'gradle', ['--no-daemon', '--build-cache', '--console=plain', 'make'], {
         GRADLE_USER_HOME: home,
       });
     expect(await build()).not.toContain('FROM-CACHE');
@@ -205,7 +206,7 @@ describeWith('Gradle', 'gradle', installed('gradle'), () => {
 describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
   it('pushes, and fetches again', async () => {
     const place = await workspace('lfs', { 'large.bin': 'a large file' });
-    const git = (...args: string[]) => tell(place, 'git', args, { HOME: directory });
+    const git = (...args: string[]) => runTool(place, 'git', args, { HOME: directory });
     await git('init', '-q', '-b', 'main', '.');
     await git('init', '-q', '--bare', join(directory, 'lfs-origin'));
     for (const [name, value] of [
@@ -239,7 +240,7 @@ describeWith('Nix', 'nix', installed('nix'), () => {
         HOME: place,
       },
     };
-    const nix = async (...args: string[]) => (await tell(place, 'nix', args, env)).trim();
+    const nix = async (...args: string[]) => (await runTool(place, 'nix', args, env)).trim();
     const cache = `${server.url}/cache/nix`;
     const path = await nix('store', 'add-file', join(place, 'content'));
     await nix('copy', '--to', cache, path);

@@ -1,7 +1,6 @@
-// The conformance suite of the Connect project, against Cairn's port and general handler: Connect, gRPC and gRPC-Web over both
-// versions of HTTP. What is not claimed is named in conformance/features.yaml, with its reason; whatever is claimed passes.
-// The lane answers methods of our own alone, which the suite cannot call: `lane.differential.integration.test.ts` holds it against the
-// handler that is tested here.
+// Runs the Connect conformance suite against Cairn's listener and general RPC handler: Connect, gRPC and gRPC-Web over
+// both HTTP versions. conformance/features.yaml lists what is unsupported, and why. The RPC fast path serves only
+// Cairn's own methods, which the suite cannot call, so a differential test compares it with the handler tested here.
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,7 +21,7 @@ describeWith('the Connect conformance suite', 'go', installed('go'), (go) => {
     ]);
     const protoFiles = join(madeDirectory, 'conformance.binpb');
     await run(join(projectRoot, 'node_modules/.bin/buf'), ['build', join(source.trim(), 'proto'), '-o', protoFiles]);
-    // The suite waits ten seconds for a server; one file starts in half of one.
+    // The suite gives a server ten seconds to start. A single bundled file starts in half a second.
     const server = join(madeDirectory, 'conformance-server.js');
     await build({
       input: join(clientsDirectory, 'conformance/conformance-server.ts'),
@@ -41,8 +40,8 @@ describeWith('the Connect conformance suite', 'go', installed('go'), (go) => {
       return stdout;
     };
     const first = await runCases([]);
-    // Some cases have two seconds, which a busy machine may not have; and Go's HTTP client, when it gives up a call that has ended,
-    // may close a connection on which the next one has begun. What is wrong with the server is wrong a second time.
+    // Failed cases are retried once. Some have a two-second timeout, which a busy machine can miss, and Go's HTTP
+    // client may close a reused connection when it cancels a finished call. A real bug in the server fails both times.
     const last = /, 0 failed$/m.test(first) ? first : await runCases(['--run', `@${failed}`]);
     expect(last).toMatch(/, 0 failed$/m);
   });

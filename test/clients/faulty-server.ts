@@ -1,4 +1,4 @@
-// What may lie between a client and a server, or in the place of one.
+// Fault-injecting proxies and fake servers for the tests of the SDKs.
 
 import { readFileSync } from 'node:fs';
 import {
@@ -25,45 +25,49 @@ export interface FaultyServer {
   close(): void;
 }
 
-type Answer = (asked: IncomingMessage, answer: ServerResponse, target: string) => void;
+type Handler = (incoming: IncomingMessage, response: ServerResponse, target: string) => void;
 
 function passOn(
-  asked: IncomingMessage,
-  answer: ServerResponse,
+  incoming: IncomingMessage,
+  response: ServerResponse,
   target: string,
-  headers: IncomingHttpHeaders = asked.headers,
+  headers: IncomingHttpHeaders = incoming.headers,
 ): void {
-  const onwards = request(target + asked.url, { method: asked.method, headers }, (answered) => {
-    answer.writeHead(answered.statusCode!, answered.headers);
-    answered.pipe(answer);
+  const onwards = request(target + incoming.url, { method: incoming.method, headers }, (upstream) => {
+    response.writeHead(upstream.statusCode!, upstream.headers);
+    upstream.pipe(response);
   });
-  onwards.on('error', () => answer.destroy());
-  asked.pipe(onwards);
+  onwards.on('error', () => response.destroy());
+  incoming.pipe(onwards);
 }
 
-/** Passes the request on, and lets `change` edit the whole response. */
+/** Forwards the request, and lets `change` edit the whole response. */
 function passChanged(
-  asked: IncomingMessage,
-  answer: ServerResponse,
+  incoming: IncomingMessage,
+  response: ServerResponse,
   target: string,
   change: (body: Buffer, headers: IncomingHttpHeaders) => Buffer | Promise<Buffer>,
 ): void {
-  const onwards = request(target + asked.url, { method: asked.method, headers: asked.headers }, async (answered) => {
-    const { 'transfer-encoding': _, ...headers } = answered.headers;
-    const body = await change(await buffer(answered), headers);
-    answer.writeHead(answered.statusCode!, { ...headers, 'content-length': body.length }).end(body);
-  });
-  onwards.on('error', () => answer.destroy());
-  asked.pipe(onwards);
+  const onwards = request(
+    target + incoming.url,
+    { method: incoming.method, headers: incoming.headers },
+    async (upstream) => {
+      const { 'transfer-encoding': _, ...headers } = upstream.headers;
+      const body = await change(await buffer(upstream), headers);
+      response.writeHead(upstream.statusCode!, { ...headers, 'content-length': body.length }).end(body);
+    },
+  );
+  onwards.on('error', () => response.destroy());
+  incoming.pipe(onwards);
 }
 
-/** Changes one bit in the first and in the last word "fragile", which in a batch belong to two files. */
+/** Flips one bit in the first and the last occurrence of "fragile". In a batch they belong to different files. */
 function flipBit(body: Buffer): Buffer {
   for (const at of new Set([body.indexOf('fragile'), body.lastIndexOf('fragile')])) if (at >= 0) body[at]! ^= 1;
   return body;
 }
 
-/** As servers before 0.3.0, which send no manifest along, and no entity tag in the parts of a batch. */
+/** Imitates servers before 0.3.0, which send no manifest, and no ETag in the parts of a batch. */
 function asOldServer(body: Buffer, headers: IncomingHttpHeaders): Buffer {
   delete headers['cairn-manifest'];
   return Buffer.from(body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n/gm, ''), 'latin1');
@@ -74,90 +78,93 @@ function withoutTags(body: Buffer, headers: IncomingHttpHeaders): Buffer {
   return body;
 }
 
-function changing(change: Parameters<typeof passChanged>[3]): () => Answer {
-  return () => (asked, answer, target) => passChanged(asked, answer, target, change);
+function changing(change: Parameters<typeof passChanged>[3]): () => Handler {
+  return () => (incoming, response, target) => passChanged(incoming, response, target, change);
 }
 
 function isDownload({ url }: IncomingMessage): boolean {
   return /^\/api\/v1\/files\/(f_\w+|batch\/download)(\?|$)/.test(url!);
 }
 
-function refuse(answer: ServerResponse, status: number, text: string): void {
-  answer.writeHead(status, { 'content-length': text.length }).end(text);
+function refuse(response: ServerResponse, status: number, text: string): void {
+  response.writeHead(status, { 'content-length': text.length }).end(text);
 }
 
-/** A new one for each server that is asked for, since some count. */
-const answers: Readonly<Record<string, () => Answer>> = {
-  'ignores ranges': () => (asked, answer, target) => {
-    const { range, ...headers } = asked.headers;
-    passOn(asked, answer, target, headers);
+/** Factories, because some handlers keep state per server. */
+const handlers: Readonly<Record<string, () => Handler>> = {
+  'ignores ranges': () => (incoming, response, target) => {
+    const { range, ...headers } = incoming.headers;
+    passOn(incoming, response, target, headers);
   },
-  'returns another range': () => (asked, answer, target) => {
-    const { range, ...headers } = asked.headers;
-    passOn(asked, answer, target, range === undefined ? headers : { ...headers, range: 'bytes=1-' });
+  'returns another range': () => (incoming, response, target) => {
+    const { range, ...headers } = incoming.headers;
+    passOn(incoming, response, target, range === undefined ? headers : { ...headers, range: 'bytes=1-' });
   },
   'is busy every other time': () => {
     let count = 0;
-    return (asked, answer, target) => {
-      if (count++ % 2 === 0) refuse(answer, 503, '{"code":3001,"error":"NETWORK_ERROR","message":"busy"}');
-      else passOn(asked, answer, target);
+    return (incoming, response, target) => {
+      if (count++ % 2 === 0) refuse(response, 503, '{"code":3001,"error":"NETWORK_ERROR","message":"busy"}');
+      else passOn(incoming, response, target);
     };
   },
-  'knows ann alone': () => (asked, answer, target) => {
-    if (asked.headers.authorization === basic('ann', 'größe: 12')) passOn(asked, answer, target);
-    else refuse(answer, 401, '{"code":5001,"error":"AUTHENTICATION_FAILED","message":"who are you?"}');
+  'knows ann alone': () => (incoming, response, target) => {
+    if (incoming.headers.authorization === basic('ann', 'größe: 12')) passOn(incoming, response, target);
+    else refuse(response, 401, '{"code":5001,"error":"AUTHENTICATION_FAILED","message":"invalid credentials"}');
   },
-  'lets an earlier sender go first': () => (asked, answer, target) => {
-    const url = new URL(asked.url!, target);
+  'lets an earlier sender go first': () => (incoming, response, target) => {
+    const url = new URL(incoming.url!, target);
     const earlier = url.searchParams.get('after');
-    if (earlier === null || earlier === url.searchParams.get('sender')) return passOn(asked, answer, target);
+    if (earlier === null || earlier === url.searchParams.get('sender')) return passOn(incoming, response, target);
     url.searchParams.set('sender', earlier);
     const headers = { 'content-type': 'application/octet-stream' };
-    void fetch(url, { method: 'PUT', headers, body: 'xyz' }).then(() => passOn(asked, answer, target));
+    void fetch(url, { method: 'PUT', headers, body: 'xyz' }).then(() => passOn(incoming, response, target));
   },
-  'is full': () => (asked, answer, target) => {
-    if (asked.method !== 'PUT') return passOn(asked, answer, target);
+  'is full': () => (incoming, response, target) => {
+    if (incoming.method !== 'PUT') return passOn(incoming, response, target);
     const error = '{"code":4003,"error":"STORAGE_ERROR","message":"the disk of the server is full"}';
-    asked.resume().on('end', () => refuse(answer, 507, error));
+    incoming.resume().on('end', () => refuse(response, 507, error));
   },
-  'is in maintenance': () => (asked, answer, target) => {
-    if (asked.method !== 'PUT' && asked.method !== 'POST') return passOn(asked, answer, target);
+  'is in maintenance': () => (incoming, response, target) => {
+    if (incoming.method !== 'PUT' && incoming.method !== 'POST') return passOn(incoming, response, target);
     const error = '{"code":2001,"error":"NO_AVAILABLE_NODE","message":"the node is in maintenance"}';
-    asked.resume().on('end', () => refuse(answer, 503, error));
+    incoming.resume().on('end', () => refuse(response, 503, error));
   },
   'flips a bit': changing(flipBit),
   'is of version 0.2.0, and flips a bit': changing((body, headers) => flipBit(asOldServer(body, headers))),
   'drops entity tags, and flips a bit': changing((body, headers) => flipBit(withoutTags(body, headers))),
-  'shortens downloads': () => (asked, answer, target) =>
-    passChanged(asked, answer, target, (body) => (isDownload(asked) ? body.subarray(0, 0) : body)),
-  'lengthens downloads': () => (asked, answer, target) =>
-    passChanged(asked, answer, target, (body) => (isDownload(asked) ? Buffer.concat([body, Buffer.from('!')]) : body)),
-  'damages manifests': () => (asked, answer, target) =>
-    passChanged(asked, answer, target, (body, headers) =>
-      asked.url!.startsWith('/blobs/') ? body.subarray(0, -1) : asOldServer(body, headers),
+  'shortens downloads': () => (incoming, response, target) =>
+    passChanged(incoming, response, target, (body) => (isDownload(incoming) ? body.subarray(0, 0) : body)),
+  'lengthens downloads': () => (incoming, response, target) =>
+    passChanged(incoming, response, target, (body) =>
+      isDownload(incoming) ? Buffer.concat([body, Buffer.from('!')]) : body,
     ),
-  'stores a new version of "busy" during downloads': () => (asked, answer, target) =>
-    passChanged(asked, answer, target, async (body, headers) => {
+  'damages manifests': () => (incoming, response, target) =>
+    passChanged(incoming, response, target, (body, headers) =>
+      incoming.url!.startsWith('/blobs/') ? body.subarray(0, -1) : asOldServer(body, headers),
+    ),
+  'stores a new version of "busy" during downloads': () => (incoming, response, target) =>
+    passChanged(incoming, response, target, async (body, headers) => {
       const form = new FormData();
       form.set('file', new Blob(['newer']), 'busy');
-      if (isDownload(asked)) await (await fetch(`${target}/api/v1/files`, { method: 'POST', body: form })).text();
+      if (isDownload(incoming)) await (await fetch(`${target}/api/v1/files`, { method: 'POST', body: form })).text();
       return asOldServer(body, headers);
     }),
-  'flips a bit after a cut': () => (asked, answer, target) => {
-    if (!isDownload(asked) || asked.headers.range !== undefined) return passChanged(asked, answer, target, flipBit);
-    request(target + asked.url, { headers: asked.headers }, async (answered) => {
-      const body = await buffer(answered);
-      answer.writeHead(200, answered.headers).write(body.subarray(0, body.length / 2), () => answer.destroy());
+  'flips a bit after a cut': () => (incoming, response, target) => {
+    if (!isDownload(incoming) || incoming.headers.range !== undefined)
+      return passChanged(incoming, response, target, flipBit);
+    request(target + incoming.url, { headers: incoming.headers }, async (upstream) => {
+      const body = await buffer(upstream);
+      response.writeHead(200, upstream.headers).write(body.subarray(0, body.length / 2), () => response.destroy());
     }).end();
   },
-  'shows a login page for downloads': () => (asked, answer, target) => {
-    if (!isDownload(asked)) return passOn(asked, answer, target);
-    answer.writeHead(200, { 'content-type': 'text/html' }).end('<html>Please sign in</html>');
+  'shows a login page for downloads': () => (incoming, response, target) => {
+    if (!isDownload(incoming)) return passOn(incoming, response, target);
+    response.writeHead(200, { 'content-type': 'text/html' }).end('<html>Please sign in</html>');
   },
-  'is something else': () => (_asked, answer) => refuse(answer, 404, '<html>'),
+  'is something else': () => (_incoming, response) => refuse(response, 404, '<html>'),
 };
 
-/** `kind` is a word of `sdk/cases.json`. Only servers with accounts speak TLS. */
+/** `kind` is a server kind from `sdk/cases.json`. Only servers with accounts use TLS. */
 export async function startFaultyServer(
   kind: string,
   target: string,
@@ -176,8 +183,8 @@ export async function startFaultyServer(
     proxy[kind === 'cuts uploads' ? 'cutAfterBytesToServer' : 'cutAfterBytes'] = 300_000;
     return { address: proxy.url, close: () => void proxy.close() };
   }
-  const answerAs = answers[kind]!();
-  const listener: RequestListener = (asked, answer) => answerAs(asked, answer, target);
+  const handle = handlers[kind]!();
+  const listener: RequestListener = (incoming, response) => handle(incoming, response, target);
   const isSecure = kind === 'knows ann alone';
   const [cert, key] = [certificate.cert, certificate.key].map((path) => readFileSync(path));
   const server = isSecure ? createTlsServer({ cert, key }, listener) : createServer(listener);

@@ -1,13 +1,13 @@
-// What the Go programs of the LumeoFS document lack to be compiled and run: imports, the function that one of them calls but
-// does not have, and for mere functions a program that calls them with its own file.
+// What the Go examples of the LumeoFS document need to compile and run: imports, one missing function, and a `main` for
+// the examples that are only functions.
 
 export interface GoAddition {
   readonly name: string;
-  /** Stands after the package clause. */
+  /** Inserted after the package clause. */
   readonly imports: string;
-  /** Stands at the end. */
+  /** Appended to the example. */
   readonly functions: string;
-  /** What the program then prints. */
+  /** The expected output. */
   readonly says: string;
 }
 

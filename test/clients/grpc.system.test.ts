@@ -1,5 +1,5 @@
-// gRPC as its own libraries speak it, in four languages: a call that is answered, and two that are refused, of which each
-// library has to get the status and the words. The programs beside this file all take `ADDRESS METHOD REQUEST [AUTHORITY]`.
+// The gRPC libraries of four languages each make one call that succeeds and two that fail, and must see the status and
+// the error message. The client programs all take `ADDRESS METHOD REQUEST [AUTHORITY]`.
 
 import { join } from 'node:path';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
@@ -13,7 +13,7 @@ import { clientsDirectory, goProgram, installed, pythonProgram, run, rustProgram
 
 interface Ended {
   readonly code: number;
-  readonly answer: Uint8Array;
+  readonly response: Uint8Array;
   readonly message: string;
 }
 
@@ -28,12 +28,12 @@ beforeAll(async () => {
 });
 afterAll(() => served.server.close());
 
-/** Calls by a program of its own. */
+/** Makes the call through an external program. */
 async function callBy(program: string, args: readonly string[], ...[method, message, authority]: Parameters<Call>) {
   const call = [`127.0.0.1:${served.port}`, method, Buffer.from(message).toString('hex')];
   const { stdout } = await run(program, [...args, ...call, ...(authority === undefined ? [] : [authority])]);
-  const [code, answer = '', text = ''] = stdout.split('\n');
-  return { code: Number(code), answer: Buffer.from(answer, 'hex'), message: text };
+  const [code, response = '', text = ''] = stdout.split('\n');
+  return { code: Number(code), response: Buffer.from(response, 'hex'), message: text };
 }
 
 const libraries: readonly { name: string; needs: string; prepare: () => Promise<Call> }[] = [
@@ -70,20 +70,20 @@ for (const { name, needs, prepare } of libraries) {
       call = await prepare();
     });
 
-    it('gets an answer', async () => {
-      const { code, answer } = await call('/cairn.v1.BlobService/FindMissing', request);
+    it('gets a response', async () => {
+      const { code, response } = await call('/cairn.v1.BlobService/FindMissing', request);
       expect(code).toBe(0);
-      const { missing } = fromBinary(FindMissingResponseSchema, answer);
+      const { missing } = fromBinary(FindMissingResponseSchema, response);
       expect(missing.map(({ blake3 }) => Buffer.from(blake3))).toEqual([Buffer.from(blob.message.blake3)]);
     });
 
-    it('learns that there is no such method', async () => {
+    it('gets the error for an unknown method', async () => {
       const { code, message } = await call('/cairn.v1.BlobService/Guess', request);
       expect(code).toBe(12);
       expect(message).toContain('unknown method cairn.v1.BlobService/Guess');
     });
 
-    it('learns that it asks for another host', async () => {
+    it('gets the error for a host that is not allowed', async () => {
       const { code, message } = await call('/cairn.v1.BlobService/FindMissing', request, 'elsewhere.example');
       expect(code).toBe(7);
       expect(message).toContain('elsewhere.example');

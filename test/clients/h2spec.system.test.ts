@@ -1,5 +1,5 @@
-// h2spec, which holds a server against every rule of HTTP/2 and HPACK that can be seen from outside. By TLS, where both sides have
-// agreed on HTTP/2: on a plain port, whoever begins with something else is answered by HTTP/1.1.
+// Runs h2spec, the conformance suite for HTTP/2 and HPACK. It uses TLS, where ALPN selects HTTP/2: a plaintext listener
+// would treat an invalid preface as HTTP/1.1.
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -13,7 +13,7 @@ const program = 'github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible';
 const authority = useAuthority();
 
 describeWith('h2spec', 'go', installed('go'), () => {
-  it('finds nothing wrong', async () => {
+  it('passes', async () => {
     await run('env', [`GOBIN=${madeDirectory}`, 'go', 'install', program]);
     const { server, port } = await serve(new MemoryStore(), { tls: { ...authority.server, clientCa: undefined } });
     try {

@@ -1,5 +1,5 @@
-// The clients for other languages as programs, which read cases, do their steps, and print what they saw; and the one for TypeScript,
-// which does them here.
+// Runners of the shared cases. The Python and Go clients are programs that read the cases and print the results. The
+// TypeScript client runs in this process.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,9 +12,9 @@ type RunCases = (cases: readonly Case[]) => Promise<readonly unknown[][]>;
 
 export interface ProgramClient {
   readonly language: string;
-  /** The program without which there is none. */
+  /** The required compiler or interpreter. */
   readonly needs: string;
-  /** Compiles or installs it. `place` names the test file, since files run side by side. */
+  /** Compiles or installs the client. `place` is unique to the test file, because test files run concurrently. */
   prepare(place: string): Promise<RunCases>;
 }
 

@@ -1,4 +1,5 @@
-// The clients for TypeScript, Python and Go do the same steps, with servers that fail as `sdk/cases.json` says, and must see the same.
+// The TypeScript, Python and Go clients run the steps of `sdk/cases.json` against faulty servers, and must get the same
+// results.
 
 import { expect, it } from 'vitest';
 import { useAuthority } from '../support/certificates.js';
@@ -12,7 +13,7 @@ import { installed } from './toolchains.js';
 import { type Case, type Content, contentOf, type Step, shown } from './typescript-cases.js';
 
 interface SharedStep extends Step {
-  /** What the step must bring: content, or anything else as it is, or the number of an error. */
+  /** The expected result: content, a literal value, or an error code. */
   readonly gives?: Content | readonly (Content | number)[];
   readonly sees?: unknown;
   readonly fails?: number;
@@ -20,7 +21,7 @@ interface SharedStep extends Step {
 
 interface SharedCase extends Omit<Case, 'addresses'> {
   readonly name: string;
-  /** What stands at each address; one server that does everything right, if that is left out. */
+  /** The kind of server at each address. Defaults to one healthy server. */
   readonly servers?: readonly string[];
   readonly steps: readonly SharedStep[];
 }
@@ -37,7 +38,7 @@ function wanted({ gives, sees, fails }: SharedStep): unknown {
   return Array.isArray(gives) ? gives.map(show) : show(gives as Content);
 }
 
-/** Has a client do all cases with a server of its own. */
+/** Runs all cases with one client against its own server. */
 async function seenBy(client: (cases: readonly Case[]) => Promise<readonly unknown[][]>) {
   const { url, server } = await serve(new MemoryStore());
   const faulty: FaultyServer[] = [];
@@ -59,7 +60,7 @@ async function seenBy(client: (cases: readonly Case[]) => Promise<readonly unkno
 
 for (const { language, needs, prepare } of [ownClient, ...programClients, asyncPython]) {
   describeWith(language, needs, installed(needs), () => {
-    it('sees what all clients see', async () => {
+    it('gets the expected result of every shared case', async () => {
       expect(await seenBy(await prepare('cases'))).toEqual(expected);
     });
   });

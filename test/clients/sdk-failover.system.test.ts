@@ -1,4 +1,4 @@
-// A large upload outlives the server that it talks to, when two others are there.
+// A large upload fails over to the other two servers when its server is killed.
 
 import { createHash } from 'node:crypto';
 import { mkdtemp, open, rm } from 'node:fs/promises';
@@ -12,9 +12,9 @@ import { programClients } from './program-clients.js';
 import { installed } from './toolchains.js';
 
 const mib = 2 ** 20;
-/** Of the same few bytes again and again, so that the servers need not keep as much. */
+/** The content repeats, so deduplication keeps the servers' disk usage low. */
 const block = seededRandom(1).bytes(16 * mib);
-/** More than a server holds before it saves how far an upload is. */
+/** More than a server buffers before it checkpoints an upload. */
 const mebibytes = 160;
 
 let directory: string;
@@ -42,8 +42,8 @@ async function writeImage(path: string, size: number): Promise<string> {
 }
 
 async function ask<Data>(url: string, path: string): Promise<Data> {
-  const answer = await fetch(`${url}/api/v1/${path}`);
-  return ((await answer.json()) as { data: Data }).data;
+  const response = await fetch(`${url}/api/v1/${path}`);
+  return ((await response.json()) as { data: Data }).data;
 }
 
 for (const { language, needs, prepare } of programClients) {

@@ -1,4 +1,4 @@
-// What the shared cases cannot say, because it belongs to one language: the types of its input, and fork.
+// Language-specific behaviour that the shared cases cannot express: input types, and fork.
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

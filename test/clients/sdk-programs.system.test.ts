@@ -1,5 +1,5 @@
-// The programs that the LumeoFS document prints, each beside a fresh server at the address that it
-// names. They run in a network of their own, so that no other program on this machine is in their way.
+// Runs each example program of the LumeoFS document against a fresh server at the address in the example. A network
+// namespace keeps that port free.
 
 import { spawnSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -13,7 +13,7 @@ import { readProjectFile } from '../support/source-tree.js';
 import { goAdditions } from './go-additions.js';
 import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
 
-/** What `unshare` must be told: root needs no other user. */
+/** Arguments of `unshare`. Root needs no user namespace. */
 const network = ['-n', '-rn'].find((flags) => spawnSync('unshare', [flags, 'ip', 'link', 'show']).status === 0);
 const document = network && sharedPath('contracts/lumeofs-api.md');
 let directory: string;
@@ -54,13 +54,13 @@ describeWith('Python', 'python3, the document and unshare', installed('python3')
       { name: 'the asynchronous example', says: '上传完成: [' },
       { name: 'the example with a context manager', says: 'Test content\n' },
     ].map((program, i) => ({ ...program, i })),
-  )('runs $name untouched', async ({ i, says }) => {
+  )('runs $name unmodified', async ({ i, says }) => {
     const program = join(directory, `${i}.py`);
     await writeFile(program, programs(path, 'python')[i]!);
     expect(await runWithServer(python, program)).toContain(says);
   });
 
-  it('runs what its own page shows', async () => {
+  it('runs the examples of its README', async () => {
     const program = join(directory, 'page.py');
     await writeFile(program, examplesOf('sdk/python/README.md', 'python'));
     expect(await runWithServer(python, program)).toMatch(/^Hello, LumeoFS!\n2 b'tors'\nb'other sectors'\nf_\w+\n$/);
@@ -85,7 +85,7 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
   }
 
   it.each(goAdditions.map((addition, i) => ({ ...addition, i })))(
-    'runs $name with nothing but what it lacks',
+    'runs $name with only the missing code added',
     async ({ i, imports, functions, says }) => {
       const printed = programs(path, 'go')[i]!.replace(/^package main\n/, '');
       const program = await compiled(`program-${i}`, `package main\n${imports}\n${printed}\n${functions}`);
@@ -95,7 +95,7 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
 
   it('has no further programs in the document', () => expect(programs(path, 'go').length).toBe(goAdditions.length));
 
-  it('runs what its own page shows', async () => {
+  it('runs the examples of its README', async () => {
     const program = `package main
       import ("context"; "errors"; "fmt"; "io"; "os"; "strings"; "github.com/lumeofs/lumeofs-go-sdk/client")
       func check(err error) { if err != nil { panic(err) } }

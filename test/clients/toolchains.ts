@@ -1,4 +1,4 @@
-// Compilers and interpreters of other languages, and what they make of the programs beside this file.
+// Toolchains of other languages, and builds of the client programs in this directory.
 
 import { type ExecFileOptions, execFile, spawnSync } from 'node:child_process';
 import { copyFile, mkdir } from 'node:fs/promises';
@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { projectRoot } from '../support/project-root.js';
 
 export const clientsDirectory = join(projectRoot, 'test/clients');
-/** Where everything goes that is made here. */
+/** The directory for all build outputs. */
 export const madeDirectory = join(projectRoot, 'dist-test-clients');
 
-/** The program, where it is installed. */
+/** The program's path, if it is installed. */
 export function installed(program: string): string | undefined {
   return spawnSync('sh', ['-c', 'command -v "$0"', program], { stdio: 'ignore' }).status === 0 ? program : undefined;
 }
@@ -20,7 +20,7 @@ export interface Ran {
   readonly stderr: string;
 }
 
-/** Fails, with all that the program has said, unless it ends with one of these codes. */
+/** Throws with the program's output unless it exits with one of these codes. */
 export async function run(
   program: string,
   args: readonly string[],
@@ -36,14 +36,14 @@ export async function run(
   });
 }
 
-/** Compiles a package of the Go module here, or one that it depends on. Answers the program's path. */
+/** Compiles a package of the local Go module or of a dependency. Returns the program's path. */
 export async function goProgram(name: string, goPackage: string): Promise<string> {
   const path = join(madeDirectory, name);
   await run('go', ['build', '-C', join(clientsDirectory, 'go'), '-o', path, goPackage]);
   return path;
 }
 
-/** Installs the build tools that npm has. Answers the directory of their packages. */
+/** Installs the build tools from npm. Returns the directory of their packages. */
 export async function npmTools(): Promise<string> {
   const directory = join(madeDirectory, 'tools');
   await mkdir(directory, { recursive: true });
@@ -52,7 +52,7 @@ export async function npmTools(): Promise<string> {
   return join(directory, 'node_modules');
 }
 
-/** Compiles the Rust package here. Answers the program's path. What it needs takes minutes, and is kept for other checkouts. */
+/** Compiles the Rust client and returns its path. Its dependencies take minutes to build, so checkouts share them. */
 export async function rustProgram(): Promise<string> {
   const target = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'cairn-test-clients/rust');
   const manifest = join(clientsDirectory, 'rust/Cargo.toml');
@@ -60,7 +60,7 @@ export async function rustProgram(): Promise<string> {
   return join(target, 'debug/grpc-call');
 }
 
-/** A Python that has the packages of the list here, and the project's own client. */
+/** Returns a Python that has the packages of requirements.txt and the project's SDK. */
 export async function pythonProgram(): Promise<string> {
   return (await run(join(clientsDirectory, 'make-python'), [])).stdout.trim();
 }

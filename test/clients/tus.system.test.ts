@@ -1,4 +1,4 @@
-// A tus client of another language than that of `tus-routes.integration.test.ts`.
+// Tests tus with a Python client. `tus-routes.integration.test.ts` uses the JavaScript one.
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,7 +23,7 @@ afterAll(async () => {
 });
 
 describeWith('tuspy', 'python3', installed('python3'), () => {
-  it('uploads in parts, and goes on where it was', async () => {
+  it('uploads in chunks, and resumes at the stored offset', async () => {
     const path = join(directory, 'file');
     await writeFile(path, content);
     const endpoint = `${server.url}/api/v1/tus/`;

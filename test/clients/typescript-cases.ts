@@ -1,4 +1,4 @@
-// Does the steps of the shared cases, and tells what the TypeScript client saw.
+// Runs the steps of the shared cases, and returns the results of the TypeScript client.
 
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -8,17 +8,17 @@ import { failedToConnect } from '../../src/base/failed-to-connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import type { ResumableSession } from '../../src/client/files/resumable-session.js';
 
-/** A text, or one that is repeated. */
+/** A string, optionally repeated. */
 export type Content = string | { readonly repeat: string; readonly times: number };
 
 export interface Step {
   readonly do: string;
-  /** What later steps call the file or the session; in a batch, one name for each file. */
+  /** The name by which later steps refer to the file or session. A batch has one name per file. */
   readonly as?: string | readonly string[];
   readonly name?: string;
   readonly content?: Content;
   readonly ifExists?: 'version' | 'fail';
-  /** Of a file on this machine. */
+  /** The path of a local file. */
   readonly path?: string;
   readonly file?: string;
   readonly files?: readonly (string | { readonly name: string; readonly content: Content })[];
@@ -41,7 +41,7 @@ export interface Case {
     readonly maxConnections?: number;
     readonly username?: string;
     readonly password?: string;
-    /** Path of the authority to trust. */
+    /** The path of the CA certificate to trust. */
     readonly ca?: string;
   };
   readonly steps: readonly Step[];
@@ -51,7 +51,7 @@ export function contentOf(given: Content): Buffer {
   return Buffer.from(typeof given === 'string' ? given : given.repeat.repeat(given.times));
 }
 
-/** Short content as it is; of longer content the size and the hash. */
+/** Returns short content unchanged, and the size and hash of longer content. */
 export function shown(content: Uint8Array): string {
   if (content.length <= 100) return Buffer.from(content).toString();
   return `${content.length} ${createHash('sha256').update(content).digest('hex')}`;
@@ -78,7 +78,7 @@ export async function runCase({ addresses, options, steps }: Case): Promise<unkn
   return seen;
 }
 
-/** The number of the API. Nothing else in the project needs one for a client's own failures. */
+/** The API's numeric error code. Only these tests need one for client-side failures. */
 function codeOf(error: unknown): number {
   return failedToConnect(error) ? 3003 : toLumeoError(error, 0).code;
 }
@@ -98,13 +98,16 @@ class Run {
     const fileId = this.#idOf(step.file ?? '');
     switch (step.do) {
       case 'upload':
-        return this.#note(step, await client.upload(name, contentOf(content), { ifExists }));
+        return this.#remember(step, await client.upload(name, contentOf(content), { ifExists }));
       case 'resume': {
         const bytes = contentOf(content);
-        return this.#note(step, await client.uploadResumable(name, bytes.length, (start) => [bytes.subarray(start)]));
+        return this.#remember(
+          step,
+          await client.uploadResumable(name, bytes.length, (start) => [bytes.subarray(start)]),
+        );
       }
       case 'uploadFile':
-        return this.#note(step, await client.uploadFile(name, step.path!));
+        return this.#remember(step, await client.uploadFile(name, step.path!));
       case 'download':
         return shown(await this.#download(fileId, step));
       case 'info': {
@@ -159,7 +162,7 @@ class Run {
     throw new Error(`there is no step ${what}`);
   }
 
-  /** Only `downloadAll` goes on where a connection broke. */
+  /** Only `downloadAll` resumes after a broken connection. */
   async #download(fileId: string, { version, start, length }: Step): Promise<Uint8Array> {
     if (start !== undefined) return this.#client.download(fileId, { version, start, length });
     const pieces: Uint8Array[] = [];
@@ -187,12 +190,12 @@ class Run {
     return seen;
   }
 
-  /** What no step has named is an id. */
+  /** A name that no step has defined is used as an id. */
   #idOf(name: string): string {
     return this.#files.get(name) ?? name;
   }
 
-  #note({ as }: Step, { file_id }: { readonly file_id: string }): void {
+  #remember({ as }: Step, { file_id }: { readonly file_id: string }): void {
     this.#files.set(as as string, file_id);
   }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# with-server.sh COMMAND...: runs a command beside a fresh server at 127.0.0.1:9000. Must have a network of its own.
+# with-server.sh COMMAND...: runs a command with a fresh server at 127.0.0.1:9000. Requires its own network namespace.
 set -euo pipefail
 directory=$(mktemp -d)
 trap 'kill "$server" && wait "$server" || true; rm -rf "$directory"' EXIT

@@ -1,4 +1,4 @@
-// Backups of servers that keep their metadata and blobs elsewhere, taken while somebody stores and deletes files.
+// Backs up servers that use Raft, etcd or a bucket while a client stores and deletes files.
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -14,7 +14,9 @@ import { seededRandom } from '../support/random.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 
-/** A backup of it, restored on an empty machine, has every file as a whole, and all that were there before. */
+/**
+ * Checks that a backup restores on an empty machine with every file intact, including all that existed before it began.
+ */
 async function expectRestored(addresses: readonly string[], directory: string): Promise<void> {
   const random = seededRandom(1);
   const files = new FileClient({ addresses });
@@ -43,13 +45,13 @@ async function expectRestored(addresses: readonly string[], directory: string): 
   await server.close();
 }
 
-it('of a raft group', () =>
+it('backs up a Raft group', () =>
   withDirectory(async (directory) => {
     const group = await RaftProcesses.start(join(directory, 'group'), 3);
     await expectRestored(group.urls, directory).finally(() => group.stop());
   }));
 
-describeWith('before a bucket', 'etcd', etcdProgram, (program) => {
+describeWith('backed by a bucket', 'etcd', etcdProgram, (program) => {
   it('with metadata in etcd', () =>
     withDirectory(async (directory) => {
       const etcd = await startEtcd(program, 1);

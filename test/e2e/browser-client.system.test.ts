@@ -1,4 +1,4 @@
-// The library in a real browser, on a page of another origin that vite has bundled, with an account of the server.
+// The library in a real browser, bundled by vite into a cross-origin page, and logged in to the server.
 
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -21,14 +21,14 @@ beforeAll(async () => {
 
 afterAll(() => page.close());
 
-it('is bundled without anything of Node', () => {
+it('is bundled without Node APIs', () => {
   expect(page.script).toContain('blake3:');
-  // A package may look whether there is a `Buffer`, but nothing may count on one.
+  // A package may test for `Buffer`, but must not depend on it.
   expect(page.script.match(/['"`]node:\w+|(?<!\.)\bBuffer\b|\bsetImmediate\(|__vite-browser-external/g)).toBeNull();
 });
 
 describeWith('Chromium', 'chromium', browserProgram, (program) => {
-  it('stores and reads blobs, trees and files, and refuses bytes that were changed on the way', async () => {
+  it('stores and reads blobs, trees and files, and rejects bytes corrupted in transit', async () => {
     const home = await mkdtemp(join(tmpdir(), 'cairn-page-'));
     const [data, tree] = [join(home, 'data'), join(home, 'tree')];
     await runCairn(['user', 'add', account.user, '--role', 'writer', '--data', data], { input: account.password });
@@ -42,7 +42,7 @@ describeWith('Chromium', 'chromium', browserProgram, (program) => {
       expect(synced).toMatchObject({ code: 0 });
       url = server.url;
       corruptingUrl = proxy.url;
-      // Every piece of a blob that has a run of sevens is changed.
+      // Corrupts every piece of a blob that contains a run of sevens.
       proxy.alter = (bytes) => flipInSevens(0)(bytes);
       expect(JSON.parse(await whileOpen(program, page.origin, page.report))).toEqual({
         digest: 'blake3:ea8f163db38682925e4491c5e58d4bb3506ef8c14eb78a86e908c5624a67200f',

@@ -1,4 +1,4 @@
-// Somebody opens the server in a browser, which knows no token: with name and password in the address, as bookmarks have them.
+// A browser without a token logs in with the user name and password in the URL, as a bookmark would.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { describeWith } from '../support/shared.js';
 
 describeWith('Chromium', 'chromium', browserProgram, (program) => {
-  it('logs in when it is asked to', async () => {
+  it('logs in after an authentication challenge', async () => {
     const data = await mkdtemp(join(tmpdir(), 'cairn-login-'));
     await runCairn(['user', 'add', 'bob', '--role', 'admin', '--data', data], { input: 'correct horse\n' });
     const server = await startCairnServer(['--data', data]);

@@ -1,4 +1,4 @@
-// A server in front of an object store, whose metadata is restored from an older backup, and then lost.
+// A server backed by a bucket, whose metadata is first restored from an older backup and then lost.
 
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ const programs =
   etcdProgram === undefined || weedProgram === undefined ? undefined : { etcd: etcdProgram, weed: weedProgram };
 
 describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed }) => {
-  it('loses no blob with its metadata', () =>
+  it('loses no blob when its metadata is rolled back or lost', () =>
     withDirectory(async (directory) => {
       const bucket = await startSeaweed(weed);
       const [member] = etcdMembers(etcd, directory, await freePorts(2));

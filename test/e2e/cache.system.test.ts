@@ -1,5 +1,5 @@
-// A cache, on one server or on three that keep each other's blobs, under writers and readers who take it at its word. They speak plain
-// HTTP and JSON, each time to any of the servers.
+// A cache of one server or three replicas, under writers and readers that rely on its leases. They send plain HTTP and
+// JSON, each request to a random server.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
@@ -17,14 +17,14 @@ const mib = 2 ** 20;
 const bytesMax = 16 * mib;
 const flags = ['--max-size', '16MiB', '--keep', '2s', '--workers', '1'];
 
-interface Told {
+interface Lease {
   readonly hash: Uint8Array;
   readonly size: number;
-  /** Milliseconds of Unix time until which the server has said that the blob stays. */
+  /** When the lease that the server granted expires, in Unix milliseconds. */
   until: number;
 }
 
-/** Bytes of all files below, of which some may go while they are looked at. */
+/** The total size of a directory. Tolerates files that are deleted during the scan. */
 async function bytesBelow(directory: string): Promise<number> {
   const entries = await readdir(directory, { recursive: true }).catch(() => []);
   const sizes = await Promise.all(
@@ -63,10 +63,10 @@ describe.each([
   { name: 'one server', start: startOne },
   { name: 'three servers', start: startThree },
 ])('a cache on $name', ({ start }) => {
-  itChaos('never passes its size, nor loses what it has promised to keep', 6, (chaos) => useCache(start, chaos));
+  itChaos('never exceeds its size limit, and evicts no leased blob', 6, (chaos) => useCache(start, chaos));
 });
 
-it('becomes of servers that kept everything, when all were stopped', async () => {
+it('converts a cluster to a cache once all its servers have been stopped', async () => {
   const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
   const group = await RaftProcesses.start(work, 3);
   try {
@@ -85,42 +85,42 @@ async function useCache(start: (work: string) => Promise<Servers>, { seed, secon
   const servers = await start(work);
   let turn = 0;
   const anyUrl = () => servers.urls[turn++ % servers.urls.length]!;
-  const told = new Map<string, Told>();
+  const leases = new Map<string, Lease>();
   const counts = { written: 0, refused: 0, read: 0, gone: 0, missing: 0 };
   const end = Date.now() + 1000 * seconds;
 
   async function write(random: ReturnType<typeof seededRandom>): Promise<void> {
     const body = random.bytes(random.chance(0.2) ? random.between(100_000, 500_000) : random.between(1, 50_000));
     const { hash, size } = digestBlob(body);
-    const answer = await fetch(`${anyUrl()}/blobs/${hashHex(hash)}`, { method: 'PUT', body });
-    await answer.arrayBuffer();
-    expect([201, 507]).toContain(answer.status);
-    counts[answer.ok ? 'written' : 'refused']++;
-    const until = Date.parse(answer.headers.get('cairn-kept-until') ?? '');
-    if (answer.ok) told.set(hashHex(hash), { hash, size, until });
+    const response = await fetch(`${anyUrl()}/blobs/${hashHex(hash)}`, { method: 'PUT', body });
+    await response.arrayBuffer();
+    expect([201, 507]).toContain(response.status);
+    counts[response.ok ? 'written' : 'refused']++;
+    const until = Date.parse(response.headers.get('cairn-kept-until') ?? '');
+    if (response.ok) leases.set(hashHex(hash), { hash, size, until });
   }
 
-  async function read(name: string, { size, until }: Told): Promise<void> {
-    const answer = await fetch(`${anyUrl()}/blobs/${name}`);
-    const bytes = new Uint8Array(await answer.arrayBuffer());
+  async function read(name: string, { size, until }: Lease): Promise<void> {
+    const response = await fetch(`${anyUrl()}/blobs/${name}`);
+    const bytes = new Uint8Array(await response.arrayBuffer());
     const isLate = Date.now() >= until;
-    counts[answer.ok ? 'read' : 'gone']++;
-    if (answer.ok) expect([bytes.length, hashHex(digestBlob(bytes).hash)]).toEqual([size, name]);
-    else if (!isLate) expect.fail(`${name} was promised for ${until - Date.now()} ms more`);
-    else told.delete(name);
+    counts[response.ok ? 'read' : 'gone']++;
+    if (response.ok) expect([bytes.length, hashHex(digestBlob(bytes).hash)]).toEqual([size, name]);
+    else if (!isLate) expect.fail(`${name} was leased for ${until - Date.now()} ms more`);
+    else leases.delete(name);
   }
 
-  async function ask(some: readonly (readonly [string, Told])[]): Promise<void> {
+  async function ask(some: readonly (readonly [string, Lease])[]): Promise<void> {
     const digests = some.map(([, { hash, size }]) => ({
       sizeBytes: size,
       blake3: Buffer.from(hash).toString('base64'),
     }));
-    const answer = await fetch(`${anyUrl()}/cairn.v1.BlobService/FindMissing`, {
+    const response = await fetch(`${anyUrl()}/cairn.v1.BlobService/FindMissing`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ digests }),
     });
-    const { missing = [], keptUntilMs } = (await answer.json()) as {
+    const { missing = [], keptUntilMs } = (await response.json()) as {
       missing?: { blake3: string }[];
       keptUntilMs: string;
     };
@@ -128,7 +128,7 @@ async function useCache(start: (work: string) => Promise<Servers>, { seed, secon
     for (const [name, blob] of some) {
       if (!absent.has(name)) blob.until = Number(keptUntilMs);
       else if (Date.now() < blob.until) expect.fail(`${name} is missing before its time`);
-      else counts.missing += Number(told.delete(name));
+      else counts.missing += Number(leases.delete(name));
     }
   }
 
@@ -136,16 +136,16 @@ async function useCache(start: (work: string) => Promise<Servers>, { seed, secon
     await Promise.all(
       Array.from({ length: 4 }, async (_, actor) => {
         const random = seededRandom(4 * seed + actor);
-        // On a slow machine it takes longer until something has to go.
+        // Eviction starts later on a slow machine.
         while (Date.now() < end || counts.gone + counts.missing === 0) {
           await write(random);
-          const known = [...told];
+          const known = [...leases];
           if (known.length === 0) continue;
           await read(...random.pick(known));
           await ask(Array.from({ length: 3 }, () => random.pick(known)));
           for (const data of servers.directories) {
             const blobBytes = (await bytesBelow(join(data, 'log'))) + (await bytesBelow(join(data, 'large')));
-            // Compaction copies a segment before it removes it, and none is smaller than a MiB.
+            // Compaction copies a segment before removing it, and a segment is at least 1 MiB.
             expect(blobBytes).toBeLessThan(bytesMax + mib);
           }
         }

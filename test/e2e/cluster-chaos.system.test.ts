@@ -1,4 +1,5 @@
-// Servers of a cluster are lost in all ways and come back, while clients store and delete. Whatever was answered must hold.
+// Chaos test: servers of a cluster fail in various ways and recover while clients store and delete. Every acknowledged
+// operation must hold.
 
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,11 +20,11 @@ const serversCountOf = (seed: number) => 3 + ((seed + 2) % 3);
 
 const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
-/** What has happened, for whoever has to find out why the test has failed. */
+/** The event log, for diagnosing a failure. */
 const events: string[] = [];
-const tell = (event: string) => void events.push(`${new Date().toISOString()} ${event}`);
+const logEvent = (event: string) => void events.push(`${new Date().toISOString()} ${event}`);
 
-/** One server after the other is lost for a while, so that the others are always a majority. */
+/** Takes down one server at a time, so that the others keep a quorum. */
 async function loseServers(
   group: RaftProcesses,
   troubles: readonly Trouble[],
@@ -34,21 +35,21 @@ async function loseServers(
   const until = Date.now() + 1000 * seconds;
   const lose = async (name: string, { what, begin }: Trouble) => {
     const url = group.urlOf(name)!;
-    tell(`${name} ${what}`);
+    logEvent(`${name} ${what}`);
     lost.add(url);
     const end = await begin(name);
     await pause(random.between(500, random.chance(0.3) ? 25_000 : 5000));
     await end();
     lost.delete(url);
-    tell(`${name} is back`);
+    logEvent(`${name} is back`);
     await pause(random.between(500, 4000));
   };
   for (let turn = 0; turn < 2 || Date.now() < until; turn++) {
-    // Those that come first are tried in every run.
+    // The first faults in the list occur in every run.
     const trouble = troubles[turn] ?? random.pick(troubles);
     const leader = turn % 2 === 0 ? await group.leader() : undefined;
     await lose(trouble.only ?? leader ?? random.pick(group.names), trouble);
-    // As for an upgrade.
+    // A rolling restart, as in an upgrade.
     if (turn % 10 === 9) {
       for (const each of group.names) await lose(each, troubles.find(({ what }) => what === 'is stopped')!);
     }
@@ -104,7 +105,7 @@ if (isInOwnNetwork) {
     expectNothingLost(await makeHosts(serversCountOf(chaos.seed)), chaos),
   );
 } else {
-  describeWith('in a network of its own', 'root, unshare and ip', ownNetworks, () => {
+  describeWith('in a network namespace', 'root, unshare and ip', ownNetworks, () => {
     itChaos(title, defaultSeconds, async (chaos) => {
       expect(await runInOwnNetwork(import.meta.filename, chaos)).toBe(0);
     });

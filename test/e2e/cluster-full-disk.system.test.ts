@@ -12,7 +12,7 @@ import { describeWith } from '../support/shared.js';
 import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
 
 describeWith('a cluster', 'root and unshare', smallDisks, () => {
-  it('goes on when the disk of one server is full', async () => {
+  it('keeps serving when the disk of one server is full', async () => {
     const disk = await makeSmallDisk('64m');
     try {
       await withDirectory(async (directory) => {
@@ -24,7 +24,7 @@ describeWith('a cluster', 'root and unshare', smallDisks, () => {
           const blobs = Array.from({ length: 40 }, () => random.bytes(2_000_000));
           const digests = [];
           for (const bytes of blobs) digests.push((await client.put(bytes)).digest);
-          // The full node cannot take in a stream to find its digest, so another one does.
+          // The full node cannot spool a stream to compute its digest, so another node does.
           const unnamed = random.bytes(3_000_000);
           const response = await fetch(`${group.urlOf('master-3')}/blobs`, { method: 'POST', body: unnamed });
           expect([response.status, await response.text()]).toEqual([201, expect.anything()]);

@@ -1,4 +1,4 @@
-// Build tools use any of three servers that keep each other's blobs, also when one is lost.
+// The gateways for build tools work through any of three replicated servers, even after one is lost.
 
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
@@ -11,16 +11,16 @@ const key = '/cache/team/ac/key';
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 
 async function put(url: string, path: string, body: string): Promise<void> {
-  const answer = await fetch(url + path, { method: 'PUT', body });
-  expect([answer.status, await answer.text()]).toEqual([200, '']);
+  const response = await fetch(url + path, { method: 'PUT', body });
+  expect([response.status, await response.text()]).toEqual([200, '']);
 }
 
 const get = async (url: string, path: string) => {
-  const answer = await fetch(url + path);
-  return answer.ok ? answer.text() : answer.status;
+  const response = await fetch(url + path);
+  return response.ok ? response.text() : response.status;
 };
 
-it('answers through every server what was stored through one', async () => {
+it('serves through every server what was stored through one', async () => {
   await withDirectory(async (directory) => {
     const group = await RaftProcesses.start(directory, 3, { flags: ['--gateway', 'all'] });
     try {
@@ -34,7 +34,7 @@ it('answers through every server what was stored through one', async () => {
       await put(third, blob, 'by its hash');
       expect(await everywhere(blob)).toEqual(['by its hash', 'by its hash', 'by its hash']);
 
-      // The reference was written elsewhere.
+      // The cache key was written through another server.
       const client = connect(third);
       const { hash } = digestBlob(Buffer.from('new'));
       await expect(client.delete([hash])).rejects.toMatchObject({ code: 'failed_precondition' });

@@ -1,4 +1,4 @@
-// What operators do to the nodes of a Raft cluster, with real processes. The simulated cluster tries the orders.
+// Operator procedures on a Raft cluster of real processes. The simulated cluster covers the interleavings.
 
 import { cp, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -43,7 +43,7 @@ async function store(size = 500): Promise<string> {
   return hex;
 }
 
-/** What `cluster locate` says of each node's copy. */
+/** Each replica's state, as `cluster locate` prints it. */
 async function copiesOf(hex: string): Promise<string> {
   const { stdout } = await cairn('cluster', 'locate', hex);
   return [...stdout.matchAll(/\t(\w+)\t(\w+)$/gm)].map(([, role, copy]) => `${role} ${copy}`).join();
@@ -65,7 +65,7 @@ it('backfills a node whose directory is an old copy, also when it was forgotten'
   await group.kill(name);
   await rm(data, { recursive: true });
   await rename(copy, data);
-  // The leader of the metadata is still the one that knows how long the node's log was.
+  // The metadata leader has not changed, so it remembers the length of the node's log.
   await group.start(name);
   expect(await statusOf('GET', deleted, group.urlOf(name))).toBe(404);
   expect(group.log(name)).toContain('the data directory is an old copy');

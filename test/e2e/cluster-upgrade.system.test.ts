@@ -1,4 +1,4 @@
-// Servers of the last release become servers of this version, one after another, while clients store and delete.
+// Rolling upgrades from released versions to this one, while clients store and delete.
 
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -34,13 +34,13 @@ async function storeBlobs(url: string, { blobs }: Ledger): Promise<void> {
 }
 
 describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0.1.0'), (release) => {
-  it('is upgraded one server after another, and loses nothing', { timeout: 1_200_000 }, async () => {
+  it('loses nothing in a rolling upgrade', { timeout: 1_200_000 }, async () => {
     await withDirectory(async (directory) => {
       const old = join(directory, release);
       await mkdir(old);
       const program = await compileRelease(release, old);
       const group = await RaftProcesses.start(directory, 3, { program });
-      // That release keeps blobs where they were stored, so the clients know one server alone.
+      // That release does not replicate blobs, so each client uses a single server.
       const [server, ...others] = group.urls as [string, ...string[]];
       const load = new ClusterLoad({ urls: [server], directory, seed: 1, isUp: () => true });
       const ledgers = new Map([[server, load.ledger], ...others.map((url) => [url, newLedger()] as const)]);
@@ -55,10 +55,11 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
         expect(await runCairn(['cluster', 'replicas', '3'], { server })).toMatchObject({ code: 0 });
         await load.end();
         for (const [url, ledger] of ledgers) expect(await findMissing(url, ledger, directory)).toEqual([]);
-        // From the first copy on, the release before is refused, which would delete what others need.
+        // Once replication has begun, the old release may not join: it would delete blobs that other nodes reference.
         await expect.poll(() => countUnsettled(group.urls)).toBeLessThan(Number.POSITIVE_INFINITY);
         group.program = program;
-        await expect(group.join('late')).rejects.toThrow('upgrade it to a newer release');
+        // The old release prints this message itself.
+        await expect(group.join('late')).rejects.toThrow('it needs a newer release');
         group.program = undefined;
         await expect.poll(() => countUnsettled(group.urls), { timeout: 600_000, interval: 5000 }).toBe(0);
         for (const ledger of ledgers.values()) {
@@ -123,7 +124,7 @@ it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { t
       await group.kill(first);
       await group.start(first);
 
-      // Whichever release revokes a token, both refuse what the new one has created with it.
+      // Whichever release revokes a token, both reject what the new release created with it.
       for (const revoker of [first, last]) {
         const parent = await create(last, root);
         const child = await create(first, { token: parent.token });
@@ -132,7 +133,7 @@ it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { t
         await expectEverywhere(child, 'unauthenticated');
       }
 
-      // A majority of one old and one new node commits, while the third is away; the same with two new ones.
+      // A quorum of one old and one new node commits while the third is down. So does a quorum of two new nodes.
       for (const name of [second, last]) {
         await group.kill(name);
         await expect.poll(() => create(first, root), soon).toBeDefined();

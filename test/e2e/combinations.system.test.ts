@@ -1,5 +1,5 @@
-// What servers are made of, put together: workers with TLS, with LMOF, with each engine of the metadata. Whatever it is made
-// of, a server keeps the same files for everybody who speaks to it, and has them when it comes back.
+// Combinations of server features: workers with TLS, LMOF and each metadata engine. In every combination, all protocols
+// see the same files, and the files survive a restart.
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -57,7 +57,9 @@ function fileClient(url: string, options: object = {}): FileClient {
   return new FileClient({ addresses: [url], ca: authority.trusted, ...options });
 }
 
-/** Stores and reads files and blobs over everything that the port speaks. Returns the id of a file of `large`. */
+/**
+ * Stores and reads files and blobs over every protocol of the listener. Returns the id of a file that contains `large`.
+ */
 async function exercise(url: string): Promise<string> {
   const files = fileClient(url);
   const blobs = connect(url, { ca: authority.trusted });
@@ -69,7 +71,7 @@ async function exercise(url: string): Promise<string> {
     for await (const piece of blobs.get(digest)) pieces.push(piece);
     expect(Buffer.concat(pieces).equals(large)).toBe(true);
 
-    // Several connections, so that several workers answer.
+    // Uses several connections to reach several workers.
     for (let i = 0; i < 3; i++) {
       const lmof = await speaker(url);
       lmof.sendJson('UPLOAD', 1n, { file_name: `by LMOF 1 ${i}`, file_content: small.toString('base64') });
@@ -113,14 +115,14 @@ async function readAgain(url: string, fileId: string): Promise<void> {
   files.close();
 }
 
-/** What it has logged. Certificates of tests always end soon. */
+/** The server's log, without warnings about test certificates, which always expire soon. */
 function complaints({ stderr }: CairnServerProcess): string[] {
   return stderr()
     .split('\n')
     .filter((line) => line.startsWith('{') && !line.includes('"validTo"'));
 }
 
-/** Starts, works, stops as told, starts anew, and finds all that was there. */
+/** Starts and uses a server, stops it with the given signal, restarts it, and checks its data. */
 async function live(flags: () => readonly string[] | Promise<readonly string[]>, stop: NodeJS.Signals): Promise<void> {
   const args = [...dataFlags(), ...(await flags())];
   server = await startCairnServer(args);
@@ -149,13 +151,13 @@ describe('a server', () => {
       flags: async () => [...workers, ...(await raftFlags()), ...tlsFlags()],
       stop: 'SIGKILL',
     },
-  ])('of $name keeps its files', async ({ flags, stop }) => {
+  ])('with $name keeps its files', async ({ flags, stop }) => {
     await live(flags, stop);
   });
 });
 
 describeWith('a server over etcd', 'etcd', etcdProgram, (program) => {
-  it('and of workers and TLS keeps its files', async () => {
+  it('with workers and TLS keeps its files', async () => {
     const etcd = await startEtcd(program, 1);
     try {
       await live(() => ['--meta', 'etcd', '--etcd', etcd.endpoints[0]!, ...workers, ...tlsFlags()], 'SIGTERM');
@@ -166,7 +168,7 @@ describeWith('a server over etcd', 'etcd', etcdProgram, (program) => {
 });
 
 describe('accounts behind TLS and workers', () => {
-  it('are known by password, token and certificate, on every face', async () => {
+  it('authenticate by password, token and certificate on every protocol', async () => {
     const password = 'correct horse';
     for (const [name, role] of [
       ['root', 'admin'],
@@ -178,7 +180,7 @@ describe('accounts behind TLS and workers', () => {
     server = await startCairnServer([...dataFlags(), ...args]);
     const { url } = server;
     const pair = ({ cert, key }: CertificateFile) => ({ cert: readFileSync(cert), key: readFileSync(key) });
-    const stranger = pair(authority.issue('nobody'));
+    const stranger = pair(authority.issue('stranger'));
     const ann = pair(authority.issue('ann'));
 
     const root = fileClient(url, { ...stranger, user: 'root', password });
@@ -188,21 +190,21 @@ describe('accounts behind TLS and workers', () => {
     await expect(byCertificate.upload('y', small)).rejects.toMatchObject({ code: 'permission_denied' });
     await expect(fileClient(url, stranger).list()).rejects.toMatchObject({ code: 'unauthenticated' });
 
-    // The certificate goes through the tunnel to the owner with the connection.
+    // The worker passes the certificate to the main thread with the proxied connection.
     const asAnn = await speaker(url, ann);
     asAnn.sendJson('LIST', 1n, {});
     expect(await asAnn.receiveJson()).toMatchObject({ data: { total: 1 } });
     asAnn.sendJson('UPLOAD', 2n, { file_name: 'z', file_content: '' });
     expect(await asAnn.receiveJson()).toMatchObject({ code: 5002 });
-    const asNobody = await speaker(url, stranger);
-    asNobody.sendJson('LIST', 1n, {});
-    expect(await asNobody.receiveJson()).toMatchObject({ code: 5001 });
-    asNobody.sendJson('AUTH', 2n, { username: 'root', password });
-    expect(await asNobody.receiveJson()).toMatchObject({ data: { user: 'root' } });
-    asNobody.sendJson('UPLOAD', 3n, { file_name: 'z', file_content: '' });
-    expect(await asNobody.receiveJson()).toMatchObject({ data: { file_name: 'z' } });
+    const asStranger = await speaker(url, stranger);
+    asStranger.sendJson('LIST', 1n, {});
+    expect(await asStranger.receiveJson()).toMatchObject({ code: 5001 });
+    asStranger.sendJson('AUTH', 2n, { username: 'root', password });
+    expect(await asStranger.receiveJson()).toMatchObject({ data: { user: 'root' } });
+    asStranger.sendJson('UPLOAD', 3n, { file_name: 'z', file_content: '' });
+    expect(await asStranger.receiveJson()).toMatchObject({ data: { file_name: 'z' } });
 
-    // A role that is taken away is gone for workers, too.
+    // Revoking a role takes effect in the workers too.
     const client = connect(url, { ca: authority.trusted, ...stranger, user: 'root', password });
     const accounts = await client.accounts();
     const { token } = await accounts.createToken({ account: 'ann' });

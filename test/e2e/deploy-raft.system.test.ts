@@ -1,5 +1,5 @@
-// Runs the Raft clusters of deploy/ from their own settings, scripts and certificate commands, with loopback addresses and
-// temporary directories in the place of hosts and volumes.
+// Runs the Raft clusters of deploy/ from their own settings, scripts and certificate commands. Loopback addresses and
+// temporary directories replace hosts and volumes.
 
 import { execFile } from 'node:child_process';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -44,7 +44,7 @@ const systemd = (name: string): Recipe => ({
 
 class Cluster {
   readonly running = new Map<number, LocalProcess>();
-  /** Those for peers, then those for clients. */
+  /** The peer ports, then the client ports. */
   ports: readonly number[] = [];
 
   constructor(
@@ -120,7 +120,7 @@ function withCluster(recipeOf: (name: string) => Recipe, work: (cluster: Cluster
 }
 
 describeWith('with certificates of OpenSSL', 'openssl', findProgram('openssl'), () => {
-  it('the Kubernetes cluster starts, and takes back a pod that has lost its volume', () =>
+  it('the Kubernetes cluster starts, and readmits a pod that has lost its volume', () =>
     withCluster(kubernetes, async (cluster) => {
       await cluster.running.get(0)!.kill();
       await rm(join(cluster.directory, 'cairn-0'), { recursive: true });
@@ -131,7 +131,7 @@ describeWith('with certificates of OpenSSL', 'openssl', findProgram('openssl'), 
       await cluster.expectWhole('second');
     }));
 
-  it('the systemd cluster starts, and goes on when all its addresses change', () =>
+  it('the systemd cluster starts, and keeps working when all its addresses change', () =>
     withCluster(systemd, async (cluster) => {
       const ports = await freePorts(6);
       await cluster.kill();

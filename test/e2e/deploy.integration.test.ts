@@ -1,4 +1,4 @@
-// The files of deploy/ fit this version.
+// Checks that the files in deploy/ match this version.
 
 import { validate } from 'dockerfile-utils';
 import { expect, it } from 'vitest';
@@ -17,20 +17,20 @@ const raftSettings = read('systemd/cairn-raft.toml');
 const raftPods = read('kubernetes/cairn-raft.yaml');
 const numberIn = (text: string, before: string) => Number(text.split(before)[1]!.match(/\d+/)![0]);
 
-it('alerts and panels name metrics that there are', () =>
+it('alerts and panels use only metrics that exist', () =>
   withDirectory(async (data) => {
     const { server, url } = await serve(undefined, { data });
     const metrics = await (await fetch(`${url}/metrics`)).text();
     await server.close();
     const there = new Set([...metrics.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name!));
-    // Those of a bucket are there only with one.
+    // Bucket metrics exist only with a bucket.
     const named = (alerts + dashboard).match(/\b(cairn(?!_bucket)|process|nodejs)_[a-z0-9_]+/g)!;
     const unknown = named.filter((name) => !there.has(name) && !there.has(name.replace(/_(bucket|count|sum)$/, '')));
     expect([...new Set(unknown)]).toEqual([]);
     expect(new Set(named).size).toBeGreaterThan(10);
   }));
 
-it('servers are started with flags that there are', async () => {
+it('servers are started only with flags that exist', async () => {
   const flagsOf = async (command: string) => (await runCairn([command, '--help'])).stdout.match(/--[a-z][a-z-]+/g)!;
   const settings = pods
     .split('cairn.toml: |\n')[1]!
@@ -53,6 +53,6 @@ it('servers get more time to stop than they take to drain', () => {
   }
 });
 
-it('the container file has nothing that its linter objects to', () => {
+it('the Dockerfile passes its linter', () => {
   expect(validate(read('container/Dockerfile'))).toEqual([]);
 });

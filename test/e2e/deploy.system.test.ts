@@ -20,24 +20,24 @@ const dashboard = readProjectFile('deploy/grafana/cairn.json');
 
 const run = promisify(execFile);
 
-/** What the panels of the dashboard ask Prometheus for. */
-function panelQuestions(interval: string): string[] {
+/** The PromQL queries of the dashboard's panels. */
+function panelQueries(interval: string): string[] {
   const { panels } = JSON.parse(dashboard) as { panels: { targets?: { expr: string }[] }[] };
   const expressions = panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
   return expressions.map((expr) => expr.replaceAll('$__rate_interval', interval).replaceAll('$instance', '.*'));
 }
 
 describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
-  it('takes the rules, and what the panels ask for', async () => {
+  it('accepts the rules and the panel queries', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-rules-'));
     try {
-      const questions = panelQuestions('5m');
-      const rules = questions.map((expr, index) => ({ record: `panel:${index}`, expr }));
+      const queries = panelQueries('5m');
+      const rules = queries.map((expr, index) => ({ record: `panel:${index}`, expr }));
       // JSON is YAML.
       await writeFile(join(directory, 'panels.yml'), JSON.stringify({ groups: [{ name: 'panels', rules }] }));
       const files = [join(projectRoot, 'deploy/prometheus/alerts.yml'), join(directory, 'panels.yml')];
       const { stdout } = await run(promtool, ['check', 'rules', ...files]);
-      expect(stdout).toContain(`SUCCESS: ${questions.length} rules found`);
+      expect(stdout).toContain(`SUCCESS: ${queries.length} rules found`);
     } finally {
       await rm(directory, { recursive: true });
     }
@@ -64,15 +64,15 @@ describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (p
       const child = spawn(prometheus, given, { cwd: directory, stdio: 'ignore' });
       const ended = once(child, 'exit');
       const ask = async <T>(path: string) => {
-        const answer = await fetch(`http://127.0.0.1:${port}/api/v1/${path}`).catch(() => undefined);
-        return answer?.ok ? ((await answer.json()) as { data: T }).data : undefined;
+        const response = await fetch(`http://127.0.0.1:${port}/api/v1/${path}`).catch(() => undefined);
+        return response?.ok ? ((await response.json()) as { data: T }).data : undefined;
       };
-      const hasData = async (question: string) => {
-        const query = `query?query=${encodeURIComponent(question)}`;
+      const hasData = async (expression: string) => {
+        const query = `query?query=${encodeURIComponent(expression)}`;
         const { result = [] } = (await ask<{ result: { value: [number, string] }[] }>(query)) ?? {};
         return result.some(({ value }) => Number.isFinite(Number(value[1])));
       };
-      /** Calls that go well, others that do not, and keys and blobs that are there or not. */
+      /** Generates successful and failed calls, and hits and misses for keys and blobs. */
       const work = async () => {
         await fetch(`${url}/cache/builds/key`, { method: 'PUT', body: 'built' });
         for (const path of ['cache/builds/key', `blobs/${'0'.repeat(64)}`])
@@ -82,12 +82,12 @@ describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (p
       const client = connect(url);
       try {
         for await (const _ of (await client.scrub()).checkAll());
-        // Those of a bucket are there only with one.
-        const questions = panelQuestions('5s').filter((question) => !question.includes('cairn_bucket'));
+        // Bucket metrics exist only with a bucket.
+        const queries = panelQueries('5s').filter((expression) => !expression.includes('cairn_bucket'));
         const unanswered = async () => {
           await work();
-          const answers = await Promise.all(questions.map(hasData));
-          return questions.filter((_, at) => !answers[at]);
+          const results = await Promise.all(queries.map(hasData));
+          return queries.filter((_, at) => !results[at]);
         };
         await expect.poll(unanswered, { interval: 250 }).toEqual([]);
         const health = async () => {
@@ -105,7 +105,7 @@ describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (p
 });
 
 describeWith('systemd', 'systemd-analyze', findProgram('systemd-analyze'), (analyze) => {
-  it('takes the units', async () => {
+  it('accepts the units', async () => {
     const units = ['cairn.service', 'cairn-raft.service', 'cairn-backup.service', 'cairn-backup.timer'];
     const paths = units.map((name) => join(projectRoot, 'deploy/systemd', name));
     const { stderr } = await run(analyze, ['verify', '--man=no', ...paths]);

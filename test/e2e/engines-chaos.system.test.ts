@@ -1,5 +1,6 @@
-// Three servers in front of an object store and etcd, while clients store and delete: servers, members of etcd and the object store
-// are killed or hang, and the road to the bucket is bad. Whatever was answered must hold.
+// Chaos test of three servers backed by a bucket and etcd, while clients store and delete. Servers, etcd members and
+// the object store are killed or paused, and the network to the bucket is unreliable. Every acknowledged operation must
+// hold.
 
 import { expect } from 'vitest';
 import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
@@ -21,10 +22,10 @@ const programs =
 
 const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
-/** What has happened, for whoever has to find out why the test has failed. */
+/** The event log, for diagnosing a failure. */
 const events: string[] = [];
 
-/** One process after the other is killed, or hangs, for a while. */
+/** Kills or pauses one process at a time. */
 async function lose(
   processes: ReadonlyMap<string, LocalProcess>,
   lost: Set<string>,
@@ -34,7 +35,7 @@ async function lose(
   const until = Date.now() + 1000 * seconds;
   const names = [...processes.keys()];
   for (let turn = 0; turn < 4 || Date.now() < until; turn++) {
-    // One of each kind is tried in every run.
+    // Every run includes one fault of each kind.
     const name = ['server-1', 'etcd-1', 'bucket'][turn] ?? random.pick(names);
     const one = processes.get(name)!;
     const isKilled = random.chance(0.6);
@@ -92,7 +93,7 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
           expect(missing.length).toBe(deletedBlobs.size);
           client.close();
         }
-        // While the object store or a majority is away, calls may fail, but only so.
+        // Calls may fail while the object store or a quorum is down, but only with these codes.
         expect(troubles.filter((trouble) => !/: (unavailable|timeout): /.test(trouble))).toEqual([]);
       } catch (error) {
         process.stderr.write(`${events.join('\n')}\n`);

@@ -1,5 +1,5 @@
-// What docs/HTTP.md says about clients that mean no good, or know no better: each gets its documented answer, nothing of it is
-// stored, and the server goes on serving. Bytes go over raw sockets, so that nothing puts them right on the way.
+// Malformed and malicious requests get their documented response and store nothing, and the server keeps serving. The
+// tests use raw sockets, so that no HTTP client corrects the requests.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -27,11 +27,11 @@ afterAll(async () => {
 });
 
 async function json(method: string, path: string, body?: Uint8Array, headers: Record<string, string> = {}) {
-  const answer = await ask('h1', server.url + path, { method, headers, body });
-  return { status: answer.status, ...JSON.parse(answer.body.toString()) };
+  const response = await ask('h1', server.url + path, { method, headers, body });
+  return { status: response.status, ...JSON.parse(response.body.toString()) };
 }
 
-/** Sends a request's head and bytes, ends its own side if told so, and answers with what comes back. */
+/** Sends a request's head and body, optionally half-closes the connection, and returns the response. */
 function send(
   lines: readonly string[],
   body: Uint8Array,
@@ -48,7 +48,7 @@ function send(
     socket.on('close', done);
     socket.on('data', (piece) => {
       heard += piece.toString('latin1');
-      // An error in JSON, or a head that says there is nothing more.
+      // The response is complete after a JSON error, or after a head that announces no body.
       if (/\}\s*$/.test(heard) || /content-length: 0|connection: close/i.test(heard)) setImmediate(done);
     });
     socket.write(`${[...lines, 'Host: 127.0.0.1'].join('\r\n')}\r\n\r\n`);
@@ -63,28 +63,28 @@ const jsonType = 'Content-Type: application/json';
 const post = 'POST /api/v1/files HTTP/1.1';
 const length = (bytes: number) => `Content-Length: ${bytes}`;
 
-describe('each gets its answer, and the server serves on', () => {
+describe('a bad request gets its documented response, and the server keeps serving', () => {
   it.each([
     {
-      name: 'a form cut off in its file',
+      name: 'a form truncated inside its file',
       lines: [post, typed, length(form.length - 100)],
       body: form.subarray(0, -100),
       want: { status: 400, code: 1001 },
     },
     {
-      name: 'a form without its end',
+      name: 'a form without its closing boundary',
       lines: [post, typed, length(form.length - 9)],
       body: form.subarray(0, -9),
       want: { status: 400, code: 1001 },
     },
     {
-      name: 'a length that is too small, and what is left of the body behind it',
+      name: 'a Content-Length that is too small, followed by the rest of the body',
       lines: [post, typed, length(form.length - 5000)],
       body: form,
       want: { status: 400 },
     },
     {
-      name: 'a length that is no number',
+      name: 'a Content-Length that is not a number',
       lines: [post, typed, 'Content-Length: 1e9'],
       body: form,
       want: { status: 400 },
@@ -96,13 +96,13 @@ describe('each gets its answer, and the server serves on', () => {
       want: { status: 400 },
     },
     {
-      name: 'a length and chunks',
+      name: 'both Content-Length and chunked encoding',
       lines: [post, typed, length(form.length), 'Transfer-Encoding: chunked'],
       body: form,
       want: { status: 400 },
     },
     {
-      name: 'a body larger than any',
+      name: 'a body over the size limit',
       lines: ['PUT /api/v1/uploads/u_0?offset=0 HTTP/1.1', length(2 ** 50)],
       body: form,
       want: { status: 404, code: 1002 },
@@ -159,21 +159,21 @@ describe('each gets its answer, and the server serves on', () => {
   ])('$name', async ({ lines, body, want }) => {
     const isComplete =
       lines.some((line) => /^(content-length|transfer-encoding)/i.test(line)) || lines[0]!.startsWith('GET');
-    const answer = await send(isComplete ? lines : [...lines, length(body.length)], body, 'open');
-    expect(answer.status).toBe(want.status);
-    if (want.code !== undefined) expect(JSON.parse(answer.text)).toMatchObject({ code: want.code });
+    const response = await send(isComplete ? lines : [...lines, length(body.length)], body, 'open');
+    expect(response.status).toBe(want.status);
+    if (want.code !== undefined) expect(JSON.parse(response.text)).toMatchObject({ code: want.code });
     expect((await ask('h1', server.url + kept)).body.toString()).toBe('kept');
     expect((await json('GET', '/api/v1/files')).data.total).toBe(1);
   });
 
-  it('a body that ends before its length stores nothing', async () => {
+  it('a body shorter than its Content-Length stores nothing', async () => {
     await send([post, typed, length(form.length + 1000)], form, 'half');
     await send([post, typed, length(form.length)], form.subarray(0, 5000), 'half');
     expect((await json('GET', '/api/v1/files')).data.total).toBe(1);
   });
 
   it.each(['../../etc/passwd', '..', '/etc/passwd', 'a\u0000b', 'C:\\windows', '%2e%2e/x', 'CON', '.'])(
-    'a name like a path is a name: %j',
+    'a name that resembles a path is only a name: %j',
     async (name) => {
       const body = formOf({ name, content: 'trick' });
       const stored = await json('POST', '/api/v1/files', body, formHeaders);

@@ -1,5 +1,5 @@
-// `kill -9` at random moments of a busy server's life, over and over, on a real disk. After each start every blob whose
-// write was answered reads back byte for byte, and none whose deletion was answered is there.
+// Repeatedly kills a busy server with `kill -9` at random times, on a real disk. After each restart, every acknowledged
+// write reads back byte for byte, and every acknowledged delete still holds.
 
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
@@ -30,19 +30,19 @@ const blobs: readonly TestBlob[] = Array.from({ length: 70 }, (_, i) => {
   return { bytes, digest: digestBlob(bytes) };
 });
 
-/** Counts answers, so that a run in which nothing was acknowledged does not pass. */
-const answered = { writes: 0, deletes: 0 };
+/** Counts acknowledgements, so that a run without any cannot pass. */
+const acked = { writes: 0, deletes: 0 };
 
 async function writeOne(client: CairnClient, url: string, { bytes, digest }: TestBlob, overHttp: boolean) {
   if (!overHttp) return void (await client.put(bytes, { expect: digest }));
   const { status } = await ask('h1', `${url}/blobs/${hashHex(digest.hash)}`, { method: 'PUT', body: bytes });
-  if (status !== 200 && status !== 201) throw new Error(`PUT answered ${status}`);
+  if (status !== 200 && status !== 201) throw new Error(`PUT returned ${status}`);
 }
 
 async function deleteOne(client: CairnClient, url: string, { digest }: TestBlob, overHttp: boolean) {
   if (!overHttp) return void (await client.delete([digest.hash]));
   const { status } = await ask('h1', `${url}/blobs/${hashHex(digest.hash)}`, { method: 'DELETE' });
-  if (status !== 204 && status !== 404) throw new Error(`DELETE answered ${status}`);
+  if (status !== 204 && status !== 404) throw new Error(`DELETE returned ${status}`);
 }
 
 /** Writes, deletes and lists until the server is gone. Only then may a call fail. */
@@ -56,7 +56,7 @@ async function keepBusy(server: CairnServerProcess, ledger: Ledger, random: Seed
       const change = effect === 'present' ? writeOne : deleteOne;
       await change(client, server.url, blobs[index]!, overHttp);
       end('acknowledged');
-      answered[effect === 'present' ? 'writes' : 'deletes']++;
+      acked[effect === 'present' ? 'writes' : 'deletes']++;
     } catch (error) {
       end('refused');
       if (!isDead()) throw error;
@@ -67,7 +67,7 @@ async function keepBusy(server: CairnServerProcess, ledger: Ledger, random: Seed
       const dice = random.below(100);
       if (dice < 60) await attempt(random.below(blobs.length), 'present');
       else if (dice < 95) await attempt(random.below(blobs.length), 'absent');
-      // Listing brings the index up to date, so that a start may begin in the middle of the log.
+      // Listing flushes the index, so recovery may start in the middle of the log.
       else await listAll(client).catch((error: unknown) => expect(isDead(), String(error)).toBe(true));
     }
   } finally {
@@ -81,7 +81,7 @@ async function listAll(client: CairnClient): Promise<string[]> {
   return names;
 }
 
-/** What is there, after comparing it with what was promised. */
+/** Checks the stored blobs against the ledger, and returns which are present. */
 async function examine(url: string, data: string, ledger: Ledger, label: string): Promise<Presence[]> {
   const client = connect(url);
   try {
@@ -103,7 +103,7 @@ async function examine(url: string, data: string, ledger: Ledger, label: string)
   }
 }
 
-/** No file that no blob needs. */
+/** Checks that there are no orphaned files. */
 async function expectFiles(data: string, there: readonly Digest[], label: string): Promise<void> {
   expect(await readdir(join(data, 'temp')), label).toEqual([]);
   const entries = await readdir(join(data, 'large'), { recursive: true }).catch(() => []);
@@ -113,7 +113,7 @@ async function expectFiles(data: string, there: readonly Digest[], label: string
 }
 
 itRandom(
-  'kill -9 costs no acknowledged write and brings back no deleted blob',
+  'kill -9 loses no acknowledged write and resurrects no deleted blob',
   1,
   async (random) => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-kill-'));
@@ -129,9 +129,9 @@ itRandom(
         const clients = Array.from({ length: clientCount }, () =>
           keepBusy(server, ledger, seededRandom(random.below(2 ** 31))),
         );
-        // So many answers, however long they take, and not always at one.
-        const enough = answered.writes + random.between(10, 60);
-        while (answered.writes < enough) await sleep(2);
+        // Waits for a number of acknowledgements, however long they take. The kill does not always coincide with one.
+        const enough = acked.writes + random.between(10, 60);
+        while (acked.writes < enough) await sleep(2);
         await sleep(random.below(20));
         server.child.kill('SIGKILL');
         await Promise.all([...clients, exited]);
@@ -139,7 +139,7 @@ itRandom(
         const again = await startCairnServer(['--data', data], { ownProcess: true });
         running = again;
         found = await examine(again.url, data, ledger, `kill ${kill}`);
-        // Every other time the one that was examined is killed too, while it does nothing.
+        // Every other round also kills the idle server that was just checked.
         await again.stop(random.chance(0.5) ? 'SIGKILL' : 'SIGTERM');
       }
     } finally {
@@ -148,6 +148,6 @@ itRandom(
     }
   },
   () => {
-    expect(answered.deletes).toBeGreaterThan(0);
+    expect(acked.deletes).toBeGreaterThan(0);
   },
 );

@@ -1,4 +1,4 @@
-// LMOF as a client speaks it to a server, through a plain socket: the examples of the LumeoFS document, and both versions.
+// LMOF over a plain socket against a real server: the examples of the LumeoFS document, and both protocol versions.
 
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -46,20 +46,20 @@ async function speaker(): Promise<LmofClient> {
   return new LmofClient(socket);
 }
 
-/** An example is JSON but for what stands behind two slashes. */
+/** The examples are JSON with `//` comments. */
 const withoutComments = (text: string) => JSON.parse(text.replaceAll(/\s*\/\/ .*$/gm, '')) as Record<string, unknown>;
 
 describeWith('the LumeoFS document over LMOF', 'the document', sharedPath('contracts/lumeofs-api.md'), (path) => {
-  it('answers its example with the shape that it prints', async () => {
+  it('responds to its example with the documented shape', async () => {
     await serve();
     const [request, response] = readLumeoDocument(path)
       .blocks(4)
       .filter(({ language }) => language === 'json')
       .map(({ text }) => withoutComments(text));
     client.sendJson('UPLOAD', BigInt(request!.request_id as number), request!.data);
-    const answer = await client.receiveJson();
-    expect(misfits(response, answer)).toEqual([]);
-    expect(answer).toMatchObject({ type: 'UPLOAD_RESPONSE', request_id: 12_345 });
+    const reply = await client.receiveJson();
+    expect(misfits(response, reply)).toEqual([]);
+    expect(reply).toMatchObject({ type: 'UPLOAD_RESPONSE', request_id: 12_345 });
   });
 });
 
@@ -74,7 +74,7 @@ describe('a server', () => {
     const downloaded = await ask('h1', `${server.url}/api/v1/files/${fileId}`);
     expect(downloaded.body.equals(bytes)).toBe(true);
 
-    // What is known of a file is the same, too, in the same words.
+    // The metadata of a file is the same too, with the same field names.
     const overHttp = async (path: string) => JSON.parse(`${(await ask('h1', server.url + path)).body}`).data;
     const list = await overHttp('/api/v1/files');
     client.sendJson('LIST', 3n, {});
@@ -96,10 +96,10 @@ describe('a server', () => {
     expect(data).toMatchObject({ length: 10, file_content: Buffer.from(bytes.subarray(2_999_990)).toString('base64') });
   });
 
-  it('answers many requests at once, and other connections meanwhile', async () => {
+  it('serves many concurrent requests without starving other connections', async () => {
     await serve();
     const other = await speaker();
-    // The server closes a connection that sends nothing at first.
+    // The server closes a new connection that stays silent.
     other.sendJson('LIST', 0n, {});
     await other.receiveJson();
     const names = Array.from({ length: 100 }, (_, i) => `file ${i}`);
@@ -125,7 +125,7 @@ describe('a server', () => {
     other.stream.destroy();
   });
 
-  it('takes nothing new in maintenance, not even what it has', async () => {
+  it('rejects uploads in maintenance mode, even of content that it has', async () => {
     await serve();
     const upload = (id: bigint) =>
       client.sendJson('UPLOAD', id, { file_name: 'a', file_content: Buffer.from('a').toString('base64') });
@@ -145,7 +145,7 @@ describe('a server', () => {
     expect(await client.receiveJson()).toMatchObject({ data: { file_id, version: 2 } });
   });
 
-  it('lets nobody in without credentials once there are accounts', async () => {
+  it('requires credentials once there are accounts', async () => {
     const data = join(directory, 'data');
     for (const [name, role] of [
       ['root', 'admin'],

@@ -1,5 +1,5 @@
-// The examples of the LumeoFS document's HTTP chapter, pointed at a fresh server: every curl line as it is written, every
-// request as it is printed, and the answers of the shape that is printed behind them.
+// Runs the examples of the LumeoFS document's HTTP chapter against a fresh server. Every curl command and request is
+// sent as printed, and each response must have the documented shape.
 
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -37,7 +37,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     await rm(directory, { recursive: true, force: true });
   });
 
-  /** With this server, and things that it has, in place of those of the example. */
+  /** Substitutes this server's address and ids for those of the example. */
   const adapted = (text: string) =>
     text
       .replaceAll('localhost:9000', `localhost:${new URL(server.url).port}`)
@@ -66,7 +66,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     const headers = Object.fromEntries(lines.map((each) => each.split(': ') as [string, string]));
     let body = rest.join('\n\n');
     if (headers['Content-Type'] === 'multipart/form-data') {
-      // Printed without the boundary that it uses, and with the line ends of the page.
+      // The document omits the boundary from the header, and uses LF line endings.
       headers['Content-Type'] += '; boundary=boundary';
       body = body.replaceAll('\n', '\r\n');
     }
@@ -77,7 +77,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     });
   }
 
-  /** The answer printed for a request; undefined where none is. */
+  /** The documented response to a request, if there is one. */
   function printedFor(request: Block): Block | undefined {
     const next = blocks[blocks.indexOf(request) + 1];
     return next?.label.includes('响应') && next.heading === request.heading ? next : undefined;
@@ -101,32 +101,32 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
 
   it.each(
     blocks.filter(({ language }) => language === 'http').map((block) => ({ name: block.text.split('\n')[0]!, block })),
-  )('answers $name as printed', async ({ name, block }) => {
-    // The example before may have deleted it.
+  )('responds to $name as documented', async ({ name, block }) => {
+    // The previous example may have deleted it.
     if (block.text.includes('{file_id}')) await upload();
-    const answer = await send(block);
-    expect(answer.status, answer.body.toString()).toBe(200);
+    const response = await send(block);
+    expect(response.status, response.body.toString()).toBe(200);
     const printed = printedFor(block);
     if (printed !== undefined && printed.language === '') {
       const [head] = printed.text.split('\n\n');
       for (const line of head!.split('\n')) {
         const [header, value] = line.split(': ') as [string, string];
         const wanted = header === 'Content-Length' ? String(content.length) : value;
-        expect(answer.headers[header.toLowerCase()]).toBe(wanted);
+        expect(response.headers[header.toLowerCase()]).toBe(wanted);
       }
-      expect(answer.body.toString()).toBe(content);
+      expect(response.body.toString()).toBe(content);
       return;
     }
-    const body: unknown = JSON.parse(answer.body.toString());
+    const body: unknown = JSON.parse(response.body.toString());
     if (printed !== undefined) expect(misfits(JSON.parse(printed.text), body)).toEqual([]);
     if (name.startsWith('DELETE /api/v1/files')) expect(body).toEqual(JSON.parse(printed!.text));
     const { body: description } = await ask('h1', `${server.url}/api/v1/openapi.json`);
     const check = responseChecker(description.toString());
     const [method, target] = name.split(' ');
-    expect(check(method!, target!, answer.status, body)).toBe('');
+    expect(check(method!, target!, response.status, body)).toBe('');
   });
 
-  it('prints errors as they are printed', async () => {
+  it('formats errors as documented', async () => {
     const [printed] = document.blocks(7).map(({ text }) => JSON.parse(text) as object);
     await upload();
     const path = `/api/v1/files/${fileId}`;
@@ -138,7 +138,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     expect(error).toEqual({ ...printed, details: { file_id: fileId, timestamp: expect.any(String) } });
   });
 
-  it('gives every error the name of its number', () => {
+  it('gives every error code its documented name', () => {
     const named = Object.entries(lumeoNames).map(([code, name]) => ({ code: Number(code), name }));
     expect([{ code: 0, name: 'SUCCESS' }, ...named]).toEqual(document.errors);
   });
@@ -153,7 +153,7 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     expect(missing).toEqual([]);
   });
 
-  it('knows none of the things that the examples are about', async () => {
+  it('returns 404 for the literal ids in the examples', async () => {
     const json = { 'content-type': 'application/json' };
     const strangers = [
       { method: 'GET', path: '/api/v1/files/f_1a2b3c4d5e6f', code: 1002 },
@@ -162,8 +162,8 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
     ];
     for (const { method, path: target, body, code } of strangers) {
       const sent = body === undefined ? {} : { headers: json, body: Buffer.from(body) };
-      const answer = await ask('h1', server.url + target, { method, ...sent });
-      expect([answer.status, JSON.parse(answer.body.toString()).code]).toEqual([404, code]);
+      const response = await ask('h1', server.url + target, { method, ...sent });
+      expect([response.status, JSON.parse(response.body.toString()).code]).toEqual([404, code]);
     }
   });
 });

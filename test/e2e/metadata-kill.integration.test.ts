@@ -1,5 +1,5 @@
-// `kill -9` of a server while clients change its metadata, over and over, on a real disk. What was answered is there after
-// each start, at the revision that it was given, and history has no gap.
+// Repeatedly kills a server with `kill -9` while clients write metadata, on a real disk. After each restart, every
+// acknowledged write is present at its revision, and the history has no gaps.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,10 +16,10 @@ const kills = 3;
 const clients = 8;
 const ours = prefixRange(textKey('k/'));
 
-itRandom('loses nothing that was answered', 1, async (random) => {
+itRandom('loses no acknowledged write', 1, async (random) => {
   const data = await mkdtemp(join(tmpdir(), 'cairn-metadata-kill-'));
   /** Key → revision at which it was put. Keys are put once. */
-  const answered = new Map<string, number>();
+  const acked = new Map<string, number>();
   let next = 0;
 
   async function keepPutting(kv: KvStore): Promise<void> {
@@ -27,7 +27,7 @@ itRandom('loses nothing that was answered', 1, async (random) => {
       const name = `k/${String(next++).padStart(8, '0')}`;
       try {
         const { revision } = await kv.txn({ success: [{ kind: 'put', key: textKey(name), value: textKey(name) }] });
-        answered.set(name, revision);
+        acked.set(name, revision);
       } catch {
         return;
       }
@@ -46,28 +46,28 @@ itRandom('loses nothing that was answered', 1, async (random) => {
         ({ more } = page);
         after = page.items.at(-1)?.key;
       }
-      expect([...answered].filter(([name, revision]) => found.get(name) !== revision)).toEqual([]);
+      expect([...acked].filter(([name, revision]) => found.get(name) !== revision)).toEqual([]);
       const { revision } = await kv.range(ours, { limit: 1 });
       expect(await watched(kv, revision)).toEqual([...found.values()].sort((a, b) => a - b));
 
       const busy = Array.from({ length: clients }, () => keepPutting(kv));
-      const before = answered.size;
-      while (answered.size === before) await sleep(5);
+      const before = acked.size;
+      while (acked.size === before) await sleep(5);
       await sleep(random.between(0, 150));
       await server.stop('SIGKILL');
       await Promise.all(busy);
       client.close();
     }
-    expect(answered.size).toBeGreaterThanOrEqual(kills);
+    expect(acked.size).toBeGreaterThanOrEqual(kills);
   } finally {
     await rm(data, { recursive: true, force: true });
   }
 });
 
-/** The revisions that a watch from the first on sees up to the present. */
+/** The revisions that a watch sees, from the first to the current one. */
 async function watched(kv: KvStore, present: number): Promise<number[]> {
   const revisions: number[] = [];
-  // One more, so that there is an end to wait for.
+  // Writes a sentinel key that marks the end.
   const { revision: end } = await kv.txn({ success: [{ kind: 'put', key: textKey('k~'), value: textKey('') }] });
   expect(end).toBeGreaterThan(present);
   for await (const batch of kv.watch(prefixRange(textKey('k')), { from: 1 })) {

@@ -1,4 +1,4 @@
-// `cairn move` into a real object store, while the command, the new server and the object store are broken off.
+// `cairn move` into a real object store, while the command, the new server and the object store are interrupted.
 
 import { expect, it } from 'vitest';
 import type { Digest } from '../../src/base/digest.js';
@@ -16,7 +16,7 @@ import { describeWith } from '../support/shared.js';
 const mib = 2 ** 20;
 
 describeWith('with SeaweedFS', 'weed', weedProgram, (weed) => {
-  it('goes on where it was broken off, while clients go on storing', () =>
+  it('resumes after interruptions while clients keep writing', () =>
     withDirectory(async (directory) => {
       const bucket = await startSeaweed(weed);
       const [oldPort, newPort] = await freePorts(2);
@@ -26,10 +26,10 @@ describeWith('with SeaweedFS', 'weed', weedProgram, (weed) => {
         flags: ['--store', 's3://cairn/move'],
       });
       const storedBytes = async () => {
-        const metrics = await fetch(`${next.url}/metrics`).then((answer) => answer.text());
+        const metrics = await fetch(`${next.url}/metrics`).then((response) => response.text());
         return Number(/^cairn_store_bytes (\d+)/m.exec(metrics)?.[1]);
       };
-      /** Runs a move, and does something as soon as so many more bytes have arrived. */
+      /** Runs a move, and triggers an action once the given number of additional bytes has arrived. */
       const move = async (mebibytes: number, disturb: (stop: () => void) => unknown): Promise<Finished> => {
         const before = await storedBytes();
         const child = spawnCairn(['move', next.url], { server: old.url });

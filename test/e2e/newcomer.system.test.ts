@@ -1,4 +1,4 @@
-// The first ten minutes of somebody new, in the order of the README: what they type, and what then stands on the screen.
+// A new user's first ten minutes, in the order of the README: each command and its terminal output.
 
 import { spawnSync } from 'node:child_process';
 import { cp, mkdtemp, rm, symlink } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { projectRoot } from '../support/project-root.js';
 import { describeWith } from '../support/shared.js';
 import { ShellTerminal, terminalProgram } from '../support/shell-terminal.js';
 
-/** In a text for the screen: something that differs from run to run, within a line. */
+/** A wildcard in expected output. It matches within one line. */
 const some = '…';
 
 function screenful(text: string): RegExp {
@@ -22,7 +22,7 @@ function screenful(text: string): RegExp {
 const license = 'blake3:3833fc3c91a379ff509b431db1f7fd40dea69a6614249f420ec62398957087b1';
 const first = 'blake3:1770073e237993293492862d9168356b43b5de10db3c289b3fd63ea27dbdf051';
 
-describeWith('somebody new', 'script of util-linux', terminalProgram, () => {
+describeWith('a new user', 'script of util-linux', terminalProgram, () => {
   let checkout: string;
   let webServer: Server;
   let server: ShellTerminal;
@@ -32,7 +32,7 @@ describeWith('somebody new', 'script of util-linux', terminalProgram, () => {
 
   beforeAll(async () => {
     checkout = await mkdtemp(join(tmpdir(), 'cairn-newcomer-'));
-    // What `npm ci` leaves behind. Packages are linked, where that is possible: so what is compiled counts as up to date.
+    // Recreates the result of `npm ci`. Packages are linked where possible, so that the build counts as up to date.
     const files = ['package.json', 'tsconfig.json', 'tsconfig.build.json', 'README.md', 'LICENSE'];
     const options = { recursive: true, preserveTimestamps: true };
     for (const part of ['bin', 'dist', 'docs', 'src', ...files]) {
@@ -61,7 +61,7 @@ describeWith('somebody new', 'script of util-linux', terminalProgram, () => {
     expect(await person.type(line), line).toMatch(screenful(text));
   }
 
-  it('is told that a port is taken, and takes another', async () => {
+  it('learns that a port is in use, and chooses another', async () => {
     const refused = await server.type(`npm start -- --listen 127.0.0.1:${taken}`);
     expect(refused).toContain(
       `cairn: port ${taken} on 127.0.0.1 is already in use: choose another, for example --listen 127.0.0.1:${taken + 1}`,
@@ -110,52 +110,52 @@ put 1 file: 1 uploaded (11.1 KiB), 0 already there, in ${some} s`,
   });
 
   it('keeps a directory under a name', async () => {
-    await sees('mkdir notes && echo eggs > notes/shopping && echo call home > notes/today', '');
+    await sees('mkdir lists && echo eggs > lists/shopping && echo call home > lists/today', '');
     await sees(
-      'bin/cairn sync notes --name notes',
+      'bin/cairn sync lists --name lists',
       `
-sync 2 files (15 B): 3 blobs missing, 3 uploaded (112 B), in ${some} s, as notes@1
+sync 2 files (15 B): 3 blobs missing, 3 uploaded (112 B), in ${some} s, as lists@1
 ${first}`,
     );
-    await sees('echo milk >> notes/shopping', '');
+    await sees('echo milk >> lists/shopping', '');
     await sees(
-      'bin/cairn sync notes --name notes',
+      'bin/cairn sync lists --name lists',
       `
-sync 2 files (20 B): 2 blobs missing, 2 uploaded (107 B), in ${some} s, as notes@2
+sync 2 files (20 B): 2 blobs missing, 2 uploaded (107 B), in ${some} s, as lists@2
 blake3:e62340e9${some}`,
     );
-    await sees('bin/cairn trees', `notes@2${some}`);
+    await sees('bin/cairn trees', `lists@2${some}`);
     await sees(
-      'bin/cairn ls notes',
+      'bin/cairn ls lists',
       `
 -rw- 10 blake3:c0a03efc${some} shopping
 -rw- 10 blake3:a43b1b78${some} today`,
     );
-    await sees('bin/cairn diff notes@1 notes', 'M shopping');
+    await sees('bin/cairn diff lists@1 lists', 'M shopping');
     await sees(
-      'bin/cairn checkout notes@1 before',
+      'bin/cairn checkout lists@1 before',
       `checked out 2 entries: 2 written (15 B), 0 unchanged, in ${some} s`,
     );
     await sees('cat before/shopping', 'eggs');
   });
 
-  it('makes an account, and is let in with it alone', async () => {
+  it('creates an account, which is then required', async () => {
     expect(await person.type('bin/cairn user add me --role admin', 'New password of me:')).toBe('New password of me:');
     expect(await person.reply('correct horse', 'Once more:')).toBe('Once more:');
     expect(await person.reply('correct horse')).toMatch(screenful(`me admin ${some}`));
     await sees(
-      'bin/cairn ls notes',
+      'bin/cairn ls lists',
       `cairn: this server requires credentials; log in with "bin/cairn login", or pass --user, --token or $CAIRN_TOKEN`,
     );
     await sees(
-      'CAIRN_TOKEN=wrong bin/cairn ls notes',
+      'CAIRN_TOKEN=wrong bin/cairn ls lists',
       `cairn: the token is invalid; the token comes from $CAIRN_TOKEN: unset it and log in with "bin/cairn login", ${some}`,
     );
     expect(await person.type('bin/cairn login', 'Account:')).toBe('Account:');
     expect(await person.reply('me', 'Password of me:')).toBe('Password of me:');
     const loggedIn = await person.reply('correct horse');
     expect(loggedIn).toMatch(screenful(`logged in to http://127.0.0.1:${free} as me until ${some}`));
-    await sees('bin/cairn ls notes@1 today', `-rw- 10 blake3:a43b1b78${some} today`);
+    await sees('bin/cairn ls lists@1 today', `-rw- 10 blake3:a43b1b78${some} today`);
     await sees(
       'bin/cairn status',
       `

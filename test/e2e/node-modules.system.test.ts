@@ -1,5 +1,5 @@
-// The main job on real input: files of this checkout's node_modules go through `cairn put` into a server of its own, and after
-// a restart each comes back byte for byte. Putting them again uploads nothing.
+// End-to-end test on real input: stores files of this checkout's node_modules with `cairn put`, restarts the server,
+// and reads each back byte for byte. A second put uploads nothing.
 
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ import { connect } from '../../src/client/client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { projectRoot } from '../support/project-root.js';
 
-/** Files whose content is compared together. */
+/** How many files are compared in one batch. */
 const comparedCountMax = 500;
 
 let directory: string;
@@ -26,7 +26,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-/** One file in four, but for those that tools write while they run, in a dotted folder. */
+/** Every fourth file, except those in dot directories, which tools write to while they run. */
 async function listFiles(): Promise<string[]> {
   const entries = await readdir(join(projectRoot, 'node_modules'), { recursive: true, withFileTypes: true });
   const paths = entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
@@ -60,7 +60,7 @@ async function changedFiles(lines: readonly PutLine[]): Promise<string[]> {
 }
 
 describe('node_modules', () => {
-  it('goes in, survives a restart, and comes back byte for byte; the second time nothing is sent', async () => {
+  it('is stored, survives a restart and reads back intact; a second put uploads nothing', async () => {
     const paths = await listFiles();
     const list = join(directory, 'list');
     await writeFile(list, paths.join('\0'));

@@ -1,5 +1,5 @@
-// Three masters as real processes: the leader is killed again and again while clients read and write. Nothing that was
-// answered may be lost, and the history must be that of one register at a time.
+// Three Raft nodes as real processes. The leader is killed repeatedly while clients read and write. No acknowledged
+// write may be lost, and the history of each key must be linearizable.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -27,7 +27,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-itRandom('survives the death of its leader, again and again, under load', 1, async (random) => {
+itRandom('survives repeated kills of its leader under load', 1, async (random) => {
   const keys = ['a', 'b', 'c'].map((name) => `register ${name} ${random.seed}`);
   let isOver = false;
   let nextValue = 1;
@@ -35,19 +35,19 @@ itRandom('survives the death of its leader, again and again, under load', 1, asy
   const clients = keys.flatMap((key) =>
     Array.from({ length: clientsPerKey }, () => new RegisterClient(key, anyServer)),
   );
-  let answered = 0;
+  let acked = 0;
   const load = clients.map(async (client) => {
     while (!isOver) {
       const dice = random.below(3);
       const value = nextValue++;
-      const isAnswered =
+      const isAcked =
         dice === 0
           ? await client.read()
           : dice === 1
             ? await client.write(value)
             : await client.compareAndSet(lastSeen(client), value);
-      if (isAnswered) answered++;
-      // All processors would be busy with questions otherwise, and none with the answers.
+      if (isAcked) acked++;
+      // Without a pause, the clients would starve the servers of CPU.
       await sleep(2);
     }
   });
@@ -56,9 +56,9 @@ itRandom('survives the death of its leader, again and again, under load', 1, asy
     let leader: string | undefined;
     await expect.poll(async () => (leader = await group.leader())).toBeDefined();
     await group.kill(leader!);
-    const before = answered;
-    // Others take over, and serve.
-    await expect.poll(() => answered).toBeGreaterThan(before + clients.length);
+    const before = acked;
+    // Another node takes over and serves requests.
+    await expect.poll(() => acked).toBeGreaterThan(before + clients.length);
     await group.start(leader!);
   }
   isOver = true;
@@ -76,7 +76,7 @@ itRandom('survives the death of its leader, again and again, under load', 1, asy
   expect(new Set(statuses.map(({ leader_id }) => leader_id)).size).toBe(1);
 });
 
-/** What the client was told last, to compare with. */
+/** The last value that the client saw, for compare-and-swap. */
 function lastSeen({ history }: RegisterClient): number | undefined {
   const last = history.findLast(({ returned }) => returned !== undefined)?.operation;
   if (last === undefined) return undefined;

@@ -1,6 +1,6 @@
-// What released versions stored opens whole. Beside this file lie data directories as those versions left them: after a clean
-// stop, after `kill -9`, as a Raft node, with accounts. At a release, `CAIRN_RELEASE=<version> npx vitest run test/e2e/released`
-// has its own server write the next ones.
+// Data directories of released versions must open intact. The archives in released/ hold them after a clean stop, after
+// `kill -9`, as a Raft node, and with accounts. At a release, `CAIRN_RELEASE=<version> npx vitest run
+// test/e2e/released` writes the next set with that version's server.
 
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ const account = { user: 'admin', password: 'correct horse 1' };
 
 interface Expected {
   readonly names: StoredNames;
-  /** Opens a directory with accounts, as its password does. */
+  /** A credential for a directory with accounts. The password works too. */
   readonly token?: string;
 }
 
@@ -29,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true, force: true }));
 
-/** The server over `<place>/data`, however that was made. */
+/** Starts a server on `<place>/data`. */
 async function start(place: string, kind: string): Promise<CairnServerProcess> {
   const [port] = kind === 'raft' ? await freePorts(1) : [];
   const group = port === undefined ? [] : ['--meta', 'raft', '--peer-listen', `127.0.0.1:${port}`];
@@ -75,7 +75,7 @@ if (release !== undefined) {
   });
 }
 
-/** Unpacks an archive, and sees that a server of this kind finds all in it. Returns where it lies. */
+/** Unpacks an archive, and checks that a server of this kind finds all its data. Returns the directory. */
 async function expectWhole(archive: string, kind: string): Promise<string> {
   const place = await mkdtemp(join(directory, 'opened-'));
   await unpackDirectory(join(archives, archive), place);
@@ -98,13 +98,13 @@ async function expectWhole(archive: string, kind: string): Promise<string> {
 describe.each((await readdir(archives)).filter((name) => name.endsWith('.tar.gz')))('%s', (name) => {
   const kind = /([a-z]+)\.tar\.gz$/.exec(name)![1]!;
 
-  it('opens whole', async () => {
+  it('opens intact', async () => {
     await expectWhole(name, kind);
   });
 
   if (kind === 'raft') return;
 
-  it('is whole as the first of a group, and from then on only there', async () => {
+  it('bootstraps a Raft group intact, and then opens only with Raft', async () => {
     const place = await expectWhole(name, 'raft');
     await expect(start(place, kind)).rejects.toThrow('belongs to a Raft group');
     const accounts = await runCairn(['user', 'list', '--data', join(place, 'data')]);

@@ -1,4 +1,4 @@
-// Three servers that keep each other's blobs, in processes that are killed.
+// Three replicated servers, as real processes that the tests kill.
 
 import { readdir, rm } from 'node:fs/promises';
 import { request } from 'node:http';
@@ -23,29 +23,29 @@ const random = seededRandom(3);
 const pathOf = (bytes: Uint8Array) => `/blobs/${hashHex(digestBlob(bytes).hash)}`;
 
 async function put(url: string, bytes: Uint8Array): Promise<void> {
-  const answer = await fetch(url + pathOf(bytes), { method: 'PUT', body: bytes });
-  expect([answer.status, await answer.text()]).toEqual([201, expect.anything()]);
+  const response = await fetch(url + pathOf(bytes), { method: 'PUT', body: bytes });
+  expect([response.status, await response.text()]).toEqual([201, expect.anything()]);
 }
 
-/** Stores a new blob that is to be on so many nodes; the status, and on how many it is. */
+/** Stores a new blob with a required number of replicas. Returns the status and the number of replicas written. */
 async function putOn(url: string, copies: number): Promise<[number, string | null]> {
   const headers = { 'cairn-copies': `${copies}` };
-  const answer = await fetch(`${url}/blobs`, { method: 'POST', headers, body: random.bytes(300) });
-  await answer.arrayBuffer();
-  return [answer.status, answer.headers.get('cairn-copies')];
+  const response = await fetch(`${url}/blobs`, { method: 'POST', headers, body: random.bytes(300) });
+  await response.arrayBuffer();
+  return [response.status, response.headers.get('cairn-copies')];
 }
 
 async function expectAt(urls: readonly string[], blobs: readonly Uint8Array[]): Promise<void> {
   for (const url of urls) {
     for (const bytes of blobs) {
-      const answer = await fetch(url + pathOf(bytes));
-      expect(answer.status).toBe(200);
-      expect(Buffer.from(await answer.arrayBuffer()).equals(bytes)).toBe(true);
+      const response = await fetch(url + pathOf(bytes));
+      expect(response.status).toBe(200);
+      expect(Buffer.from(await response.arrayBuffer()).equals(bytes)).toBe(true);
     }
   }
 }
 
-/** Resolves when all groups have three nodes, or those of some blobs, and none of these changes. */
+/** Resolves when all partitions, or those of the given blobs, have three replicas and none is being moved. */
 async function areSettled(urls: readonly string[], blobs?: readonly Uint8Array[]): Promise<void> {
   const client = connect(urls);
   const isSettled = async () => {
@@ -64,7 +64,7 @@ async function areSettled(urls: readonly string[], blobs?: readonly Uint8Array[]
   }
 }
 
-/** Bytes whose group is among the first, which get their copies before the others. */
+/** Bytes that hash to one of the first partitions, which are replicated before the others. */
 function earlyBlob(size: number): Uint8Array {
   for (;;) {
     const bytes = random.bytes(size);
@@ -75,9 +75,9 @@ function earlyBlob(size: number): Uint8Array {
 async function upload(url: string, name: string, bytes: Uint8Array<ArrayBuffer>): Promise<string> {
   const form = new FormData();
   form.set('file', new Blob([bytes]), name);
-  const answer = await fetch(`${url}/api/v1/files`, { method: 'POST', body: form });
-  expect(answer.status).toBe(200);
-  return ((await answer.json()) as { data: { file_id: string } }).data.file_id;
+  const response = await fetch(`${url}/api/v1/files`, { method: 'POST', body: form });
+  expect(response.status).toBe(200);
+  return ((await response.json()) as { data: { file_id: string } }).data.file_id;
 }
 
 /** The bytes that each server has on its disk. */
@@ -90,10 +90,10 @@ function storedBytes(urls: readonly string[]): Promise<number[]> {
   );
 }
 
-/** Of all servers, in order of their names, as this one knows them. */
+/** The state of each server as this one sees it, sorted by name. */
 async function statesOf(url: string): Promise<string[]> {
-  const answer = await fetch(`${url}/api/v1/nodes`);
-  const { data } = (await answer.json()) as { data: { nodes: { status: string }[] } };
+  const response = await fetch(`${url}/api/v1/nodes`);
+  const { data } = (await response.json()) as { data: { nodes: { status: string }[] } };
   return data.nodes.map(({ status }) => status);
 }
 
@@ -109,7 +109,7 @@ async function withGroup(count: number, body: (group: RaftProcesses) => Promise<
 }
 
 describe('three servers', () => {
-  it('have each other read what one of them was given, also when one is lost', async () => {
+  it('all serve a blob written through one of them, even after one is lost', async () => {
     await withGroup(3, async (group) => {
       const blobs = [random.bytes(700), random.bytes(200_000), random.bytes(3_000_000)];
       for (const [at, bytes] of blobs.entries()) await put(group.urls[at]!, bytes);
@@ -128,10 +128,10 @@ describe('three servers', () => {
     });
   });
 
-  it('let a call be followed from one to the others', async () => {
+  it('propagate a trace from one to the others', async () => {
     const collector = await TraceCollector.start();
     await withDirectory(async (directory) => {
-      // Workers make the copies of what they are given, and the first thread those of files.
+      // Workers replicate the blobs that they receive. The main thread replicates those of files.
       const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '1'], env: collector.variables });
       try {
         const bytes = earlyBlob(100_000);
@@ -142,8 +142,8 @@ describe('three servers', () => {
           const { spans } = collector;
           const call = spans.find((span) => span.name === name);
           const asked = spans.filter(({ parentSpanId }) => parentSpanId === call?.spanId).map(({ spanId }) => spanId);
-          const answers = spans.filter(({ parentSpanId }) => asked.includes(parentSpanId));
-          return [...new Set(answers.map(({ source }) => source['service.instance.id']))];
+          const children = spans.filter(({ parentSpanId }) => asked.includes(parentSpanId));
+          return [...new Set(children.map(({ source }) => source['service.instance.id']))];
         };
         await expect.poll(() => nodesOf('PUT /blobs/{hash}')).toHaveLength(2);
         await expect.poll(() => nodesOf('POST /api/v1/files')).not.toEqual([]);
@@ -154,7 +154,7 @@ describe('three servers', () => {
     });
   });
 
-  it('give back the room of a deleted file, and keep what another one shares with it', async () => {
+  it('reclaim the space of a deleted file, and keep the chunks that another file shares', async () => {
     await withGroup(3, async ({ urls }) => {
       await areSettled(urls);
       const [shared, first, second] = [4, 3, 2].map((mib) => new Uint8Array(random.bytes(mib << 20)));
@@ -171,13 +171,13 @@ describe('three servers', () => {
       client.close();
       expect(await storedBytes(urls)).toEqual(before);
       for (const url of urls) {
-        const answer = await fetch(`${url}/api/v1/files/${keptId}`);
-        expect(Buffer.from(await answer.arrayBuffer()).equals(kept)).toBe(true);
+        const response = await fetch(`${url}/api/v1/files/${keptId}`);
+        expect(Buffer.from(await response.arrayBuffer()).equals(kept)).toBe(true);
       }
     });
   });
 
-  it('make the copies again that one has lost with its disk', async () => {
+  it('rebuild the replicas that one has lost with its disk', async () => {
     await withDirectory(async (directory) => {
       const group = await RaftProcesses.start(directory, 3);
       try {
@@ -187,7 +187,7 @@ describe('three servers', () => {
         await rm(join(directory, 'master-3'), { recursive: true });
         const client = connect(group.urls);
         const members = await client.members();
-        // The first attempt may have met a leader that was killed.
+        // The first attempt may have reached a leader that was killed.
         await expect.poll(() => members.remove('master-3').catch(errorCode)).toBe('not_found');
         client.close();
         await group.join('master-3');
@@ -200,13 +200,13 @@ describe('three servers', () => {
     });
   });
 
-  it('have copies of an upload that one of them took while it was still alone with its blobs', async () => {
+  it('replicate an upload that one of them accepted before replication began', async () => {
     await withDirectory(async (directory) => {
       const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '1'] });
       const client = connect(group.urls);
       try {
         const kv = await client.metadata();
-        // So it is in groups that were founded by release 0.1.0.
+        // Recreates the state of a group that release 0.1.0 bootstrapped.
         const success = [settingsKey, placementKey].map(
           (key) => ({ kind: 'delete', range: { start: textKey(key) } }) as const,
         );
@@ -214,9 +214,9 @@ describe('three servers', () => {
         await Promise.all(group.names.map((name) => group.kill(name, 'SIGTERM')));
         await Promise.all(group.names.map((name) => group.start(name)));
         const bytes = earlyBlob(3_000_000);
-        let goOn = () => {};
+        let resume = () => {};
         const arePlaced = new Promise<void>((resolve) => {
-          goOn = resolve;
+          resume = resolve;
         });
         async function* slowly() {
           yield bytes.subarray(0, 1_000_000);
@@ -228,10 +228,10 @@ describe('three servers', () => {
         const value = encodeSettings({ replicas: 3 });
         await kv.txn({ success: [{ kind: 'put', key: textKey(settingsKey), value }] });
         await areSettled(group.urls, [bytes]);
-        // While it ends what it was asked for, the others do not wait for it.
+        // The others do not wait for the node while it drains its in-flight requests.
         const stopped = group.kill('master-1', 'SIGTERM');
         await expect.poll(() => statesOf(group.urls[0]!)).toEqual(['offline', 'online', 'online']);
-        goOn();
+        resume();
         expect((await uploading).status).toBe(201);
         await stopped;
         await expectAt(group.urls, [bytes]);
@@ -242,7 +242,7 @@ describe('three servers', () => {
     });
   });
 
-  it('have copies of what the first kept alone', async () => {
+  it('replicate what the first stored before the others joined', async () => {
     await withDirectory(async (directory) => {
       const blobs = [earlyBlob(900), earlyBlob(250_000)];
       const alone = await startCairnServer(['--data', join(directory, 'master-1')]);

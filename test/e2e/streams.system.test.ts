@@ -1,4 +1,4 @@
-// Live streams, and blocks of numbered files, at three servers of which one dies; and in a browser.
+// Live streams and block files on three servers, one of which is killed. Also plays a stream in a browser.
 
 import { type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -31,13 +31,13 @@ describe('three servers', () => {
     await closed;
   });
 
-  /** A client that asks this server first. */
+  /** A client that tries this server first. */
   const clientOf = (name: string) => {
     const first = group.urlOf(name)!;
     return connect([first, ...group.urls.filter((url) => url !== first)]);
   };
 
-  it('go on with a stream when its publisher loses the server, and readers notice nothing', async () => {
+  it("continue a stream when the publisher's server dies, without disturbing readers", async () => {
     const clients = group.names.map(clientOf);
     const [streams, ...others] = await Promise.all(clients.map((client) => client.streams()));
     const sent: string[] = [];
@@ -48,11 +48,11 @@ describe('three servers', () => {
         yield Buffer.from(sent.at(-1)!);
       }
     }
-    let answeredEnd = 0;
+    let ackedEnd = 0;
     const publishing = streams!.publish('cam', source(), {
       onStored(stored) {
-        expect(stored).toBeGreaterThanOrEqual(answeredEnd);
-        answeredEnd = stored;
+        expect(stored).toBeGreaterThanOrEqual(ackedEnd);
+        ackedEnd = stored;
       },
     });
     await expect.poll(() => others[0]!.status('cam').catch(() => undefined)).toBeDefined();
@@ -71,7 +71,7 @@ describe('three servers', () => {
     await group.start('master-1');
   });
 
-  it('append all blocks of a call or none, whichever server dies meanwhile', async () => {
+  it('append the blocks of a call atomically, whichever server dies meanwhile', async () => {
     const blocks = Array.from({ length: 60 }, (_, i) => Buffer.from(`${i}`.repeat(1000)));
     const append = async (ino: number, victim: string) => {
       const client = clientOf('master-1');
@@ -113,7 +113,7 @@ describe('three servers', () => {
     const relays = ['master-2', 'master-3'].map((name) => group.urlOf(name)!);
     const readers = await Promise.all(Array.from({ length: 200 }, (_, i) => follow(relays[i % 2]!)));
     const before = await Promise.all(relays.map(residentBytes));
-    // Nobody reads, so all of it waits: in a few buffers of each connection, and once in each relay.
+    // No client reads, so the data queues up: a few buffers per connection, and once in each relay.
     await publish(pieces.slice(8));
     await expect.poll(async () => (await streams.status('wide')).size).toBe(pieces.length * (128 << 10));
     const after = await Promise.all(relays.map(residentBytes));
@@ -128,7 +128,7 @@ describe('three servers', () => {
     client.close();
   });
 
-  /** Resolves when the answer begins, which is not read by then. */
+  /** Resolves when the response starts, without reading its body. */
   const follow = (url: string) =>
     new Promise<IncomingMessage>((resolve, reject) => {
       request(`${url}/streams/wide`, { agent: false }).on('response', resolve).on('error', reject).end();

@@ -1,5 +1,5 @@
-// The whole job on real files: part of node_modules is synced, the server restarted, and the tree checked out elsewhere,
-// where nothing may differ. What changes later is all that travels later.
+// End-to-end test on real files: syncs part of node_modules, restarts the server, and checks out an identical tree
+// elsewhere. A later sync uploads only the changes.
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -34,7 +34,7 @@ beforeAll(async () => {
   for (const part of parts) {
     await cp(join(modules, part), join(source, part), { recursive: true, verbatimSymlinks: true });
   }
-  // Beside many small files one that has a file of its own in the store.
+  // Adds one file that is stored as a large blob to the many small ones.
   await writeFile(join(source, 'large'), randomBytes(3_000_000));
   server = await startCairnServer(['--data', join(directory, 'data')]);
 });
@@ -63,12 +63,12 @@ async function expectCheckout(tree: string, name: string): Promise<void> {
   const copy = join(directory, name);
   const { code, stderr } = await runCairn(['checkout', tree, copy], { server: server.url, env: cache() });
   expect(code, stderr).toBe(0);
-  // Fails with what differs.
+  // Fails with a list of the differences.
   execFileSync('diff', ['-r', '--no-dereference', source, copy]);
 }
 
 describe('cairn sync of part of node_modules', () => {
-  it('comes back after a restart, and moves only what has changed', async () => {
+  it('survives a restart, and uploads only what has changed', async () => {
     const first = await sync();
     expect(first.files).toBeGreaterThan(500);
     expect(first.blobsUploaded).toBe(first.blobsMissing);

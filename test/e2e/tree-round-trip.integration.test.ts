@@ -1,4 +1,5 @@
-// Random directories through `cairn sync` and `cairn checkout`, into nothing and over each other: they come back the same.
+// Round-trips random directories through `cairn sync` and `cairn checkout`, into empty directories and over earlier
+// checkouts.
 
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -26,7 +27,10 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-/** Few, so that a name is often a file here and a directory there; odd, and around what the order of paths hangs on. */
+/**
+ * Few names, so that one is often a file in one tree and a directory in another. They are unusual, and test the edge
+ * cases of path ordering.
+ */
 const names = [
   'a',
   'a-',
@@ -68,7 +72,7 @@ function makeEntries(random: SeededRandom, path: string, depth: number): void {
   }
 }
 
-/** A link to somewhere in the tree: often to a neighbour, which may be a link as well, or lead nowhere. */
+/** A symlink within the tree. It often points to a sibling, which may be another symlink or may not exist. */
 function target(random: SeededRandom, depth: number, neighbours: readonly string[]): string {
   const climb = Array.from({ length: random.between(0, depth) }, () => '..');
   return [...climb, random.pick(neighbours), ...(random.chance(0.3) ? [random.pick(names)] : [])].join('/');
@@ -80,7 +84,7 @@ async function run(args: readonly string[]) {
   return finished;
 }
 
-itRandom('random directories come back the same, also over what was there', 1, async (random) => {
+itRandom('random directories round-trip, even over an earlier checkout', 1, async (random) => {
   const over = join(directory, 'over');
   const source = join(directory, `source-${random.seed}`);
   makeEntries(random, source, 0);

@@ -1,5 +1,5 @@
-// tus-js-client as it comes uploads a large file; the server is killed (-9) in the middle of it and started again. The
-// client goes on where the bytes are durable, by itself, and the file is whole.
+// An unmodified tus-js-client uploads a large file while the server is killed (-9) and restarted. The client resumes
+// from the durable offset by itself, and the file is intact.
 
 import { createHash, randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -14,7 +14,7 @@ import { freePorts } from '../support/free-ports.js';
 
 const mib = 1024 * 1024;
 const fileMebibytes = 160;
-/** What a session has is saved after every 64 MiB. */
+/** The server checkpoints a session every 64 MiB. */
 const killAtBytes = 120 * mib;
 
 /** Random bytes, and their SHA-256. */
@@ -41,7 +41,7 @@ function hashOf(url: string): Promise<string> {
   });
 }
 
-it('an upload by tus outlives kill -9', async () => {
+it('a tus upload survives kill -9', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-tus-'));
   const [port] = await freePorts(1);
   const args = ['--data', join(directory, 'data'), '--listen', `127.0.0.1:${port}`];
@@ -78,10 +78,10 @@ it('an upload by tus outlives kill -9', async () => {
     });
     await restarted;
     expect(killed).toBe(true);
-    // It went on behind the beginning, and at most what a server holds before it saves was sent again.
+    // The upload resumed past offset 0, and resent at most one checkpoint interval.
     expect(offsets.length).toBeGreaterThan(0);
     expect(offsets.at(-1)).toBeGreaterThan(killAtBytes / 4);
-    process.stdout.write(`tus: went on at ${(offsets.at(-1)! / mib).toFixed(0)} of ${fileMebibytes} MiB\n`);
+    process.stdout.write(`tus: resumed at ${(offsets.at(-1)! / mib).toFixed(0)} of ${fileMebibytes} MiB\n`);
     expect(await hashOf(`${url}/api/v1/files/${fileId}`)).toBe(digest);
   } finally {
     await server?.stop();

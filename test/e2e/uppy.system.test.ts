@@ -1,4 +1,5 @@
-// Uppy as it comes, in a real browser, on a page of another origin: through the tus route, and back byte for byte.
+// Unmodified Uppy in a real browser, on a cross-origin page, uploads through the tus route. The files read back byte
+// for byte.
 
 import { expect, it } from 'vitest';
 import { browserProgram, servePage, whileOpen } from '../support/browser.js';
@@ -8,7 +9,7 @@ import { describeWith } from '../support/shared.js';
 
 /** What test/support/uppy-page.js reports. */
 interface PageReport {
-  /** Of the files, as the answers said that made them. */
+  /** The file ids, from the responses that created the files. */
   readonly fileIds: readonly string[];
   readonly failed: readonly string[];
   readonly pauses: number;
@@ -18,7 +19,7 @@ interface PageReport {
 const content = Buffer.from(seededRandom(5).bytes(5_000_000));
 const names = ['photo.jpg', 'a "quoted" 文件.png'];
 
-/** What a page sees that Cairn lets in, or does not. */
+/** Runs the page with its origin allowed or not, and returns its report. */
 async function uploadFromPage(program: string, allowed: boolean): Promise<{ report: PageReport; server: FileServer }> {
   const server = await FileServer.start();
   const task = () => ({ api: `${server.url}/api/v1`, names, chunkSize: 1_000_000 });
@@ -33,7 +34,7 @@ async function uploadFromPage(program: string, allowed: boolean): Promise<{ repo
 }
 
 describeWith('Uppy', 'chromium', browserProgram, (program) => {
-  it('uploads from a page of an origin that is let in, pauses and goes on', async () => {
+  it('uploads from an allowed origin, pauses and resumes', async () => {
     const { report, server } = await uploadFromPage(program, true);
     try {
       expect(report).toMatchObject({ failed: [], pauses: 1 });

@@ -1,5 +1,5 @@
-// The blobs of the fault suite, made once: a few small ones that a segment takes several of, and large ones just too long
-// to be packed. The workloads take few, so that they meet.
+// The blobs of the fault tests: small ones, several of which fit in a segment, and large ones just over the packing
+// limit. There are few, so that operations collide.
 
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';

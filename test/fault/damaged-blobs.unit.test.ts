@@ -1,5 +1,5 @@
-// Blobs that turn out damaged: they count as missing, and who brings their bytes mends them. For the store itself and for a thread
-// beside it, with all rows in memory and with none.
+// A corrupt blob counts as missing, and writing its bytes again repairs it. Tested through the main thread and a
+// worker, with all index rows in memory and with none.
 
 import { describe, expect, it } from 'vitest';
 import type { BlobStore } from '../../src/base/blob-store.js';
@@ -49,48 +49,52 @@ const isThere = async (store: BlobStore, { hash }: Digest) => (await store.stat(
 const small = seededRandom(1).bytes(5000);
 const large = seededRandom(2).bytes(3 * blockBytes);
 
-itRandom('blobs that are damaged, stored and deleted at once are there after a crash as before', 3, async (random) => {
-  const blobs = [20, 3000, 5000, blockBytes + 1, 2 * blockBytes].map((size) => random.bytes(size));
-  let disk = emptyDisk(random.below(2 ** 31));
-  for (let life = 0; life < 3; life++) {
-    const machine = await Machine.start(disk, 'disk', random);
-    const { store } = machine;
-    for (let round = 0; round < 8; round++) {
-      // After a crash the end of the log is where the first damage in its last segment is.
-      const last = disk.fs.paths().findLast((path) => path.endsWith('.log'));
-      if (random.chance(0.3)) damage(disk, random.pick(blobs), (path) => path === last);
-      const acts = Array.from({ length: random.between(1, 6) }, () => {
-        const bytes = random.pick(blobs);
+itRandom(
+  'blobs that are concurrently damaged, stored and deleted keep their state across a crash',
+  3,
+  async (random) => {
+    const blobs = [20, 3000, 5000, blockBytes + 1, 2 * blockBytes].map((size) => random.bytes(size));
+    let disk = emptyDisk(random.below(2 ** 31));
+    for (let life = 0; life < 3; life++) {
+      const machine = await Machine.start(disk, 'disk', random);
+      const { store } = machine;
+      for (let round = 0; round < 8; round++) {
+        // After a crash, recovery truncates the log at the first damage in its last segment.
+        const last = disk.fs.paths().findLast((path) => path.endsWith('.log'));
+        if (random.chance(0.3)) damage(disk, random.pick(blobs), (path) => path === last);
+        const acts = Array.from({ length: random.between(1, 6) }, () => {
+          const bytes = random.pick(blobs);
+          const digest = digestBlob(bytes);
+          return random.pick([
+            () => store.write(bytes),
+            () => store.writeMany([{ digest, bytes }]),
+            () => store.delete([digest.hash]),
+            () => read(store, digest).catch(() => {}),
+            () => read(store, digest).catch(() => {}),
+            () => machine.clock.runNext(),
+          ]);
+        });
+        await Promise.all(acts.map((act) => act()));
+      }
+      const before: boolean[] = [];
+      for (const bytes of blobs) {
         const digest = digestBlob(bytes);
-        return random.pick([
-          () => store.write(bytes),
-          () => store.writeMany([{ digest, bytes }]),
-          () => store.delete([digest.hash]),
-          () => read(store, digest).catch(() => {}),
-          () => read(store, digest).catch(() => {}),
-          () => machine.clock.runNext(),
-        ]);
-      });
-      await Promise.all(acts.map((act) => act()));
+        const found = await read(store, digest).catch(() => undefined);
+        before.push(found !== undefined);
+        expect(await isThere(store, digest)).toBe(found !== undefined);
+      }
+      disk = crashDisk(disk, random.below(2 ** 31));
+      await machine.kill();
+      const again = await open(disk);
+      for (const [i, bytes] of blobs.entries()) {
+        const digest = digestBlob(bytes);
+        expect(await isThere(again, digest), `blob ${i} in life ${life}`).toBe(before[i]);
+        if (before[i]) expect(Buffer.compare(await read(again, digest), bytes)).toBe(0);
+      }
+      await again.close();
     }
-    const before: boolean[] = [];
-    for (const bytes of blobs) {
-      const digest = digestBlob(bytes);
-      const found = await read(store, digest).catch(() => undefined);
-      before.push(found !== undefined);
-      expect(await isThere(store, digest)).toBe(found !== undefined);
-    }
-    disk = crashDisk(disk, random.below(2 ** 31));
-    await machine.kill();
-    const again = await open(disk);
-    for (const [i, bytes] of blobs.entries()) {
-      const digest = digestBlob(bytes);
-      expect(await isThere(again, digest), `blob ${i} in life ${life}`).toBe(before[i]);
-      if (before[i]) expect(Buffer.compare(await read(again, digest), bytes)).toBe(0);
-    }
-    await again.close();
-  }
-});
+  },
+);
 
 describe.each([
   { name: 'a small one', bytes: small },
@@ -101,7 +105,7 @@ describe.each([
     { from: 'the store, with no row in memory', memory: 0 },
     { from: 'another thread', memory: 2 ** 30 },
     { from: 'another thread, with no row in memory', memory: 0 },
-  ])('is missing to everybody once it was read, until it is stored again: from $from', async ({ from, memory }) => {
+  ])('is missing in all threads from its first read until it is stored again: from $from', async ({ from, memory }) => {
     const disk = emptyDisk(1);
     const reports: unknown[] = [];
     const mainThread = await open(disk, {
@@ -116,7 +120,7 @@ describe.each([
     expect(await isThere(store, digest)).toBe(true);
 
     const { deletedCount } = mainThread;
-    // The place is for the log alone.
+    // The file path appears only in the server's log.
     await expect(read(store, digest)).rejects.toMatchObject({
       code: 'corrupt',
       message: expect.not.stringContaining('/data'),
@@ -141,7 +145,7 @@ describe.each([
     await mainThread.close();
   });
 
-  it.each([1, 2, 3, 4])('stays missing after a crash, and whole when it was stored again (%i)', async (seed) => {
+  it.each([1, 2, 3, 4])('stays missing after a crash, or intact if it was stored again (%i)', async (seed) => {
     let disk = emptyDisk(seed);
     const options = { indexMemoryBytes: seed % 2 === 0 ? 0 : 2 ** 30 };
     let store = await open(disk, options);
@@ -162,7 +166,7 @@ describe.each([
     await store.close();
   });
 
-  it('stays missing when the index knows of it, and the table that was saved does not', async () => {
+  it('stays missing when the index records the damage and the saved table does not', async () => {
     const disk = emptyDisk(1);
     const first = await open(disk);
     const { digest } = await first.write(bytes);
@@ -176,7 +180,7 @@ describe.each([
     await third.close();
   });
 
-  it('is none when it was misread once', async () => {
+  it('is not marked damaged after a single bad read', async () => {
     const disk = emptyDisk(1);
     const openFile = disk.fs.open.bind(disk.fs);
     let misreads = 0;
@@ -216,7 +220,7 @@ describe.each([
     await store.close();
   });
 
-  it('stays as it was answered, when it is stored anew and deleted at once', async () => {
+  it('matches the acknowledged result when it is concurrently rewritten and deleted', async () => {
     for (let delay = 0; delay < 40; delay++) {
       const disk = emptyDisk(delay);
       const store = await open(disk);
@@ -234,7 +238,7 @@ describe.each([
     }
   });
 
-  it('outlives compaction, as does the knowledge of it', async () => {
+  it('survives compaction, and stays marked as damaged', async () => {
     const random = seededRandom(1);
     const disk = emptyDisk(1);
     const machine = await Machine.start(disk, 'disk', random);
@@ -247,7 +251,7 @@ describe.each([
     for (let i = 0; i < 20; i++) others.push((await store.write(random.bytes(4000))).digest.hash);
     await store.delete(others);
     for (let round = 0; round < 20; round++) await machine.clock.runNext();
-    // All but that of the blob, and the one in use.
+    // All segments but the blob's and the active one.
     expect(machine.filesIn('log')).toHaveLength(2);
     await store.close();
     const again = await open({ fs: disk.fs, index: emptyDisk(1).index });

@@ -1,6 +1,6 @@
-// Each byte of each file of a small stopped store is changed in turn, and each time the part of `cairn fsck` finds it that looks at
-// such files. Bytes of a large blob are read instead: they must never be handed out. `flipped-bytes.integration.test.ts` tries some bytes with
-// all of fsck, and with a server.
+// Corrupts each byte of each file of a small stopped store in turn, and expects the matching check of `cairn fsck` to
+// detect it. A large blob is read instead: its corrupt bytes must never be returned.
+// `flipped-bytes.integration.test.ts` samples bytes with the whole of fsck, and with a server.
 
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
@@ -33,20 +33,20 @@ import type { SeededRandom } from '../support/random.js';
 import { seededRandom } from '../support/random.js';
 import { uploadTree } from '../support/upload-tree.js';
 
-/** Files of which no byte matters. */
+/** Files whose content does not matter. */
 const harmless: readonly { readonly files: RegExp; readonly reason: string }[] = [
-  { files: /^reserve$/, reason: 'only its length counts: it keeps room on the disk' },
+  { files: /^reserve$/, reason: 'only its length matters: it reserves disk space' },
   { files: /\/LOG(\.old)?$/, reason: 'LevelDB writes it for people, and never reads it' },
 ];
 
-/** One more than fits into a record of the log. */
+/** One byte more than fits in a log record. */
 const film = seededRandom(1).bytes(65_537);
 const letter = seededRandom(2).bytes(100);
 const deleted = Buffer.from('to be deleted');
-/** As many as the ends of promises of a server, but for their number, since one checksum covers all of them. */
+/** Far fewer cells than a server's lease file has. That suffices, because one checksum covers them all. */
 const leaseCellsCount = 64;
 
-/** Bytes in the log that nobody can ask for any more. The first of two copies is meant. */
+/** Unreachable bytes in the log. Where they occur twice, the first occurrence is meant. */
 const dead: readonly { readonly bytes: Uint8Array; readonly reason: string }[] = [
   { bytes: deleted, reason: 'the blob was deleted' },
   { bytes: letter, reason: 'a chunk of a file, which was then stored as a blob, too' },
@@ -69,14 +69,14 @@ beforeAll(async () => {
     await client.put(film);
     const { digest } = await client.put(deleted);
     await client.delete([digest.hash]);
-    await files.upload('note', letter);
+    await files.upload('memo', letter);
     await client.put(letter);
     await (await files.createUploadSession('later', 50)).uploadChunk(letter.subarray(0, 8));
     await (await client.namedTrees()).set('docs', parseHash(await uploadTree(client, { 'a/b': 'hello', c: letter })));
     files.close();
     client.close();
   });
-  // LevelDB makes tables of its logs when it is opened again.
+  // LevelDB converts its logs to tables when it is reopened.
   await serveDirectory(data, async (url) => {
     const client = connect(url);
     await client.put(letter.subarray(1));
@@ -92,7 +92,7 @@ afterAll(async () => {
   await rm(data, { recursive: true });
 });
 
-/** Smaller than a server makes them. */
+/** Smaller than on a real server. */
 async function writeOutboard(): Promise<void> {
   const digest = digestBlob(film);
   const outboard = new Uint8Array(allParentsBytes(film.length));
@@ -112,7 +112,7 @@ const isCorrupt = (read: () => Promise<unknown>) =>
     (error: unknown) => errorCode(error) === 'corrupt',
   );
 
-/** For each kind of file, whether a byte of it that has changed is found. */
+/** For each kind of file, a check that reports whether it detects a corrupt byte. */
 const finders: readonly { readonly files: RegExp; readonly finds: (at: number) => Promise<boolean> }[] = [
   { files: /^CAIRN$/, finds: () => isCorrupt(() => readStoreId({ fs, directory: data })) },
   { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
@@ -157,7 +157,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
       const found: string[] = [];
       const progress = { expect: () => {}, advance: () => {} };
       await fsck({ data, repair: false, cutMetadata: false, onFinding: ({ where }) => found.push(where), progress });
-      // To fsck the few promises here are damaged.
+      // fsck also reports the undersized lease file as damaged.
       return found.some((where) => where.startsWith('staging/'));
     },
   },
@@ -177,13 +177,13 @@ async function filesOfStore(): Promise<string[]> {
   return names;
 }
 
-it('looks at every file of which any byte matters', async () => {
+it('covers every file whose content matters', async () => {
   const known = [...harmless, ...finders];
   expect((await filesOfStore()).filter((name) => !known.some(({ files }) => files.test(name)))).toEqual([]);
 });
 
 for (const finder of finders) {
-  itRandom(`finds every byte that has changed: ${finder.files}`, 1, (random) => expectFound(finder, random));
+  itRandom(`detects every corrupt byte: ${finder.files}`, 1, (random) => expectFound(finder, random));
 }
 
 /** Changes every byte of short files, and every 31st of longer ones: the seed decides which. */

@@ -1,5 +1,5 @@
-// A disk that changes one byte of a stopped store: the check finds it, wherever it is, and a server that starts all the same never
-// hands out wrong bytes. The files that may be deleted without a loss, and mean nothing, are left out.
+// Corrupts one byte of a stopped store. fsck must detect it anywhere, and a server that still starts must never return
+// wrong bytes. Files whose content does not matter are excluded.
 
 import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import { fillStore, film, letter, serveDirectory } from '../support/full-store.j
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 
-/** `reserve` is random bytes of which only the length counts; LevelDB writes LOG and LOG.old for people. */
+/** Only the length of `reserve` matters. LevelDB's LOG and LOG.old are diagnostics. */
 const meaningless = /(^|\/)(reserve|outboards\/.*|LOG(\.old)?)$/;
 
 let root: string;
@@ -26,7 +26,7 @@ beforeAll(async () => {
   root = await mkdtemp(join(tmpdir(), 'cairn-flip-'));
   sound = join(root, 'sound');
   filmId = await fillStore(sound);
-  // It is large, and made anew.
+  // It is large, and the server recreates it.
   await rm(join(sound, 'reserve'), { force: true });
   paths = [];
   for (const name of (await readdir(sound, { recursive: true })).sort()) {
@@ -36,7 +36,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true }));
 
-/** Changes a bit of a byte of any file, each file as likely as another. Returns where, and how to undo it. */
+/** Flips one bit in a file chosen uniformly. Returns the location and a function that undoes it. */
 async function flipOne(random: SeededRandom, data: string): Promise<{ where: string; undo: () => Promise<void> }> {
   const path = random.pick(paths);
   const bytes = await readFile(join(data, path));
@@ -47,7 +47,7 @@ async function flipOne(random: SeededRandom, data: string): Promise<{ where: str
   return { where: `byte ${at} of ${path}`, undo: () => writeFile(join(data, path), bytes) };
 }
 
-itRandom('the check of a stopped store finds any byte that has changed', 12, async (random) => {
+itRandom('fsck detects any corrupt byte of a stopped store', 12, async (random) => {
   const { where, undo } = await flipOne(random, sound);
   const found: unknown[] = [];
   const progress = { expect: () => {}, advance: () => {} };
@@ -56,7 +56,7 @@ itRandom('the check of a stopped store finds any byte that has changed', 12, asy
   expect(found, where).not.toEqual([]);
 });
 
-itRandom('a server over a changed byte hands out right bytes, or none', 5, async (random) => {
+itRandom('a server with a corrupt byte returns correct bytes or fails', 5, async (random) => {
   const data = join(root, `data-${random.seed}`);
   await cp(sound, data, { recursive: true });
   const { where } = await flipOne(random, data);
@@ -72,10 +72,10 @@ itRandom('a server over a changed byte hands out right bytes, or none', 5, async
     const files = new FileClient({ addresses: [url], retryCount: 0 });
     try {
       for (const bytes of [letter, film.subarray(1)]) {
-        await right('a blob', () => gathered(client.get(digestBlob(bytes).hash)), bytes);
+        await right('a blob', () => readAll(client.get(digestBlob(bytes).hash)), bytes);
       }
       await right('a file', () => files.download(filmId), film.subarray(100));
-      await right('a tree', async () => gathered((await client.tree('docs')).read('c')), letter);
+      await right('a tree', async () => readAll((await client.tree('docs')).read('c')), letter);
     } finally {
       files.close();
       client.close();
@@ -87,7 +87,7 @@ itRandom('a server over a changed byte hands out right bytes, or none', 5, async
   await rm(data, { recursive: true });
 });
 
-async function gathered(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+async function readAll(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const all: Uint8Array[] = [];
   for await (const piece of pieces) all.push(piece);
   return Buffer.concat(all);

@@ -1,5 +1,5 @@
-// A real disk that runs full, where LevelDB's own files lack space too. Acknowledged writes read back, deletions free space, and
-// the store needs no restart.
+// Fills a real disk, so that LevelDB runs out of space too. Acknowledged writes read back, deletes free space, and the
+// store needs no restart.
 
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,13 +21,13 @@ import { describeWith } from '../support/shared.js';
 import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
 import { readWhole } from './blobs.js';
 
-describeWith('a real disk that is small', 'root and unshare', smallDisks, () => {
+describeWith('a small real disk', 'root and unshare', smallDisks, () => {
   const random = seededRandom(7);
   let disk: SmallDisk;
   let data: string;
   let store: LocalStore;
   let kv: LevelKv;
-  /** What was answered. */
+  /** Acknowledged writes. */
   let stored: Map<string, Uint8Array>;
   let put: Map<string, string>;
 
@@ -59,13 +59,13 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
 
   const filler = () => join(disk.directory, 'filler');
 
-  /** Somebody else takes all but so many bytes. */
+  /** Fills the disk from outside the store, leaving the given number of bytes. */
   async function fill(left: number): Promise<void> {
     const { freeBytes } = await diskSpaceOf(disk.directory);
     await writeFile(filler(), new Uint8Array(Math.max(0, freeBytes - left)));
   }
 
-  /** The code of the first refusal. */
+  /** The error code of the first rejected write. */
   async function storeUntilRefused(bytes: number): Promise<string> {
     for (;;) {
       const blob = random.bytes(bytes);
@@ -88,7 +88,7 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     for (const hex of hexes) stored.delete(hex);
   }
 
-  async function expectAnswered(): Promise<void> {
+  async function expectAcked(): Promise<void> {
     for (const [hex, bytes] of stored) {
       const read = await readWhole(store, parseHash(hex));
       expect(read !== undefined && Buffer.compare(read, bytes) === 0, hex).toBe(true);
@@ -98,19 +98,19 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     expect(await kv.count(everyKey)).toBe(put.size);
   }
 
-  it('starts full, reads and deletes, and takes more once something was deleted', async () => {
+  it('starts on a full disk, reads and deletes, and accepts writes again after a delete', async () => {
     await putOnce('key', 'value');
     for (const bytes of [300_000, 20_000, 300]) expect(await storeUntilRefused(bytes)).toBe('no_space');
     await stop();
     await fill(0);
     await start();
-    await expectAnswered();
-    // Small ones, whose room compaction has to give back.
+    await expectAcked();
+    // Small blobs, whose space only compaction can reclaim.
     await remove([...stored.keys()].slice(-100));
     await expect.poll(() => store.write(random.bytes(300_000)).catch(errorCode)).toBeTypeOf('object');
   });
 
-  it('starts in a directory that has nothing held back, as older releases have left it', async () => {
+  it('starts in a directory without a disk reserve, as older releases left it', async () => {
     await putOnce('key', 'value');
     for (const bytes of [300_000, 20_000]) expect(await storeUntilRefused(bytes)).toBe('no_space');
     await stop();
@@ -120,16 +120,16 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     const deps = { config, logger: createLogger('silent'), clock: systemClock, random: systemRandom };
     const opened = await openStores({ ...deps, setReadOnly: () => {} });
     [store, kv] = [opened.store, opened.metadata.kv as LevelKv];
-    await expectAnswered();
+    await expectAcked();
     await remove([...stored.keys()].slice(0, 3));
-    await expectAnswered();
+    await expectAcked();
     await stop();
     await start();
-    await expectAnswered();
+    await expectAcked();
   });
 
   const page = 4096;
-  // Values of 100 kB fill LevelDB's memory soon, so that it writes tables beside its log.
+  // Values of 100 kB quickly fill LevelDB's memtable, so it writes tables as well as its log.
   it.each([0, 1, 3, 8, 200])('loses no key when %i pages are left', async (pages) => {
     let number = 0;
     const putSome = async (count: number) => {
@@ -144,13 +144,13 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     await fill(pages * page);
     expect(['no_space', 'ok']).toEqual(expect.arrayContaining(await putSome(100)));
     await kv.compact((await kv.status()).revision).catch(() => {});
-    await expectAnswered();
+    await expectAcked();
     await rm(filler());
     await expect.poll(() => putSome(1)).toEqual(['ok']);
     expect(await putSome(20)).toEqual(['ok']);
-    await expectAnswered();
+    await expectAcked();
     await stop();
     await start();
-    await expectAnswered();
+    await expectAcked();
   });
 });

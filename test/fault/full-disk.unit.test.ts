@@ -11,12 +11,12 @@ function expectNoSpace(error: unknown): void {
   if (errorCode(error) !== 'no_space') throw error;
 }
 
-/** LevelDB has no room either when there is little left. */
+/** Makes the index fail too when free space is low, as LevelDB would. */
 function fillIndexToo({ fs, index }: Disk): void {
-  index.inject = () => (fs.freeBytes < 4096 ? new CairnError('no_space', 'the index has no room') : undefined);
+  index.inject = () => (fs.freeBytes < 4096 ? new CairnError('no_space', 'the index is out of space') : undefined);
 }
 
-describe('a store on a disk that is small', () => {
+describe('a store on a small disk', () => {
   let refusals = 0;
   const onRefused = (error: unknown) => {
     expectNoSpace(error);
@@ -25,7 +25,7 @@ describe('a store on a disk that is small', () => {
   const allAbsent = blobs.map(() => 'absent' as const);
 
   itRandom(
-    'keeps what it promised, and goes on when there is room',
+    'keeps acknowledged writes, and resumes when space is freed',
     4,
     async (random) => {
       const label = `life ${random.seed}`;

@@ -1,5 +1,5 @@
-// What a disk holds of an index: the batches that were applied. A crash may take back any number of the last ones, which
-// is more than LevelDB should lose. Applying may be made slow, and may be made to fail.
+// A simulated on-disk index: the list of applied batches. A crash may drop any suffix of it, which is more than LevelDB
+// should lose. Tests can delay or fail the applying of a batch.
 
 import type { CairnError } from '../../src/base/errors.js';
 import type { LogPosition } from '../../src/lib/log/record.js';
@@ -13,9 +13,9 @@ interface Batch {
 }
 
 export class IndexDisk {
-  /** What applying a batch waits for. */
+  /** Awaited before each batch is applied. */
   linger: () => Promise<void> = async () => {};
-  /** What applying a batch fails with. */
+  /** Returns the error to inject into a batch, if any. */
   inject: () => CairnError | undefined = () => undefined;
   #batches: Batch[];
 
@@ -27,13 +27,13 @@ export class IndexDisk {
     return this.#batches.length;
   }
 
-  /** As a crash now may leave it. */
+  /** A state that a crash could leave now. */
   crash(random: SeededRandom): IndexDisk {
     const kept = random.chance(0.5) ? this.#batches.length : random.between(0, this.#batches.length);
     return new IndexDisk(this.#batches.slice(0, kept));
   }
 
-  /** Whoever has the index open changes it no more. */
+  /** Prevents further writes through the open index. */
   kill(): void {
     this.#batches = [...this.#batches];
   }

@@ -1,4 +1,4 @@
-// Everything that must hold in a store nobody is using, checked from outside and against the files on its disk.
+// The invariants of an idle store, checked through its API and against its files.
 
 import { expect } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
@@ -8,7 +8,7 @@ import type { Machine } from './machine.js';
 
 const all = [...blobs, ...freshBlobs];
 
-/** What the store says of each blob. */
+/** Whether the store reports each blob as present. */
 export async function presences({ store }: Machine, of: readonly TestBlob[] = blobs): Promise<Presence[]> {
   const stats = await store.stat(of.map(({ digest }) => digest.hash));
   return stats.map((stat, i) => {
@@ -19,8 +19,8 @@ export async function presences({ store }: Machine, of: readonly TestBlob[] = bl
 }
 
 /**
- * Every blob is as is allowed; whatever is visible reads back whole; the list and the usage agree with that; no file lies
- * about that no blob needs. Answers which blobs there are.
+ * Checks that every blob is in an allowed state, that visible blobs read back intact, that the listing and usage agree,
+ * and that no file is orphaned. Returns which blobs are present.
  */
 export async function inspect(machine: Machine, allowed: readonly Allowed[], label: string): Promise<Presence[]> {
   const { store } = machine;
@@ -51,7 +51,7 @@ async function expectWhole({ store }: Machine, hash: TestBlob['digest']['hash'],
   if (read === undefined || Buffer.compare(read, bytes) !== 0) expect.unreachable(`${what} is another`);
 }
 
-/** Nothing unfinished in `temp/`, and one file for each large blob that is there. */
+/** Checks that `temp/` is empty, and that each stored large blob has one file. */
 export async function inspectFiles(machine: Machine, label: string): Promise<void> {
   expect(machine.filesIn('temp'), label).toEqual([]);
   const here = await presences(machine, all);

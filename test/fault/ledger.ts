@@ -1,12 +1,12 @@
-// What the world outside knows of a store's blobs, and so what may be found after the machine stopped. Each write and
-// delete of a blob is a change with a beginning and, once answered, an end. After a crash a blob is as some change left it
-// that no later one has certainly replaced. A change is certain when it was acknowledged and its durability promised; one
-// that was refused, or not answered yet, may have happened or not.
+// The test oracle: it records what clients have observed, and derives the states that are allowed after a crash. Each
+// write or delete is a change with a start time and, once it returns, an end time. After a crash, a blob must reflect a
+// change that no later change has certainly replaced. A change is certain once it is acknowledged and guaranteed
+// durable. A failed or in-flight change may or may not have taken effect.
 
 import type { Durability } from '../../src/base/blob-store.js';
 
 export type Presence = 'present' | 'absent';
-/** 'either': nothing was promised. */
+/** 'either': there is no guarantee. */
 export type Allowed = Presence | 'either';
 export type Outcome = 'acknowledged' | 'refused' | 'nothing happened';
 
@@ -21,8 +21,8 @@ export class Ledger {
   readonly #durability: Durability;
   readonly #changes: Change[][];
   #time = 0;
-  /** In memory durability: what was acknowledged before is promised. */
-  #promised = 0;
+  /** With memory durability, changes acknowledged up to this time are durable. */
+  #flushed = 0;
 
   constructor(durability: Durability, presences: readonly Presence[]) {
     this.#durability = durability;
@@ -40,17 +40,17 @@ export class Ledger {
     };
   }
 
-  /** Call it when the store begins to make durable what it has; the answer, when it has done so. */
-  beginPromise(): () => void {
+  /** Call when the store starts a flush. Call the returned function when the flush has finished. */
+  beginFlush(): () => void {
     const time = ++this.#time;
     return () => {
-      this.#promised = Math.max(this.#promised, time);
+      this.#flushed = Math.max(this.#flushed, time);
     };
   }
 
   /** What each blob may be after a crash now. */
   afterCrash(): Allowed[] {
-    const until = this.#durability === 'disk' ? Number.POSITIVE_INFINITY : this.#promised;
+    const until = this.#durability === 'disk' ? Number.POSITIVE_INFINITY : this.#flushed;
     return this.#changes.map((changes) => outcomeOf(changes, until));
   }
 
@@ -60,10 +60,10 @@ export class Ledger {
   }
 }
 
-function outcomeOf(changes: readonly Change[], promised: number): Allowed {
+function outcomeOf(changes: readonly Change[], flushed: number): Allowed {
   let lastCertainBegin = 0;
   for (const { acknowledged, begin, end } of changes) {
-    if (acknowledged && end <= promised) lastCertainBegin = Math.max(lastCertainBegin, begin);
+    if (acknowledged && end <= flushed) lastCertainBegin = Math.max(lastCertainBegin, begin);
   }
   const effects = new Set(changes.filter(({ end }) => end >= lastCertainBegin).map(({ effect }) => effect));
   return effects.size === 1 ? [...effects][0]! : 'either';

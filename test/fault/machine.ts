@@ -1,4 +1,4 @@
-// A store running on a disk that can be crashed, with its maintenance in the test's hands.
+// A store on a simulated disk that can crash. The test drives its maintenance.
 
 import { join } from 'node:path';
 import type { Durability } from '../../src/base/blob-store.js';
@@ -11,10 +11,10 @@ import { IndexDisk } from './index-disk.js';
 import { loiter, type ProcessFileSystem, slowFileSystem } from './slow-file-system.js';
 
 const directory = '/data';
-/** Little more than the header of a segment and a few small blobs, so that segments are full soon. */
+/** Little more than a segment header and a few small blobs, so that segments fill quickly. */
 const segmentBytesTarget = 12_000;
 
-/** Room for no row at all, for about a hundred, and for any number. */
+/** Index memory for no rows, for about a hundred, and for any number. */
 const indexMemories = [0, 8000, 2 ** 30];
 
 export interface Disk {
@@ -26,7 +26,7 @@ export function emptyDisk(seed: number): Disk {
   return { fs: new FaultFileSystem(seed), index: new IndexDisk() };
 }
 
-/** What the machine finds when it stops now and starts again. */
+/** The disk as a restart would find it after a power failure now. */
 export function crashDisk({ fs, index }: Disk, seed: number): Disk {
   return { fs: fs.crash(seed), index: index.crash(seededRandom(seed)) };
 }
@@ -37,7 +37,7 @@ export interface Report {
   readonly details: Readonly<Record<string, unknown>>;
 }
 
-/** What a machine did before it stood still, for `withinAMinute`. */
+/** A machine's last operations before it hung, for `withinAMinute`. */
 export const lastOn =
   ({ fs }: Disk, label: string) =>
   () =>
@@ -78,7 +78,7 @@ export class Machine {
     return this.#store!;
   }
 
-  /** Ends the process where it is. The system goes on: what was written is there, durable or not. */
+  /** Kills the process but not the operating system, so unsynced writes survive. */
   async kill(): Promise<void> {
     this.disk.index.kill();
     await this.fs.kill();
@@ -91,10 +91,10 @@ export class Machine {
   }
 }
 
-/** Of maintenance, and of nothing else. */
+/** Identifies the maintenance timer: no other timer has this delay. */
 const maintenanceIntervalMilliseconds = 1;
 
-/** Time stands still. Maintenance is called by `runNext`; others, who wait longer, never are. */
+/** A stopped clock. `runNext` fires the maintenance timer. Timers with longer delays never fire. */
 class ManualClock implements Clock {
   #next: (() => void) | undefined;
   #onWait: (() => void) | undefined;
@@ -116,7 +116,7 @@ class ManualClock implements Clock {
     };
   }
 
-  /** Calls maintenance, and resolves when it waits again. At once, and with false, when it does not wait. */
+  /** Runs maintenance once, and resolves when it is idle again. Resolves to false immediately if it was not idle. */
   async runNext(): Promise<boolean> {
     const next = this.#next;
     if (next === undefined) return false;

@@ -1,5 +1,5 @@
-// The machine stops while notes are written, replaced and deleted, and their segments compacted. Then each key has what was written
-// last, or what was just being written.
+// Crashes the machine while key records are written, replaced, deleted and compacted. Each key must then have its last
+// acknowledged value, or one that was in flight.
 
 import { expect } from 'vitest';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -10,7 +10,7 @@ import { blobs } from './blobs.js';
 import { crashDisk, type Disk, emptyDisk, lastOn, Machine } from './machine.js';
 import { loiter } from './slow-file-system.js';
 
-/** What one change made of a note, and when it began and was answered. */
+/** The value that a change gave to a key record, with the times of its start and acknowledgement. */
 interface Change {
   readonly value: string;
   readonly begin: number;
@@ -24,7 +24,7 @@ async function valuesOf({ store }: Machine): Promise<string[]> {
   return (await store.keyRecords.read(keys)).map((bytes) => (bytes ? Buffer.from(bytes).toString() : nothing));
 }
 
-class NoteLedger {
+class KeyRecordLedger {
   readonly #changes: Change[][];
   #time = 0;
 
@@ -40,11 +40,14 @@ class NoteLedger {
     };
   }
 
-  /** What each key may have: the change that began last of those answered, and all that ended after it began. */
+  /**
+   * The allowed values of each key: that of the acknowledged change that started last, and of every change that ended
+   * after that start.
+   */
   allowed(): string[][] {
     return this.#changes.map((changes) => {
-      const answered = changes.filter(({ end }) => end < Number.POSITIVE_INFINITY);
-      const last = Math.max(...answered.map(({ begin }) => begin));
+      const acked = changes.filter(({ end }) => end < Number.POSITIVE_INFINITY);
+      const last = Math.max(...acked.map(({ begin }) => begin));
       return changes.filter(({ end }) => end >= last).map(({ value }) => value);
     });
   }
@@ -52,7 +55,7 @@ class NoteLedger {
 
 let written = 0;
 
-async function act(machine: Machine, ledger: NoteLedger, random: SeededRandom): Promise<void> {
+async function act(machine: Machine, ledger: KeyRecordLedger, random: SeededRandom): Promise<void> {
   await loiter(random);
   const key = random.below(keys.length);
   const dice = random.below(10);
@@ -77,7 +80,7 @@ function expectAllowed(found: readonly string[], allowed: readonly string[][], l
   expect(wrong, label).toEqual([]);
 }
 
-itRandom('a crash loses no answered note, and brings none back', 1, async (random) => {
+itRandom('a crash loses no acknowledged key record, and resurrects none', 1, async (random) => {
   let disk: Disk = emptyDisk(random.seed);
   let allowed = keys.map(() => [nothing]);
   for (let session = 0; session < 4; session++) {
@@ -85,7 +88,7 @@ itRandom('a crash loses no answered note, and brings none back', 1, async (rando
     const machine = await withinAMinute(Machine.start(disk, 'disk', random), lastOn(disk, label));
     const found = await valuesOf(machine);
     expectAllowed(found, allowed, label);
-    const ledger = new NoteLedger(found);
+    const ledger = new KeyRecordLedger(found);
     const wrecks: { readonly disk: Disk; readonly allowed: string[][] }[] = [];
     disk.fs.inject = () => {
       if (random.chance(0.03)) wrecks.push({ disk: crashDisk(disk, random.below(2 ** 31)), allowed: ledger.allowed() });

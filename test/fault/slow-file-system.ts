@@ -1,6 +1,6 @@
-// A file system that takes its time: before it does anything it lets others run, for as long as the dice say. Operations
-// of concurrent tasks so meet in many orders, and what is answered too early is noticed before the disk has it. The
-// process that uses it can be killed: what it has asked for and not got yet never happens, and its locks are free.
+// A file system that yields for a random time before each operation. Concurrent operations therefore interleave in many
+// orders, which exposes an acknowledgement sent before its data is on disk. Killing the simulated process drops its
+// pending operations and releases its locks.
 
 import { setImmediate } from 'node:timers/promises';
 import type { FileLock, FileSystem, OpenFile } from '../../src/lib/log/file-system.js';
@@ -44,8 +44,8 @@ export function slowFileSystem(fs: FileSystem, random: SeededRandom): ProcessFil
     list: (directory) => fs.list(directory),
     syncDirectory: (path) => later(() => fs.syncDirectory(path)),
     space: (directory) => fs.space(directory),
-    lock: async (path, note) => {
-      const lock = await fs.lock(path, note);
+    lock: async (path, holder) => {
+      const lock = await fs.lock(path, holder);
       if ('release' in lock) locks.push(lock);
       return lock;
     },

@@ -1,5 +1,5 @@
-// The machine stops in every operation of a scripted life of a store, in the middle of recoveries too, and starts again
-// with every choice of what survived.
+// Crashes the machine at every operation of a scripted workload, including during recovery, and restarts it with
+// different subsets of the unsynced data.
 
 import { describe, expect } from 'vitest';
 import type { Durability } from '../../src/base/blob-store.js';
@@ -13,14 +13,14 @@ import { crashDisk, type Disk, emptyDisk, lastOn, Machine } from './machine.js';
 import { loiter } from './slow-file-system.js';
 import { begin, live } from './workload.js';
 
-/** What one stop of the machine left. */
+/** The state that one crash left. */
 interface Wreck {
   readonly disk: Disk;
   readonly allowed: readonly Allowed[];
   readonly label: string;
 }
 
-/** Collects a wreck before every other operation on a disk, as chance has it. */
+/** Captures a crash state before about half of the disk operations, chosen at random. */
 class Wrecker {
   readonly wrecks: Wreck[] = [];
   readonly #disk: Disk;
@@ -64,7 +64,7 @@ function expectNoErrors({ reports }: Machine, label: string): void {
   ).toEqual([]);
 }
 
-/** Starts on what a stop left, checks it, uses it, and stops once more. */
+/** Recovers from a crash state, checks and uses the store, and stops it again. */
 async function examine(run: Run, wreck: Wreck, stopsInRecovery: boolean): Promise<void> {
   const { random, durability } = run;
   const { disk, allowed, label } = wreck;
@@ -90,10 +90,10 @@ async function examine(run: Run, wreck: Wreck, stopsInRecovery: boolean): Promis
   await examineAgain(run, machine, found, label);
 }
 
-/** A second start, after a clean stop or another unclean one, with the index or without it, changes nothing. */
+/** Checks that a second restart changes nothing, after a clean or unclean stop, with or without the index. */
 async function examineAgain(run: Run, before: Machine, found: readonly Presence[], label: string): Promise<void> {
   const { random, durability } = run;
-  // Even in memory durability, what was listed is promised.
+  // Even with memory durability, a listed blob is durable.
   const clean = random.chance(0.3);
   if (clean) await before.store.close();
   const seed = random.below(2 ** 31);
@@ -137,9 +137,9 @@ async function liveThrough(run: Run, lifeSeed: number): Promise<void> {
     expectNoErrors(machine, label);
     const ending = random.pick(['closed', 'closed', 'crashed', 'killed'] as const);
     if (ending === 'closed') {
-      const promised = ledger.beginPromise();
+      const flushed = ledger.beginFlush();
       await withinAMinute(machine.store.close(), last);
-      promised();
+      flushed();
     } else {
       const cut = Promise.all(begin(life));
       cut.catch(() => {});
@@ -157,7 +157,7 @@ function crashTests(durability: Durability): void {
   let stops = 0;
   let compactions = 0;
   itRandom(
-    'at any operation loses no promise, and leaves nothing half done',
+    'at any operation loses no durable write, and leaves nothing half done',
     1,
     async (random) => {
       const run: Run = { durability, random, stops: 0, compactions: 0 };

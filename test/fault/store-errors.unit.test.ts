@@ -1,6 +1,6 @@
-// The disk fails or runs full under a living store: in every operation once, for a while, in the index, in compaction.
-// The call that needed the disk says so with the right code, everybody else is served, and a restart finds every promise
-// kept.
+// Injects I/O errors and a full disk into a running store: once at every operation, for a period, in the index and in
+// compaction. The affected call fails with the right code, other calls succeed, and a restart finds every durable
+// write.
 
 import { describe, expect } from 'vitest';
 import type { Durability } from '../../src/base/blob-store.js';
@@ -17,7 +17,7 @@ import { type Life, live } from './workload.js';
 
 type Failing = (operation: Operation) => Exclude<Fault, 'crash'> | undefined;
 
-/** A sync that makes something durable which was promised. Nobody counts on the saved table, which lies in the root. */
+/** Whether this is a sync that durability depends on. The saved table, in the root directory, is only a cache. */
 const isSync = ({ name, path }: Operation) =>
   (name === 'sync' && !path.startsWith('/data/table')) || (name === 'syncDirectory' && path !== '/data');
 const allAbsent = blobs.map(() => 'absent' as const);
@@ -40,11 +40,11 @@ interface Plan {
   readonly durability: Durability;
   readonly seed: number;
   readonly failing: Failing;
-  /** Chance that applying a batch to the index fails for want of space. */
+  /** The probability that an index batch fails with `no_space`. */
   readonly indexFull?: number;
 }
 
-/** Lives on a failing disk, checks what is left of the store, and starts it again. */
+/** Runs a workload on a failing disk, checks the store, and restarts it. */
 function liveThrough(plan: Plan, label: string): Promise<Outcome> {
   const disk = emptyDisk(plan.seed);
   return withinAMinute(liveOn(disk, plan, label), lastOn(disk, label));
@@ -61,7 +61,7 @@ async function liveOn(disk: Disk, plan: Plan, label: string): Promise<Outcome> {
     if (fault === undefined) return undefined;
     failed.push(operation);
     codes.add(isSync(operation) || fault === 'io_error' ? 'storage' : 'no_space');
-    // A store that could not be opened refuses nothing later.
+    // A sync that fails during open fails the open itself, with the code of the fault.
     if (isSync(operation) && opening) codes.add(fault === 'io_error' ? 'storage' : 'no_space');
     return fault;
   };
@@ -70,7 +70,7 @@ async function liveOn(disk: Disk, plan: Plan, label: string): Promise<Outcome> {
     if (!random.chance(indexFull)) return undefined;
     indexFailures++;
     codes.add('no_space');
-    return new CairnError('no_space', 'the index has no room');
+    return new CairnError('no_space', 'the index is out of space');
   };
   const onRefused = (error: unknown) => {
     if (!codes.has(errorCode(error))) throw new Error(`${label}: ${[...codes]} expected`, { cause: error });
@@ -91,17 +91,17 @@ async function liveOn(disk: Disk, plan: Plan, label: string): Promise<Outcome> {
     if (!failed.some(({ name }) => name === 'remove')) expect(machine.filesIn('temp'), label).toEqual([]);
     await expectInOrder({ machine, ledger, random, onRefused }, syncFailed, label);
     compactions = machine.reports.filter(({ message }) => message.startsWith('compacted')).length;
-    const promised = ledger.beginPromise();
+    const flushed = ledger.beginFlush();
     disk.fs.inject = failingClose(failing, failed);
-    await machine.store.close().then(syncFailed ? () => {} : promised, () => {});
+    await machine.store.close().then(syncFailed ? () => {} : flushed, () => {});
   }
   expect(disk.fs.openPaths(), `${label}, left open`).toEqual([]);
   disk.fs.inject = () => undefined;
   disk.index.inject = () => undefined;
   await expectRestart(crashDisk(disk, random.below(2 ** 31)), durability, ledger, random.below(2 ** 31), label);
   await expectRestart(disk, durability, ledger, random.below(2 ** 31), label);
-  // Where a sync has failed, the process that started again read what the disk did not have, and wrote it again. Not so
-  // the large files of memory durability.
+  // After a failed sync, the restarted process has read data that was not on disk, and has rewritten it. Large blob
+  // files with memory durability are the exception.
   if (durability === 'memory' && failed.some(isSync)) return { failed, compactions, indexFailures };
   await expectRestart(crashDisk(disk, random.below(2 ** 31)), durability, ledger, random.below(2 ** 31), label);
   return { failed, compactions, indexFailures };
@@ -115,7 +115,7 @@ function failingClose(failing: Failing, failed: Operation[]) {
   };
 }
 
-/** The disk is well again: everything works, but for writing when a sync has failed. */
+/** Checks that everything works once the disk has recovered, except writes after a failed sync. */
 async function expectInOrder(life: Life, syncFailed: boolean, label: string): Promise<void> {
   const { machine, ledger } = life;
   const { store } = machine;
@@ -146,7 +146,7 @@ async function expectRestart(disk: Disk, durability: Durability, ledger: Ledger,
 }
 
 function errorTests(durability: Durability, fault: 'io_error' | 'no_space'): void {
-  itRandom('bears it in any single operation', 1, async (random) => {
+  itRandom('tolerates a fault in any single operation', 1, async (random) => {
     const { seed } = random;
     for (let failAt = random.between(1, 3); ; failAt += random.between(1, 10)) {
       const label = `${durability}, ${fault}, life ${seed}, operation ${failAt}`;
@@ -159,7 +159,7 @@ function errorTests(durability: Durability, fault: 'io_error' | 'no_space'): voi
   let compactions = 0;
   let indexFailures = 0;
   itRandom(
-    'bears it for a while',
+    'tolerates a period of faults',
     8,
     async (dice) => {
       const begin = dice.between(15, 60);

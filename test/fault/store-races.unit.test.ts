@@ -1,4 +1,4 @@
-// Moments that random lives meet too seldom: something slow in the log beside compaction.
+// Races that the random workloads rarely hit: a slow log write concurrent with compaction.
 
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -12,12 +12,12 @@ import { blobs, readWhole, type TestBlob } from './blobs.js';
 import { IndexDisk } from './index-disk.js';
 import { type Disk, Machine } from './machine.js';
 
-/** Files of the log wait before each write for as long as the gate is shut, then may find the disk full. */
+/** Blocks writes to log files on demand. They may then find the disk full. */
 class GatedFileSystem extends FaultFileSystem {
   #authorizer: Promise<void> | undefined;
   waiting = 0;
 
-  /** The answer opens the gate again. */
+  /** Returns a function that unblocks the writes. */
   shut(failure?: CairnError): () => void {
     let open = () => {};
     this.#authorizer = new Promise((resolve, reject) => {
@@ -43,7 +43,7 @@ class GatedFileSystem extends FaultFileSystem {
 }
 
 const small = blobs.filter(({ digest }) => digest.size >= 1900 && digest.size <= 5000);
-const [victim, keeper, a, b, c] = small as [TestBlob, TestBlob, TestBlob, TestBlob, TestBlob];
+const [victim, survivor, a, b, c] = small as [TestBlob, TestBlob, TestBlob, TestBlob, TestBlob];
 
 async function startGated(): Promise<{ fs: GatedFileSystem; disk: Disk; machine: Machine }> {
   const fs = new GatedFileSystem();
@@ -68,15 +68,15 @@ async function expectThere(machine: Machine, { digest, bytes }: TestBlob): Promi
   expect(found !== undefined && Buffer.compare(found, bytes) === 0).toBe(true);
 }
 
-/** Reads the whole log, and nothing else. */
+/** Recovers from the log alone. */
 async function restart({ fs }: Disk): Promise<Machine> {
   return Machine.start({ fs: fs.crash(1), index: new IndexDisk() }, 'disk', seededRandom(2));
 }
 
 it('a tombstone that compaction carries forward does not overtake a write of its blob', async () => {
   const { fs, disk, machine } = await startGated();
-  // Segment 1 keeps the dead record; segment 2 has its tombstone, and little else that matters.
-  await writeAll(machine, [victim, keeper, a, b]);
+  // Segment 1 keeps the dead record. Segment 2 has its tombstone and little other live data.
+  await writeAll(machine, [victim, survivor, a, b]);
   await deleteAll(machine, [victim]);
   for (let round = 0; round < 3; round++) {
     await writeAll(machine, [c]);
@@ -97,7 +97,7 @@ it('a tombstone that compaction carries forward does not overtake a write of its
   await expectThere(await restart(disk), victim);
 });
 
-it('compaction removes no segment that a delete under way may give back', async () => {
+it('compaction removes no segment that an in-flight delete may roll back to', async () => {
   const { fs, disk, machine } = await startGated();
   await writeAll(machine, [victim, a, b, c]);
   await deleteAll(machine, [a, b, c]);
@@ -113,7 +113,7 @@ it('compaction removes no segment that a delete under way may give back', async 
   await expectThere(await restart(disk), victim);
 });
 
-it('tells each of many blobs what became of it when the disk is full for some of them', async () => {
+it('reports a result for each blob of a batch when the disk fills partway', async () => {
   const { fs, disk, machine } = await startGated();
   const random = seededRandom(3);
   const many = Array.from({ length: limits.writeSliceCountMax + 30 }, () => {
@@ -124,25 +124,25 @@ it('tells each of many blobs what became of it when the disk is full for some of
   const open = fs.shut(new CairnError('no_space', 'the disk is full'));
   fs.waiting = 0;
   const writing = machine.store.writeMany(many);
-  // Somebody else brings one of the blobs that are going to fail: it waits, and then does better.
+  // Another caller writes one of the blobs that will fail. It waits, and then succeeds.
   await until(() => fs.waiting > 0);
   const beside = machine.store.write(many[0]!.bytes);
   for (let turn = 0; turn < 10; turn++) await setImmediate();
   open();
-  const answers = await writing;
+  const results = await writing;
   expect((await beside).existed).toBe(false);
-  const failed = answers.filter((answer) => answer instanceof CairnError);
+  const failed = results.filter((result) => result instanceof CairnError);
   expect(new Set(failed.map(({ code }) => code))).toEqual(new Set(['no_space']));
-  // One commit was refused, the first.
+  // Only the first commit failed.
   expect(failed.length).toBeLessThanOrEqual(limits.writeSliceCountMax);
-  expect(answers.slice(failed.length).some((answer) => answer instanceof CairnError)).toBe(false);
+  expect(results.slice(failed.length).some((result) => result instanceof CairnError)).toBe(false);
   const want = many.map((_, i) => (i === 0 || i >= failed.length ? { size: 100 } : undefined));
   const hashes = many.map(({ digest }) => digest.hash);
   expect(await machine.store.stat(hashes)).toEqual(want);
   expect(await (await restart(disk)).store.stat(hashes)).toEqual(want);
 });
 
-it('keeps what many blobs bring while deletes of the same are under way', async () => {
+it('keeps the blobs of a batch that races with deletes of the same blobs', async () => {
   const { fs, disk, machine } = await startGated();
   await writeAll(machine, [a, b, c]);
   const open = fs.shut();
@@ -153,7 +153,7 @@ it('keeps what many blobs bring while deletes of the same are under way', async 
   for (let turn = 0; turn < 10; turn++) await setImmediate();
   open();
   expect(await deleting).toEqual([true, true]);
-  expect((await writing).map((answer) => !(answer instanceof CairnError) && answer.existed)).toEqual([
+  expect((await writing).map((result) => !(result instanceof CairnError) && result.existed)).toEqual([
     false,
     false,
     true,
@@ -164,12 +164,12 @@ it('keeps what many blobs bring while deletes of the same are under way', async 
   }
 });
 
-it('answers for no blob of many when a sync has failed, not even for one that was there', async () => {
+it('fails every blob of a batch after a failed sync, even one that was already stored', async () => {
   const { fs, machine } = await startGated();
   const big = blobs.find(({ digest }) => digest.size > limits.packedBlobBytesMax)!;
   await writeAll(machine, [a, big]);
   fs.inject = ({ name }) => (name === 'sync' ? 'io_error' : undefined);
   await expect(machine.store.write(b.bytes)).rejects.toMatchObject({ code: 'storage' });
-  const answers = await machine.store.writeMany([a, big, c]);
-  expect(answers).toEqual(Array(3).fill(expect.objectContaining({ code: 'storage' })));
+  const results = await machine.store.writeMany([a, big, c]);
+  expect(results).toEqual(Array(3).fill(expect.objectContaining({ code: 'storage' })));
 });

@@ -1,4 +1,4 @@
-// A store beside a disk that is slow or fails, in the few places where that must not matter.
+// Cases in which a slow or failing disk must not affect the store.
 
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -20,7 +20,7 @@ import { crashDisk, type Disk, emptyDisk } from './machine.js';
 
 const large = limits.packedBlobBytesMax + 1;
 
-/** Closing a large blob's file goes as the test says. */
+/** Lets the test control the closing of a large blob's file. */
 class ClosesBadly extends FaultFileSystem {
   closing: () => Promise<void> = async () => {};
 
@@ -46,21 +46,21 @@ function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<Loc
 const largeFiles = ({ fs }: Disk) => fs.paths().filter((path) => path.startsWith('/data/large/'));
 
 describe('deleting a large blob', () => {
-  it('does not take with it the same blob that is stored while its file is being closed', async () => {
+  it('does not remove the same blob if it is rewritten while its file is closing', async () => {
     const disk = badDisk();
     const store = await open(disk, { durability: 'memory' });
     const bytes = seededRandom(1).bytes(large);
     const { digest } = await store.write(bytes);
     await (await store.open(digest.hash))!.close();
-    let letGo = () => {};
+    let release = () => {};
     const held = new Promise<void>((resolve) => {
-      letGo = resolve;
+      release = resolve;
     });
     disk.fs.closing = () => held;
     const deleting = store.delete([digest.hash]);
     while ((await store.stat([digest.hash]))[0] !== undefined);
     expect((await store.write(bytes)).existed).toBe(false);
-    letGo();
+    release();
     expect(await deleting).toEqual([true]);
     await store.list({ limit: 1 });
     expect(await store.stat([digest.hash])).toEqual([{ size: large }]);
@@ -72,7 +72,7 @@ describe('deleting a large blob', () => {
     await again.close();
   });
 
-  it('is done, although its file cannot be closed', async () => {
+  it('succeeds even if its file cannot be closed', async () => {
     const disk = badDisk();
     const store = await open(disk);
     const bytes = seededRandom(1).bytes(large);
@@ -106,11 +106,11 @@ describe('deleting a large blob', () => {
 });
 
 describe('reading a large blob', () => {
-  it('is over only when nothing writes into the reader’s memory any more', async () => {
+  it('settles only after the last write to the reader’s buffer', async () => {
     const disk = emptyDisk(1);
     const store = await open(disk);
     const { digest } = await store.write(seededRandom(1).bytes(large));
-    // The checksums of its two blocks are the last bytes of the log, but for 4 of padding.
+    // The log ends with the checksums of the blob's two blocks, and 4 bytes of padding.
     const log = disk.fs.paths().find((path) => path.endsWith('.log'))!;
     disk.fs.damage(log, (bytes) => {
       bytes[bytes.length - 5]! ^= 1;
@@ -137,8 +137,8 @@ describe('reading a large blob', () => {
   });
 });
 
-describe('a process without a descriptor to spare', () => {
-  it('refuses a large blob, and takes it when it has one again', async () => {
+describe('a process that is out of file descriptors', () => {
+  it('rejects a large blob, and accepts it once a descriptor is free', async () => {
     const disk = emptyDisk(1);
     const store = await open(disk);
     const bytes = seededRandom(1).bytes(large);
@@ -157,7 +157,7 @@ describe('a process without a descriptor to spare', () => {
 });
 
 describe('a large blob that is opened in another thread', () => {
-  it('is not kept open when news of its deletion come with the answer where it is', async () => {
+  it('is not kept open when the deletion notice arrives together with its location', async () => {
     const disk = emptyDisk(1);
     const store = await open(disk, { indexMemoryBytes: 0 });
     const { digest } = await store.write(seededRandom(1).bytes(large));
@@ -190,8 +190,8 @@ describe('a large blob that is opened in another thread', () => {
   });
 });
 
-describe('who waits in another thread for a blob', () => {
-  it('is forgotten when it is told, whether it says so or not', async () => {
+describe('a waiter for a blob in another thread', () => {
+  it('is unregistered once notified, whether or not it cancels', async () => {
     const store = await open(emptyDisk(1));
     const { commits } = store;
     const { whenStored } = commits;

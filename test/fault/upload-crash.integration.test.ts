@@ -1,5 +1,5 @@
-// The machine stops in every operation of an upload session's life, and starts again with some choice of what survived.
-// What was answered is durable: the session goes on at its offset, and the file has the bytes that were sent.
+// Crashes the machine at every operation of an upload session, and restarts it with a random subset of the unsynced
+// data. Acknowledged bytes are durable: the session resumes at its offset, and the file has the bytes that were sent.
 
 import { describe, expect } from 'vitest';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
@@ -24,7 +24,7 @@ interface Setting {
   readonly budgetBytes: number;
 }
 
-/** Metadata that is durable as soon as it is answered, and stops with the machine. */
+/** Metadata that is durable once acknowledged, and that stops when the machine crashes. */
 function rowsOn(disk: Disk, rows: MemoryRowDb): RowDb {
   return {
     getMany: (keys) => rows.getMany(keys),
@@ -65,36 +65,36 @@ async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, settin
 /** What the client of a session knows. */
 interface Client {
   uploadId: string | undefined;
-  answered: number;
+  acked: number;
   fileId: string | undefined;
 }
 
-/** Brings the session to its end, from wherever it is. */
+/** Completes the session from its current state. */
 async function upload({ sessions }: Running, client: Client, bytes: Uint8Array, random: SeededRandom): Promise<void> {
   client.uploadId ??= (await sessions.create('name', bytes.length)).uploadId;
   const { uploadId } = client;
   const known = await sessions.info(uploadId).catch(() => undefined);
   if (known !== undefined) {
-    expect(known.offset).toBeGreaterThanOrEqual(client.answered);
+    expect(known.offset).toBeGreaterThanOrEqual(client.acked);
     for (let { offset } = known; offset < bytes.length; ) {
       const end = Math.min(bytes.length, offset + random.pick([1, 1000, 20_000, 60_000]));
       const pieces = randomSplit(random, bytes.subarray(offset, end), 20_000);
       offset = (await sessions.append(uploadId, offset, streamOf(pieces))).offset;
       expect(offset).toBe(end);
-      client.answered = offset;
+      client.acked = offset;
     }
   }
   client.fileId = (await sessions.complete(uploadId)).fileId;
 }
 
-/** The machine stops twice, and the third time the upload comes to its end. */
+/** Crashes the machine twice, and completes the upload on the third run. */
 async function uploadOverStops(lifeSeed: number, setting: Setting): Promise<void> {
   const bytes = seededRandom(lifeSeed).bytes(200_000);
   const random = seededRandom(lifeSeed);
   const rows = new MemoryRowDb();
-  const client: Client = { uploadId: undefined, answered: 0, fileId: undefined };
+  const client: Client = { uploadId: undefined, acked: 0, fileId: undefined };
   let disk = emptyDisk(lifeSeed);
-  // Sooner or later within the first life, and once more within the second.
+  // Crashes at some point of the first run, and again in the second.
   for (let life = 0; life < 2; life++) {
     const running = await start(disk, rows, random, setting);
     const last = disk.fs.operations + 1 + random.below(lifeSeed % 3 === 0 ? 20 : 150);
@@ -116,15 +116,15 @@ async function uploadOverStops(lifeSeed: number, setting: Setting): Promise<void
   await running.machine.store.close();
 }
 
-describe('an upload session on a machine that stops', () => {
+describe('an upload session on a machine that crashes', () => {
   describe.each<{ name: string; setting: Setting }>([
     {
-      name: 'gathered in memory',
+      name: 'buffered in memory',
       setting: { chunking: { kind: 'fastcdc', averageBytes: 4096 }, budgetBytes: 1 << 30 },
     },
-    { name: 'gathered on the disk', setting: { chunking: { kind: 'fixed', chunkBytes: 90_000 }, budgetBytes: 0 } },
+    { name: 'spooled to disk', setting: { chunking: { kind: 'fixed', chunkBytes: 90_000 }, budgetBytes: 0 } },
   ])('$name', ({ setting }) => {
-    itRandom('goes on where it said', 8, ({ seed }) =>
+    itRandom('resumes at its acknowledged offset', 8, ({ seed }) =>
       withinAMinute(uploadOverStops(seed, setting), () => 'the upload'),
     );
   });

@@ -1,5 +1,5 @@
-// A seeded life of a store: groups of concurrent writes, deletes, reads, lists and maintenance over a handful of blobs,
-// every promise and every doubt noted in a ledger.
+// A seeded workload: rounds of concurrent writes, deletes, reads, listings and maintenance on a few blobs. A ledger
+// records every outcome, certain or not.
 
 import { expect } from 'vitest';
 import type { BlobSource, WriteOptions } from '../../src/base/blob-store.js';
@@ -15,13 +15,16 @@ export interface Life {
   readonly machine: Machine;
   readonly ledger: Ledger;
   readonly random: SeededRandom;
-  /** Called with what a write or delete was refused with; throws when that is not to be. */
+  /** Called with the error of a failed write or delete. Throws if that error is unexpected. */
   readonly onRefused: (error: unknown) => void;
-  /** How often the disk has failed; endless from a failed sync on. A list is no promise while it does. */
+  /**
+   * The number of disk failures so far, or infinity after a failed sync. A listing guarantees durability only if the
+   * disk does not fail during it.
+   */
   readonly failures?: () => number;
 }
 
-/** Runs so many groups. What is visible between them is what was acknowledged. */
+/** Runs the given number of rounds. Between rounds, the visible blobs must match what was acknowledged. */
 export async function live(life: Life, groups: number, label: string): Promise<void> {
   for (let group = 0; group < groups; group++) {
     await Promise.all(begin(life));
@@ -29,7 +32,7 @@ export async function live(life: Life, groups: number, label: string): Promise<v
   }
 }
 
-/** Begins a group. */
+/** Starts a round. */
 export function begin(life: Life): Promise<void>[] {
   return Array.from({ length: life.random.between(1, 6) }, () => act(life));
 }
@@ -48,7 +51,7 @@ async function act(life: Life): Promise<void> {
   if (dice < 40) return write(life, random.below(blobs.length));
   if (dice < 70) return remove(life);
   if (dice < 80) return read(life, random.pick(blobs));
-  const done = ledger.beginPromise();
+  const done = ledger.beginFlush();
   if (dice < 90) {
     const failures = life.failures?.() ?? 0;
     await machine.store.list({ limit: 1000 });
@@ -64,7 +67,7 @@ async function act(life: Life): Promise<void> {
   }
 }
 
-/** Writes deleted blobs for as long as maintenance may be looking at their tombstones. */
+/** Rewrites deleted blobs while maintenance may be scanning their tombstones. */
 async function writeAbsent(life: Life): Promise<void> {
   const { random, machine } = life;
   for (let turn = 0; turn < 6; turn++) {
@@ -99,13 +102,13 @@ async function writeMany({ machine, ledger, random, onRefused }: Life): Promise<
   });
   const ends = chosen.map((index) => ledger.begin(index, 'present'));
   try {
-    const answers = await machine.store.writeMany(named);
-    for (const [i, answer] of answers.entries()) {
-      if (!(answer instanceof Error)) ends[i]!('acknowledged');
-      else if (named[i]!.wrong && errorCode(answer) === 'digest_mismatch') ends[i]!('nothing happened');
+    const results = await machine.store.writeMany(named);
+    for (const [i, result] of results.entries()) {
+      if (!(result instanceof Error)) ends[i]!('acknowledged');
+      else if (named[i]!.wrong && errorCode(result) === 'digest_mismatch') ends[i]!('nothing happened');
       else {
         ends[i]!('refused');
-        onRefused(answer);
+        onRefused(result);
       }
     }
   } catch (error) {
@@ -142,7 +145,7 @@ async function remove(life: Life): Promise<void> {
   }
 }
 
-/** A blob is there as a whole, or not at all. */
+/** Checks that a blob is either intact or absent. */
 async function read({ machine }: Life, { digest, bytes, hex }: TestBlob): Promise<void> {
   const found = await readWhole(machine.store, digest.hash);
   expect(found === undefined || Buffer.compare(found, bytes) === 0, hex).toBe(true);

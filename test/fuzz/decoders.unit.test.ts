@@ -1,4 +1,4 @@
-// Fuzzed texts and bytes into every decoder that works in memory: a clean refusal or a sound answer, never anything else.
+// Fuzzes every in-memory decoder with text and bytes. Each must reject its input cleanly or return a valid result.
 
 import { describe, expect } from 'vitest';
 import { accountRecord, decodeRecord } from '../../src/api/auth/account-records.js';
@@ -41,7 +41,7 @@ import {
 } from '../../src/store/cas/rows/index-row.js';
 import { itRandom } from '../support/it-random.js';
 import { seededRandom } from '../support/random.js';
-import { answerOf, mutateBytes, mutateText } from './fuzzing.js';
+import { mutateBytes, mutateText, tryDecode } from './fuzzing.js';
 
 const hash = digestBlob(Uint8Array.of(1, 2, 3)).hash;
 const hexDigits = '0123456789abcdefABCDEFxyz:-_ ';
@@ -49,14 +49,14 @@ const hexDigits = '0123456789abcdefABCDEFxyz:-_ ';
 describe('texts', () => {
   itRandom('parseHash', 2000, (random) => {
     const text = mutateText(random, [formatHash(hash), hashHex(hash)], hexDigits);
-    const parsed = answerOf(() => parseHash(text), 'invalid_argument');
+    const parsed = tryDecode(() => parseHash(text), 'invalid_argument');
     if (parsed !== undefined) expect(text.toLowerCase().endsWith(hashHex(parsed))).toBe(true);
   });
 
   itRandom('parseAuthorization', 2000, (random) => {
     const samples = ['Bearer eyJhbGciOiJIUzI1NiJ9.e30.x', 'Basic YW5uOnNlY3JldA==', 'Basic Og==', 'bearer  x '];
     const text = mutateText(random, samples, 'BearrBasic =+/09azAZ.:-_\u00e4');
-    const credentials = answerOf(() => parseAuthorization(text), 'unauthenticated');
+    const credentials = tryDecode(() => parseAuthorization(text), 'unauthenticated');
     if (credentials?.scheme === 'bearer') expect(credentials.token).toMatch(/^\S+$/);
     if (credentials?.scheme === 'basic') expect(credentials.name).not.toContain(':');
   });
@@ -64,7 +64,7 @@ describe('texts', () => {
   itRandom('account records', 500, (random) => {
     const sample = { version: 1, roles: ['admin'], email: '', passwordHash: '$scrypt$', createdAt: 1 } as const;
     const text = mutateText(random, [JSON.stringify(sample)], '{}[]":,0129.eE-null true');
-    const record = answerOf(() => decodeRecord(accountRecord, Buffer.from(text)), 'corrupt');
+    const record = tryDecode(() => decodeRecord(accountRecord, Buffer.from(text)), 'corrupt');
     if (record === undefined) return;
     expect(record.version).toBe(1);
     for (const role of record.roles) expect(roles).toContain(role);
@@ -73,7 +73,7 @@ describe('texts', () => {
   itRandom('parseListenAddress', 2000, (random) => {
     const samples = ['127.0.0.1:9000', '[::1]:0', 'grpc=localhost:50051', 'http=[::ffff:1.2.3.4]:65535', 'all=a:1'];
     const text = mutateText(random, samples, '0123456789abcdef:.[]=%- grpchtal');
-    const address = answerOf(() => parseListenAddress(text), 'invalid_argument');
+    const address = tryDecode(() => parseListenAddress(text), 'invalid_argument');
     if (address === undefined) return;
     expect(['all', 'grpc', 'http']).toContain(address.protocol);
     expect(Number.isInteger(address.port) && address.port >= 0 && address.port <= 65_535).toBe(true);
@@ -84,7 +84,7 @@ describe('texts', () => {
     const size = random.pick([0, 1, 10, 1000, limits.blobBytesMax]);
     const samples = ['bytes=0-99', 'bytes=5-', 'bytes=-5', 'bytes=0-0,5-6,-1', 'bytes=9007199254740993-', 'items=1-2'];
     const header = mutateText(random, samples, '0123456789-,= bytes.eE+\t');
-    const ranges = answerOf(() => parseByteRanges(header, size), 'out_of_range');
+    const ranges = tryDecode(() => parseByteRanges(header, size), 'out_of_range');
     if (ranges === undefined) return;
     expect(ranges.length).toBeGreaterThan(0);
     expect(ranges.length).toBeLessThanOrEqual(limits.rangesPerRequestCountMax);
@@ -100,7 +100,7 @@ describe('texts', () => {
   itRandom('decodePageToken', 500, (random) => {
     const sample = encodePageToken('list', hash);
     const token = mutateText(random, [sample], 'ABCxyz019-_=+/ ');
-    const after = answerOf(() => decodePageToken('list', token), 'invalid_argument');
+    const after = tryDecode(() => decodePageToken('list', token), 'invalid_argument');
     if (after !== undefined) expect(token).toBe(encodePageToken('list', after));
     if (token === sample) expect(() => decodePageToken('other', token)).toThrow();
   });
@@ -113,9 +113,9 @@ describe('texts', () => {
     const text = mutateText(random, [issued], '0123456789abcdefABCDEF-');
     if (random.chance(0.2)) now += random.below(200_000);
     const session = random.chance(0.5) ? {} : undefined;
-    const answer = tokens.redeem(text, session);
-    if (text.toLowerCase() === issued) expect(['redeemed', 'expired']).toContain(answer);
-    else expect(answer).toBe('unknown');
+    const result = tokens.redeem(text, session);
+    if (text.toLowerCase() === issued) expect(['redeemed', 'expired']).toContain(result);
+    else expect(result).toBe('unknown');
   });
 
   itRandom('segment file names', 1000, (random) => {
@@ -134,7 +134,7 @@ describe('messages', () => {
     const blake3 = random.bytes(random.pick([0, 1, 31, 32, 32, 32, 33, 64]));
     const sizeBytes = random.pick([0n, 1n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 63n, 2n ** 64n - 1n]);
     for (const decode of [fromDigestMessage, decodeDigest]) {
-      const digest = answerOf(
+      const digest = tryDecode(
         () => decode({ blake3, sizeBytes } as Parameters<typeof fromDigestMessage>[0] & object),
         'invalid_argument',
       );
@@ -142,7 +142,7 @@ describe('messages', () => {
       expect(digest.hash).toHaveLength(32);
       expect(BigInt(digest.size)).toBe(sizeBytes);
     }
-    expect(answerOf(() => fromDigestMessage(undefined), 'invalid_argument')).toBeUndefined();
+    expect(tryDecode(() => fromDigestMessage(undefined), 'invalid_argument')).toBeUndefined();
   });
 });
 
@@ -158,7 +158,7 @@ describe('the log', () => {
 
   itRandom('segment headers', 2000, (random) => {
     const area = mutateBytes(random, encodeSegmentHeader(header));
-    const decoded = answerOf(() => decodeSegmentHeader(area), 'failed_precondition');
+    const decoded = tryDecode(() => decodeSegmentHeader(area), 'failed_precondition');
     if (decoded !== undefined) expect(decoded).toEqual(header);
   });
 
@@ -200,7 +200,7 @@ describe('the log', () => {
       meta: mutateBytes(random, meta),
       payloadBytes: random.chance(0.2) ? random.below(2 ** 28) : payload.length,
     };
-    const decoded = answerOf(() => decodeBlobRecord(record), 'corrupt');
+    const decoded = tryDecode(() => decodeBlobRecord(record), 'corrupt');
     if (decoded === undefined) return;
     if ('hash' in decoded) expect(decoded.hash).toHaveLength(32);
     else expect(decoded.digest.size).toBeLessThanOrEqual(limits.blobBytesMax);
@@ -210,7 +210,7 @@ describe('the log', () => {
 describe('the index', () => {
   itRandom('row keys', 1000, (random) => {
     const key = mutateBytes(random, encodeRowKey(hash));
-    const decoded = answerOf(() => decodeRowKey(key), 'corrupt');
+    const decoded = tryDecode(() => decodeRowKey(key), 'corrupt');
     if (decoded !== undefined) expect(Buffer.compare(encodeRowKey(decoded), key)).toBe(0);
   });
 
@@ -220,16 +220,16 @@ describe('the index', () => {
     const value = encodeRow(key, row);
     expect(decodeRow(key, value)).toEqual(row);
     const damaged = mutateBytes(random, value);
-    const decoded = answerOf(() => decodeRow(key, damaged), 'corrupt');
+    const decoded = tryDecode(() => decodeRow(key, damaged), 'corrupt');
     if (decoded !== undefined) expect(decoded).toEqual(row);
-    expect(answerOf(() => decodeRow(encodeRowKey(hash), value), 'corrupt')).toBeUndefined();
+    expect(tryDecode(() => decodeRow(encodeRowKey(hash), value), 'corrupt')).toBeUndefined();
   });
 
   itRandom('the state', 2000, (random) => {
     const position = random.chance(0.5) ? { segment: 3, offset: random.below(2 ** 30) } : undefined;
     const state = { position, count: random.below(1e6), sum: random.below(2 ** 32) };
     const damaged = mutateBytes(random, encodeState(state));
-    const decoded = answerOf(() => decodeState(damaged), 'corrupt');
+    const decoded = tryDecode(() => decodeState(damaged), 'corrupt');
     if (decoded !== undefined) expect(decoded).toEqual(state);
   });
 });

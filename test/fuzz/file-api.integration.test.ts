@@ -1,5 +1,5 @@
-// The file API under requests that nobody means: forms, JSON, paths, queries, headers and lengths, damaged or made up. No
-// answer is a fault of the server's, each has the form that errors have, and the next ordinary question is answered.
+// Fuzzes the file API with mutated and random forms, JSON, paths, queries, headers and lengths. No response may be a
+// server error, every error must have the standard shape, and the next valid request must succeed.
 
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -29,7 +29,7 @@ async function expectAlive(): Promise<void> {
   expect([status, body.toString()]).toEqual([200, content.toString()]);
 }
 
-/** What an answer may be: a success, or an error that says what was wrong with the request. */
+/** Checks that a response is a success or a well-formed client error. */
 async function expectSense(method: string, path: string, asked: Parameters<FileServer['ask']>[2]): Promise<number> {
   const { status, headers, body } = await server.ask(method, path, asked);
   const label = `${method} ${path}: ${status} ${body.toString('latin1', 0, 300)}`;
@@ -42,8 +42,8 @@ async function expectSense(method: string, path: string, asked: Parameters<FileS
   return status;
 }
 
-/** Raw bytes on a connection of their own; whatever comes back is thrown away. */
-function send(pieces: readonly Uint8Array[], patienceMilliseconds: number): Promise<void> {
+/** Sends raw bytes on a new connection, and discards the response. */
+function send(pieces: readonly Uint8Array[], timeoutMilliseconds: number): Promise<void> {
   return new Promise((resolve) => {
     const socket = connect(server.port, '127.0.0.1');
     const done = () => {
@@ -51,7 +51,7 @@ function send(pieces: readonly Uint8Array[], patienceMilliseconds: number): Prom
       socket.destroy();
       resolve();
     };
-    const timer = setTimeout(done, patienceMilliseconds);
+    const timer = setTimeout(done, timeoutMilliseconds);
     socket.on('error', done);
     socket.on('close', done);
     socket.resume();
@@ -90,16 +90,16 @@ describe('bodies', () => {
     await expectSense('POST', path, { headers, body });
   });
 
-  itRandom('cut off, or of another length than they say', 10, async (random) => {
+  itRandom('truncated, or with a wrong Content-Length', 10, async (random) => {
     const volley = Array.from({ length: 8 }, () => {
-      const lie = random.pick([0, -3, 3, 1000, 2 ** 40, 2 ** 53]);
+      const lengthError = random.pick([0, -3, 3, 1000, 2 ** 40, 2 ** 53]);
       const [line, type] = random.pick([
         ['POST /api/v1/files', formHeaders['content-type']],
         ['POST /api/v1/files/batch', formHeaders['content-type']],
         [`PUT /api/v1/uploads/${uploadId}?offset=0`, 'application/octet-stream'],
         ['POST /api/v1/uploads', 'application/json'],
       ] as const);
-      const head = `${line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: ${type}\r\nContent-Length: ${form.length + lie}\r\n\r\n`;
+      const head = `${line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: ${type}\r\nContent-Length: ${form.length + lengthError}\r\n\r\n`;
       const cut = random.below(form.length + 1);
       return send([Buffer.from(head), form.subarray(0, random.chance(0.5) ? cut : form.length)], 60);
     });
@@ -132,7 +132,7 @@ describe('requests', () => {
       .replace(/[^\x21-\x7e]/g, encodeURIComponent)
       .replaceAll('#', '');
     const method = random.pick(['GET', 'GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS', 'PATCH']);
-    // A client takes `/api/..` for what it means before it asks.
+    // The client normalizes `/api/..` before it sends the request.
     const leaves = /(\.|%2e){2}/i.test(path);
     if (
       !path.startsWith('/api/') ||

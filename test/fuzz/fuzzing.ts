@@ -1,4 +1,4 @@
-// What fuzz tests share: damage done to bytes and texts, and what counts as a clean refusal.
+// Shared fuzzing helpers: mutators for bytes and text, and the definition of a clean rejection.
 
 import { CairnError, type ErrorCode } from '../../src/base/errors.js';
 import type { SeededRandom } from '../support/random.js';
@@ -6,14 +6,14 @@ import type { SeededRandom } from '../support/random.js';
 const interesting = [0, 1, 2, 0x7f, 0x80, 0xff];
 const words = [0n, 1n, 0x7fff_ffffn, 0x8000_0000n, 0xffff_ffffn, 2n ** 53n - 1n, 2n ** 53n, 2n ** 63n, 2n ** 64n - 1n];
 
-/** The bytes with one to four kinds of damage: bits, bytes, whole words, cut short, made longer, moved about. */
+/** Applies one to four mutations: changed bits, bytes or words, truncation, extension, or moved ranges. */
 export function mutateBytes(random: SeededRandom, bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   let damaged = joined(bytes);
   for (let kinds = random.between(1, 4); kinds > 0; kinds--) damaged = damage(random, damaged);
   return damaged;
 }
 
-/** Plain bytes of their own: a `Buffer` would behave differently in `slice` and `fill`. */
+/** Copies into a plain `Uint8Array`, because `Buffer` behaves differently in `slice` and `fill`. */
 function joined(...pieces: Uint8Array[]): Uint8Array<ArrayBuffer> {
   return new Uint8Array(Buffer.concat(pieces));
 }
@@ -33,7 +33,7 @@ function damage(random: SeededRandom, bytes: Uint8Array<ArrayBuffer>): Uint8Arra
   return bytes;
 }
 
-/** A text near one of the samples, or far from all of them. */
+/** Returns a mutated sample, or unrelated random text. */
 export function mutateText(random: SeededRandom, samples: readonly string[], alphabet: string): string {
   let text = random.chance(0.1) ? '' : random.pick(samples);
   for (let edits = random.between(0, 6); edits > 0; edits--) {
@@ -52,8 +52,8 @@ function piece(random: SeededRandom, samples: readonly string[], alphabet: strin
   return letters.join('');
 }
 
-/** Runs a decoder: its answer, or undefined when it refused cleanly, which is an error of ours with one of these codes. */
-export function answerOf<T>(decode: () => T, ...codes: ErrorCode[]): T | undefined {
+/** Runs a decoder. Returns its result, or undefined if it threw a `CairnError` with one of these codes. */
+export function tryDecode<T>(decode: () => T, ...codes: ErrorCode[]): T | undefined {
   try {
     return decode();
   } catch (error) {
@@ -62,7 +62,7 @@ export function answerOf<T>(decode: () => T, ...codes: ErrorCode[]): T | undefin
   }
 }
 
-export async function asyncAnswerOf<T>(decode: () => Promise<T>, ...codes: ErrorCode[]): Promise<T | undefined> {
+export async function tryDecodeAsync<T>(decode: () => Promise<T>, ...codes: ErrorCode[]): Promise<T | undefined> {
   try {
     return await decode();
   } catch (error) {

@@ -1,5 +1,5 @@
-// Our HPACK decoder against that of Node (nghttp2). Node's client encodes a series of header blocks, with Huffman codes and references
-// to earlier blocks. One of them is damaged, and both decoders get them all.
+// Differential test of Cairn's HPACK decoder against Node's (nghttp2). Node's client encodes a series of header blocks,
+// with Huffman codes and references to earlier blocks. One block is mutated, and both decoders receive them all.
 
 import { once } from 'node:events';
 import { connect, createServer, type ServerHttp2Stream } from 'node:http2';
@@ -63,7 +63,7 @@ async function encodedByNode(random: SeededRandom, count: number): Promise<Buffe
 const outcomes = { same: 0, refused: 0 };
 
 itRandom(
-  'header blocks mean the same to both decoders, or nothing to both',
+  'both decoders read the same headers, or both reject the block',
   150,
   async (random) => {
     const blocks = await encodedByNode(random, random.between(1, 6));

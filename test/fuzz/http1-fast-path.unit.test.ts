@@ -1,5 +1,6 @@
-// The fast path for GETs of HTTP/1.1, against Node's parser. Whatever bytes the fast path takes for a GET, Node must read as exactly that
-// one request. Otherwise a proxy and Cairn could disagree about where a request ends.
+// Differential test of the HTTP/1.1 GET fast path against Node's parser. Any bytes that the fast path accepts, Node
+// must parse as exactly that one request. Otherwise a proxy and Cairn could disagree about where a request ends
+// (request smuggling).
 
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
@@ -46,7 +47,7 @@ async function readByFastPath(bytes: Uint8Array): Promise<Read | undefined> {
   const listener: ConstructorParameters<typeof PlainGets>[0] = {
     admits(given) {
       admitted = given;
-      // As the server does with a second range, or one in another spelling.
+      // Like the server, declines a second range or a differently spelled one.
       return given.range === undefined;
     },
     serve({ hash, range }) {
@@ -74,7 +75,7 @@ const next = 'GET /next HTTP/1.1\r\nHost: a\r\n\r\n';
 let takenCount = 0;
 
 itRandom(
-  'what the fast path takes for a GET is that GET for Node too',
+  'Node parses the same GET from any bytes that the fast path accepts',
   2000,
   async (random) => {
     const bytes = fuzzedRequest(random);

@@ -1,4 +1,4 @@
-// Damaged frames into a port: whoever sends them is refused, and everybody else is answered.
+// Sends mutated HTTP/2 frames to a listener. The sender is rejected, and other clients are still served.
 
 import { afterAll, beforeAll, expect } from 'vitest';
 import { createProtocolListener, type ProtocolListener } from '../../src/api/listener/protocol-listener.js';

@@ -1,4 +1,4 @@
-// Damaged segment files under a whole log: it opens or refuses, and what it then yields is what was written.
+// Fuzzes the segment files of a log. The log either refuses to open, or yields only what was written.
 
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { RecordPlace, ScannedRecord } from '../../src/lib/log/record.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
-import { asyncAnswerOf, mutateBytes } from './fuzzing.js';
+import { mutateBytes, tryDecodeAsync } from './fuzzing.js';
 
 interface Written {
   readonly place: RecordPlace;
@@ -68,7 +68,7 @@ async function expectRecord(log: Log, record: ScannedRecord): Promise<void> {
   const original = written.get(nameOf(record));
   expect(original, `a record named ${nameOf(record)} was written`).toBeDefined();
   expect(record.place).toEqual(original!.place);
-  const read = await asyncAnswerOf(
+  const read = await tryDecodeAsync(
     async () => {
       const reader = await log.openRecord(record.place, record.place.length);
       try {
@@ -99,7 +99,7 @@ describe('damaged segments', () => {
 async function openAndCheck(random: SeededRandom, directory: string): Promise<void> {
   const visited: ScannedRecord[] = [];
   const open = () => Log.open(parts(directory, random.seed), undefined, (record) => void visited.push(record));
-  const log = await asyncAnswerOf(open, 'corrupt', 'failed_precondition', 'out_of_range');
+  const log = await tryDecodeAsync(open, 'corrupt', 'failed_precondition', 'out_of_range');
   if (log === undefined) return;
   try {
     const order = visited.map((record) => names.indexOf(nameOf(record)));
@@ -107,7 +107,7 @@ async function openAndCheck(random: SeededRandom, directory: string): Promise<vo
     expect(new Set(order).size).toBe(order.length);
     for (const record of visited) await expectRecord(log, record);
     for (const { place } of written.values()) {
-      await asyncAnswerOf(async () => (await log.openRecord(place, 0)).close(), 'corrupt', 'not_found');
+      await tryDecodeAsync(async () => (await log.openRecord(place, 0)).close(), 'corrupt', 'not_found');
     }
     for (const { id, sealed } of log.segments()) if (sealed) await log.scan(id, () => {});
     await log.append({ type: 2, version: 1, meta: Buffer.from('after'), payload: random.bytes(100) }, () => {});

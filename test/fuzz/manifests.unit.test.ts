@@ -1,4 +1,4 @@
-// Damaged manifests and saved builders: a clean refusal, or exactly what was encoded, never anything else.
+// Fuzzes manifests and saved builders. Each is rejected cleanly, or decodes to exactly what was encoded.
 
 import { describe, expect } from 'vitest';
 import { type Digest, toDigest, toHash } from '../../src/base/digest.js';
@@ -9,7 +9,7 @@ import { checkFileName } from '../../src/names/file/file-name.js';
 import { itRandom } from '../support/it-random.js';
 import { MemoryStore } from '../support/memory-store.js';
 import type { SeededRandom } from '../support/random.js';
-import { answerOf, mutateBytes, mutateText } from './fuzzing.js';
+import { mutateBytes, mutateText, tryDecode } from './fuzzing.js';
 
 function someChunks(random: SeededRandom) {
   const digest = (): Digest => toDigest(toHash(random.bytes(32)), random.between(1, 2 ** 31));
@@ -31,7 +31,7 @@ describe('manifests', () => {
       random,
       level === 0 ? encodeLeaf(someChunks(random)) : encodeBranch(level, someParts(random, level)),
     );
-    const node = answerOf(() => decodeManifestNode(bytes), 'corrupt');
+    const node = tryDecode(() => decodeManifestNode(bytes), 'corrupt');
     if (node === undefined) return;
     const again = 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);
     expect(Buffer.compare(again, bytes)).toBe(0);
@@ -44,19 +44,19 @@ describe('manifests', () => {
       nodes.flatMap((node) => [Uint8Array.of(node.length & 255, node.length >> 8, 0, 0), node]),
     );
     const bytes = mutateBytes(random, saved);
-    const builder = answerOf(() => ManifestBuilder.restore(store, bytes), 'corrupt');
+    const builder = tryDecode(() => ManifestBuilder.restore(store, bytes), 'corrupt');
     if (builder !== undefined && bytes.length > 0) expect(Buffer.compare(builder.save(), bytes)).toBe(0);
   });
 
   itRandom('parseChunkId', 500, (random) => {
     const text = mutateText(random, [`c_${'0123456789abcdef'.repeat(4)}`], '0123456789abcdefABCDEFxc_');
-    const hash = answerOf(() => parseChunkId(text), 'invalid_argument');
+    const hash = tryDecode(() => parseChunkId(text), 'invalid_argument');
     if (hash !== undefined) expect(`c_${Buffer.from(hash).toString('hex')}`).toBe(text.toLowerCase());
   });
 
   itRandom('checkFileName', 500, (random) => {
     const name = mutateText(random, ['a/b', '../x', 'a\0b', '\ud800', '日本', 'x'.repeat(1024)], 'ab/.\\\0\n日');
-    const taken = answerOf(() => checkFileName(name) ?? true, 'invalid_argument');
+    const taken = tryDecode(() => checkFileName(name) ?? true, 'invalid_argument');
     if (taken !== undefined) expect(Buffer.from(name).toString()).toBe(name);
   });
 });

@@ -1,5 +1,5 @@
-// Damaged multipart bodies. The reader refuses them cleanly or finds the same parts however the bytes are cut, and where Node's own parser
-// of forms takes a body too, both find the same content.
+// Fuzzes multipart bodies. The reader rejects a body cleanly, or finds the same parts however the bytes are split. If
+// Node's form parser accepts the body too, both must find the same content.
 
 import { expect } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
@@ -7,7 +7,7 @@ import { MultipartReader } from '../../src/base/node/multipart-reader.js';
 import { itRandom } from '../support/it-random.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { randomSplit } from '../support/random.js';
-import { asyncAnswerOf, mutateBytes, mutateText } from './fuzzing.js';
+import { mutateBytes, mutateText, tryDecodeAsync } from './fuzzing.js';
 
 const boundary = formHeaders['content-type'].split('boundary=')[1]!;
 
@@ -21,7 +21,7 @@ function read(pieces: readonly Uint8Array[], prefersWhole: boolean): Promise<Par
     yield* pieces;
   }
   const reader = new MultipartReader(body(), boundary, (how) => new CairnError('invalid_argument', how));
-  return asyncAnswerOf(async () => {
+  return tryDecodeAsync(async () => {
     const parts: Part[] = [];
     for (let part = await reader.next(prefersWhole); part !== undefined; part = await reader.next(prefersWhole)) {
       let content = '';
@@ -32,7 +32,7 @@ function read(pieces: readonly Uint8Array[], prefersWhole: boolean): Promise<Par
   }, 'invalid_argument');
 }
 
-/** The content of all parts; undefined unless Node takes the body for a form of files. */
+/** The content of all parts, or undefined unless Node parses the body as a form of files. */
 async function readByNode(body: Uint8Array<ArrayBuffer>): Promise<string[] | undefined> {
   const form = await new Response(body, { headers: formHeaders }).formData().catch(() => undefined);
   const entries: (string | Blob)[] = [];
@@ -53,7 +53,7 @@ itRandom(
     const parts = await read([body], false);
     expect(await read(randomSplit(random, body, random.pick([1, 7, 200])), random.chance(0.5))).toEqual(parts);
     const theirs = parts && (await readByNode(body));
-    // Node also takes a boundary that does not begin a line for one.
+    // Node also accepts a boundary that is not at the start of a line.
     const boundaries = Buffer.from(body).toString('latin1').split(boundary).length - 1;
     if (parts === undefined || theirs === undefined || boundaries !== parts.length + 1) return;
     expect(parts.map(({ content }) => content)).toEqual(theirs);

@@ -1,5 +1,5 @@
-// The protobuf that Cairn reads by hand, against protobuf-es. A hand-written reader may leave a message to the generated code; what it
-// does read must be what the generated code reads.
+// Differential test of Cairn's hand-written protobuf readers against protobuf-es. A reader may fall back to the
+// generated code, but anything that it does decode must match the generated code's result.
 
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import { StructSchema } from '@bufbuild/protobuf/wkt';
@@ -22,7 +22,7 @@ import { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_p
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 import { leaf, randomItems, sorted } from '../support/trees.js';
-import { answerOf, mutateBytes } from './fuzzing.js';
+import { mutateBytes, tryDecode } from './fuzzing.js';
 import { randomMessage } from './random-message.js';
 import { services } from './services.js';
 
@@ -47,7 +47,7 @@ function fuzzed(random: SeededRandom, schema: DescMessage): Uint8Array {
 
 /** A digest as text, or `refused`. */
 function described(digest: () => Digest): string {
-  const read = answerOf(digest, 'invalid_argument', 'too_large');
+  const read = tryDecode(digest, 'invalid_argument', 'too_large');
   return read === undefined ? 'refused' : `${Buffer.from(read.hash).toString('hex')}/${read.size}`;
 }
 
@@ -55,7 +55,10 @@ function digestsOf(list: DigestList | RemoteDigestList): string[] {
   return Array.from({ length: list.count }, (_, index) => described(() => list.at(index)));
 }
 
-/** A test whose rounds tell whether the reader took the message. Both outcomes must be frequent, or the test compares nothing. */
+/**
+ * Defines a test whose rounds return whether the reader accepted the message. Both outcomes must be frequent, or the
+ * test compares nothing.
+ */
 function itAgrees(name: string, round: (random: SeededRandom) => boolean | Promise<boolean>): void {
   let takenCount = 0;
   itRandom(
@@ -107,7 +110,7 @@ itAgrees('a batch of blobs', async (random) => {
   return true;
 });
 
-/** The chunk behind the prefix; undefined if the prefix leaves the message to the generated code. */
+/** The chunk after the prefix, or undefined if the reader falls back to the generated code. */
 function chunkBehind(prefix: MessagePrefix, message: Uint8Array): Uint8Array | undefined {
   for (const [at, byte] of message.entries()) {
     const isChunk = prefix.take(byte, message.length - at - 1);
@@ -134,7 +137,7 @@ itAgrees('a chunk of a ByteStream write', (random) => {
 itAgrees('a node of a tree, which has one encoding', (random) => {
   const valid = encodeNode(leaf(...sorted(randomItems(random, random.between(1, 4)))));
   const bytes = random.chance(0.1) ? valid : mutateBytes(random, valid);
-  const node = answerOf(() => decodeNode(bytes), 'invalid_argument');
+  const node = tryDecode(() => decodeNode(bytes), 'invalid_argument');
   if (node === undefined) return false;
   expect(encodeNode(node)).toEqual(bytes);
   // protobuf-es drops a byte order mark at the start of a string.
@@ -145,7 +148,7 @@ itAgrees('a node of a tree, which has one encoding', (random) => {
 
 const requests = [StructSchema, ...services.flatMap(({ methods }) => methods.map(({ input }) => input))];
 
-itAgrees('the count of fields, which is never below what decoding makes', (random) => {
+itAgrees('the field count, which is never below the number of decoded elements', (random) => {
   const schema = random.pick(requests);
   const valid = wellFormed(random, schema);
   countBinaryFields(schema, valid, 10_000);

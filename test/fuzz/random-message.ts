@@ -1,11 +1,14 @@
-// Makes well-formed protobuf messages of any schema. Most values are ones that the caller knows to be meaningful, so that a message gets
-// past the first checks of its method.
+// Generates well-formed protobuf messages of any schema. The caller supplies most values, so that a message passes the
+// first validation of its method.
 
 import { create, type DescField, type DescMessage, type MessageShape, ScalarType } from '@bufbuild/protobuf';
 import type { SeededRandom } from '../support/random.js';
 import { mutateBytes, mutateText } from './fuzzing.js';
 
-/** A value for this field, or an element of it; undefined where any will do. For a message field it is the message's initializer. */
+/**
+ * A value for this field or one of its elements, or undefined for a random one. For a message field, it is the
+ * message's initializer.
+ */
 export type KnownValues = (field: DescField) => unknown;
 
 const numbers = [0, 1, 1, 2, 3, 100, 4096, 65_537, 2 ** 31 - 1];
@@ -41,7 +44,7 @@ function randomValue(random: SeededRandom, field: DescField, known: KnownValues,
     case ScalarType.BOOL:
       return random.chance(0.5);
     case ScalarType.STRING:
-      // Encoders refuse lone surrogates, which a cut through an emoji leaves.
+      // Encoders reject unpaired surrogates, which result from splitting an emoji.
       return Buffer.from(mutateText(random, [String(given ?? 'name')], 'ab/.%:"\\ é')).toString();
     case ScalarType.BYTES:
       return mutateBytes(random, (given as Uint8Array | undefined) ?? random.bytes(random.pick([0, 5, 32, 300])));

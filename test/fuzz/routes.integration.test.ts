@@ -1,7 +1,8 @@
-// Mutated valid requests for every route, RPC and LMOF message, against a real server with workers, accounts and all gateways.
+// Mutated valid requests for every route, RPC and LMOF message, against a real server with workers, accounts and all
+// gateways.
 //
-// Whatever comes in, the server responds or closes the connection, logs no fault of its own, loses no worker, stays below a bound of
-// memory, and still serves a blob. Rounds share the server, so a failure may need the rounds before it.
+// For any input, the server must respond or close the connection, log no internal error, lose no worker, stay under a
+// memory limit, and still serve a blob. Rounds share the server, so a failure may depend on earlier rounds.
 
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -34,13 +35,13 @@ import {
   treeNode,
 } from './valid-requests.js';
 
-/** The most resident memory that the server may ever have. SECURITY.md states it. */
+/** The limit on the server's resident memory, as stated in SECURITY.md. */
 const memoryMebibytesMax = 768;
-/** How long the fuzzer waits for a response that need not come, or need not end. */
+/** How long the fuzzer waits for a response that may never start or never end. */
 const briefMilliseconds = 30;
 const requestsInRound = 24;
 const methods = services.flatMap((service) => service.methods);
-/** A token once the server runs: the fuzzed logins fail, and use up the password attempts of this address. */
+/** Switches to a token once the server runs, because failed fuzzed logins exhaust this address's password attempts. */
 const root = { authorization: basic('root') };
 
 let directory: string;
@@ -84,7 +85,7 @@ afterAll(async () => {
   expect(exitCode).toBe(0);
 });
 
-/** Runs a round with things that its requests can name, and checks the server afterwards. */
+/** Creates fixtures for a round's requests, runs the round, and checks the server. */
 async function withFixtures(round: (fixtures: Fixtures) => Promise<unknown>): Promise<void> {
   type Data = { data: Record<string, string> };
   const [{ data: stored }, { data: upload }] = await Promise.all([
@@ -108,7 +109,7 @@ async function withFixtures(round: (fixtures: Fixtures) => Promise<unknown>): Pr
   expect(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024).toBeLessThan(memoryMebibytesMax);
 }
 
-/** Their number is limited, so a long run would be refused new ones. */
+/** The server limits their number, so a long run would otherwise fail to create more. */
 async function removeUploads(): Promise<void> {
   const listed = await fetch(`${server.url}/api/v1/uploads`, { headers: root });
   const text = await listed.text();
@@ -135,7 +136,7 @@ const extraHeaders = Object.entries({
   ...{ cookie: 'a=b', host: 'localhost', traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01` },
 });
 
-/** The request with its method, path, headers or body changed. Its framing stays right. */
+/** Mutates the request's method, path, headers or body. The framing stays valid. */
 function mutated(random: SeededRandom, request: Request): Request {
   // Its values are random already.
   if (random.chance(0.4)) return request;
@@ -218,7 +219,7 @@ async function send(random: SeededRandom, request: Request, authorization: strin
   await (random.chance(needsHttp2 ? 0.95 : 0.5) ? overHttp2 : overHttp1)(random, sent);
 }
 
-/** Each round has an admin of its own, whose requests may end its tokens or change its password. */
+/** Each round has its own admin, because its requests may revoke that admin's tokens or change its password. */
 async function withAdmin(round: (token: string) => Promise<unknown>): Promise<void> {
   const username = `admin-${++adminsCount}`;
   await addAdmin(username);
@@ -234,7 +235,7 @@ function itSurvives(
   itRandom(name, rounds, (random) =>
     withAdmin((token) =>
       withFixtures((fixtures) => {
-        // The turns of consecutive seeds go through all samples. Each request has a generator of its own, since they overlap.
+        // Consecutive seeds cycle through all samples. Requests overlap, so each has its own generator.
         const turns = Array.from({ length: requestsInRound }, (_, index) => random.seed * requestsInRound + index);
         return Promise.all(turns.map((turn) => one(seededRandom(random.below(2 ** 32)), fixtures, token, turn)));
       }),
@@ -250,7 +251,7 @@ itSurvives('HTTP routes', 12, (random, fixtures, token, turn) => {
 
 itSurvives('RPCs', 20, (random, fixtures, token, turn) => {
   const method = methods[turn % methods.length]!;
-  // These would rightly delete the accounts, or end all tokens.
+  // Valid calls of these would delete the accounts or revoke all tokens.
   const isRefused = method.name === 'CommitTxn' || method.name === 'RotateSigningKey';
   const request = rpcRequest(random, fixtures, method);
   return send(random, mutated(random, request), `Bearer ${isRefused ? 'none' : token}`);

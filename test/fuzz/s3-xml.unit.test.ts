@@ -1,11 +1,11 @@
-// The reader of S3's XML. It reads a document as it was written, in every spelling, and refuses a damaged one cleanly or reads something
-// that can be written and read again.
+// Fuzzes the S3 XML parser. It must read any spelling of a valid document. It rejects a mutated one cleanly, or returns
+// a result that round-trips.
 
 import { expect } from 'vitest';
 import { encodeXml, parseXml, type XmlElement } from '../../src/lib/object-store/s3/xml.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
-import { answerOf, mutateText } from './fuzzing.js';
+import { mutateText, tryDecode } from './fuzzing.js';
 
 function randomElement(random: SeededRandom, depth: number): XmlElement {
   const children = Array.from({ length: depth > 0 ? random.below(4) : 0 }, () => randomElement(random, depth - 1));
@@ -31,7 +31,7 @@ itRandom('a document', 300, (random) => {
 itRandom('a damaged document', 1000, (random) => {
   const samples = [written(random, randomElement(random, 2)), '<!DOCTYPE a [<!ENTITY b "c">]>', '&#1114112;'];
   const document = mutateText(random, [samples[0]!, ...samples], '<>/&;#x"= !-[]?a');
-  const root = answerOf(() => parseXml(document), 'invalid_argument');
+  const root = tryDecode(() => parseXml(document), 'invalid_argument');
   if (root === undefined) return;
   const plain = ({ name, text, children }: XmlElement): string =>
     `<p:${name}>${encodeXml(text)}${children.map(plain).join('')}</p:${name}>`;

@@ -1,4 +1,4 @@
-// Bytes of every kind thrown at a real server's port. Whatever came in, the server answers the next ordinary question.
+// Sends arbitrary bytes to a real server's listener. The server must still serve the next valid request.
 
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect } from 'vitest';
@@ -24,8 +24,11 @@ beforeAll(async () => {
 
 afterAll(() => served.server.close());
 
-/** Sends the pieces, and waits for the server's last byte, or a little while; without a time, for the first bytes of an answer. */
-function send(pieces: readonly Uint8Array[], patienceMilliseconds?: number): Promise<number> {
+/**
+ * Sends the pieces, and waits for the end of the response or the timeout. Without a timeout, waits for the first bytes
+ * of the response.
+ */
+function send(pieces: readonly Uint8Array[], timeoutMilliseconds?: number): Promise<number> {
   return new Promise((resolve) => {
     let received = 0;
     const socket = connect(served.port, '127.0.0.1');
@@ -34,7 +37,7 @@ function send(pieces: readonly Uint8Array[], patienceMilliseconds?: number): Pro
       socket.destroy();
       resolve(received);
     };
-    const timer = patienceMilliseconds === undefined ? undefined : setTimeout(done, patienceMilliseconds);
+    const timer = timeoutMilliseconds === undefined ? undefined : setTimeout(done, timeoutMilliseconds);
     socket.on('error', done);
     socket.on('close', done);
     socket.on('data', (data) => {
@@ -46,14 +49,14 @@ function send(pieces: readonly Uint8Array[], patienceMilliseconds?: number): Pro
 }
 
 async function expectAlive(): Promise<void> {
-  const answer = await fetch(`${served.url}/blobs/${name}`);
-  expect(answer.status).toBe(200);
-  expectSameBytes(new Uint8Array(await answer.arrayBuffer()), bytes);
+  const response = await fetch(`${served.url}/blobs/${name}`);
+  expect(response.status).toBe(200);
+  expectSameBytes(new Uint8Array(await response.arrayBuffer()), bytes);
 }
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
-/** An HTTP/2 frame of any kind, its length now and then a lie. */
+/** A random HTTP/2 frame, sometimes with a wrong length. */
 function frame(random: SeededRandom): Uint8Array {
   const payload = random.bytes(random.pick([0, 4, 5, 6, 8, 30, 300]));
   const head = Buffer.alloc(9);
@@ -74,7 +77,7 @@ function requests(): string[] {
   return [get, put, chunked, call, 'LMOF\x01\x00\x00\x00'];
 }
 
-describe('the port', () => {
+describe('the listener', () => {
   itRandom('any bytes', 12, async (random) => {
     const volley = Array.from({ length: 8 }, () => send([random.bytes(random.below(2000))], 60));
     await Promise.all(volley);
@@ -113,12 +116,12 @@ describe('requests', () => {
   itRandom('Range headers', 80, async (random) => {
     const samples = ['bytes=0-99', 'bytes=5-', 'bytes=-5', 'bytes=0-0,5-6,-1', 'bytes=1000-', 'bytes=-0'];
     const header = mutateText(random, samples, '0123456789-,= bytes').replace(/[^\x20-\x7e]/g, '');
-    const answer = await fetch(`${served.url}/blobs/${name}`, { headers: { range: header } });
-    const body = new Uint8Array(await answer.arrayBuffer());
-    expect([200, 206, 416], header).toContain(answer.status);
-    if (answer.status === 200) expectSameBytes(body, bytes);
-    const range = /^bytes (\d+)-(\d+)\/1000$/.exec(answer.headers.get('content-range') ?? '');
-    if (answer.status === 206 && range !== null)
+    const response = await fetch(`${served.url}/blobs/${name}`, { headers: { range: header } });
+    const body = new Uint8Array(await response.arrayBuffer());
+    expect([200, 206, 416], header).toContain(response.status);
+    if (response.status === 200) expectSameBytes(body, bytes);
+    const range = /^bytes (\d+)-(\d+)\/1000$/.exec(response.headers.get('content-range') ?? '');
+    if (response.status === 206 && range !== null)
       expectSameBytes(body, bytes.subarray(Number(range[1]), Number(range[2]) + 1));
   });
 
@@ -130,9 +133,9 @@ describe('requests', () => {
     const url = new URL(`${served.url}/`);
     url.pathname = path;
     const init = method === 'PUT' || method === 'POST' ? { method, body: seededRandom(3).bytes(10) } : { method };
-    const answer = await fetch(url, init);
-    await answer.arrayBuffer();
-    expect(answer.status, `${method} ${url.pathname}`).not.toBe(500);
+    const response = await fetch(url, init);
+    await response.arrayBuffer();
+    expect(response.status, `${method} ${url.pathname}`).not.toBe(500);
   });
 
   itRandom('bodies of calls', 60, async (random) => {
@@ -159,10 +162,9 @@ describe('requests', () => {
     ]);
     const headers = { 'content-type': contentType, 'connect-protocol-version': '1' };
     const body = mutateBytes(random, envelope);
-    const answer = await fetch(`${served.url}/${path}`, { method: 'POST', headers, body: new Uint8Array(body) });
-    const text = await answer.text();
-    // Connect calls a message that is no Protocol Buffers `internal`, and says what is wrong with it. What the server
-    // itself did not expect has this text.
+    const response = await fetch(`${served.url}/${path}`, { method: 'POST', headers, body: new Uint8Array(body) });
+    const text = await response.text();
+    // Connect reports invalid protobuf as `internal`, with a description. Only unexpected server errors have this text.
     expect(text, `${path} ${contentType}`).not.toContain(internalMessage);
   });
 });

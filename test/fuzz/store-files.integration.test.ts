@@ -1,5 +1,5 @@
-// Damaged files of a data directory that is otherwise sound: the saved table and the file CAIRN. What is loaded is what
-// was saved, or nothing is.
+// Fuzzes the saved table and the file CAIRN in an otherwise valid data directory. Each loads exactly as saved, or not
+// at all.
 
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import { openStoreFile } from '../../src/store/cas/store-file.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { tableSource } from '../support/table-source.js';
-import { asyncAnswerOf, mutateBytes } from './fuzzing.js';
+import { mutateBytes, tryDecodeAsync } from './fuzzing.js';
 
 let root: string;
 
@@ -24,7 +24,7 @@ beforeAll(async () => {
 
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-/** The bytes with damage somewhere, half the time near the start. */
+/** Mutates the bytes, half the time near the start. */
 function damaged(random: SeededRandom, bytes: Uint8Array): Uint8Array {
   const from = random.chance(0.5) ? 0 : random.below(bytes.length);
   const end = Math.min(bytes.length, from + random.pick([64, 200, 5000]));
@@ -70,7 +70,7 @@ describe('the saved table', () => {
     }
   });
 
-  itRandom('is not loaded from any bytes', 20, async (random) => {
+  itRandom('is not loaded from random bytes', 20, async (random) => {
     const path = join(root, `any-${random.seed}`);
     await writeFile(path, random.bytes(random.below(5000)));
     expect(await loadTable(fs, path)).toBeUndefined();
@@ -79,7 +79,7 @@ describe('the saved table', () => {
 });
 
 describe('the file CAIRN', () => {
-  itRandom('is understood as it was written or not at all', 20, async (random) => {
+  itRandom('is read as written, or rejected', 20, async (random) => {
     const directory = join(root, `store-${random.seed}`);
     const first = await openStoreFile({ fs, directory, random });
     await first.release();
@@ -88,13 +88,13 @@ describe('the file CAIRN', () => {
     const bytes = random.chance(0.9) ? damaged(random, sound) : random.bytes(random.below(3000));
     await writeFile(path, bytes);
     const open = () => openStoreFile({ fs, directory, random });
-    const again = await asyncAnswerOf(open, 'corrupt', 'failed_precondition');
+    const again = await tryDecodeAsync(open, 'corrupt', 'failed_precondition');
     expect(again === undefined).toBe(Buffer.compare(bytes, sound) !== 0);
     if (again !== undefined) {
       expect(again.id).toBe(first.id);
       await again.release();
     }
-    // A refused open holds no lock.
+    // A failed open holds no lock.
     await writeFile(path, sound);
     await (await open()).release();
     await rm(directory, { recursive: true });

@@ -1,4 +1,5 @@
-// Valid requests for every HTTP route, RPC and LMOF message, about things that exist on the server. The fuzzer of routes mutates them.
+// Valid requests for every HTTP route, RPC and LMOF message, which refer to objects that exist on the server. The route
+// fuzzer mutates them.
 
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
@@ -23,7 +24,7 @@ const treeHash = digestBlob(treeNode).hash;
 const [hex, treeHex] = [hashHex(blobHash), hashHex(treeHash)];
 const sha256 = createHash('sha256').update(blob).digest('hex');
 
-/** What the server has named. */
+/** Ids that the server has assigned. */
 export interface Fixtures {
   readonly fileId: string;
   readonly manifest: string;
@@ -35,7 +36,7 @@ export interface Request {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
-  /** The response need not end by itself. */
+  /** The response may never end. */
   readonly isEndless?: boolean;
 }
 
@@ -161,7 +162,7 @@ function withOddValue(random: SeededRandom, object: Record<string, unknown>): Re
   return { ...object, [random.pick([...Object.keys(object), '__proto__', 'other'])]: random.pick(oddValues) };
 }
 
-/** The names of the fuzzer's own accounts and of the node are not among them: a valid request would lock the fuzzer out. */
+/** Excludes the names of the fuzzer's accounts and of the node, because a valid request could lock the fuzzer out. */
 function knownValues({ fileId }: Fixtures, method: Pick<DescMethod, 'name'>): KnownValues {
   const digestPath = `blobs/${sha256}/${blob.length}`;
   const texts: Record<string, string> = {
@@ -222,7 +223,7 @@ function asJson({ input }: DescMethod, message: Parameters<typeof toJsonString>[
   try {
     return Buffer.from(toJsonString(input, message));
   } catch {
-    // JSON has no spelling for some values, such as times beyond the year 9999.
+    // JSON cannot represent some values, such as times after the year 9999.
     return Buffer.from('{}');
   }
 }
@@ -241,7 +242,7 @@ export function lmofMessage(version: number, action: Action, body: Uint8Array): 
   return Buffer.concat([encodeHeader({ version, type, length: BigInt(body.length), requestId: 1n }), body]);
 }
 
-/** A message of any type in either version. Its body may be damaged; its header is right. */
+/** A message of any type in either version. Its body may be mutated, but its header is valid. */
 export function lmofRequest(random: SeededRandom, fixtures: Fixtures): Buffer {
   const action = random.pick(Object.keys(lmofSchemas) as Action[]);
   const damaged = (bytes: Uint8Array) => (random.chance(0.3) ? mutateBytes(random, bytes) : bytes);

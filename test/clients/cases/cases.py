@@ -1,7 +1,7 @@
 """
-Does the steps of the shared cases, which come on standard input, and prints what the Python client saw.
+Reads the shared cases from standard input, runs their steps, and prints the results of the Python client.
 
-With `--async` that is the client for programs with an event loop.
+With `--async`, uses the asyncio client.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ from lumeofs import AsyncClient, AsyncUploadSession, Client, ClientConfig, Lumeo
 
 
 class Blocking:
-    """Has an event loop do each call of an asynchronous object to its end."""
+    """Runs each call of an asynchronous object to completion on an event loop."""
 
     def __init__(self, waiting, loop):
         self._waiting = waiting

@@ -1,4 +1,4 @@
-// Does the steps of the shared cases, which come on standard input, and prints what the Go client saw.
+// Reads the shared cases from standard input, runs their steps, and prints the results of the Go client.
 package main
 
 import (
@@ -63,14 +63,14 @@ type testCase struct {
 	Steps []step
 }
 
-// run has what the steps of one case have given names to.
+// run holds the names that the steps of one case have defined.
 type run struct {
 	client   *client.Client
 	files    map[string]string
 	sessions map[string]*client.UploadSession
 }
 
-// idOf returns what no step has named as it is.
+// idOf resolves a name that a step has defined, and returns any other string unchanged.
 func (r *run) idOf(name string) string {
 	if id, isNamed := r.files[name]; isNamed {
 		return id
@@ -211,7 +211,7 @@ func (r *run) downloadBatch(ctx context.Context, s step) (any, error) {
 	}
 	seen := []any{}
 	for file, err := range r.client.DownloadBatch(ctx, ids) {
-		// An error without a file is that of the whole batch.
+		// An error that names no file applies to the whole batch.
 		if file.FileID == "" {
 			return nil, err
 		}

@@ -1,6 +1,6 @@
-// A server as the Connect conformance suite starts it, once for each protocol and way of transport: reads from standard input
-// what it has to be, and says on standard output where it listens. It is Cairn's port, front and general handler, with the
-// suite's service in place of our own. The one argument is a file with the suite's proto files, compiled.
+// The server under test of the Connect conformance suite, which starts it once per protocol and transport. It reads its
+// configuration from standard input and writes its address to standard output. It uses Cairn's listener, dispatcher and
+// general RPC handler with the suite's service. The only argument is the suite's compiled proto files.
 
 import { readFileSync, readSync, writeSync } from 'node:fs';
 import { create, createFileRegistry, fromBinary, type Message, toBinary } from '@bufbuild/protobuf';
@@ -28,7 +28,7 @@ const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, readFile
 const message = (name: string) => registry.getMessage(`connectrpc.conformance.v1.${name}`)!;
 
 const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4).readUInt32BE())) as ServerRequest;
-// The suite's methods have the limit of ordinary ones, which the suite sets to what it tests.
+// The suite's methods use the default message size limit, which the suite configures.
 Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
 
 const { deps } = testDeps({ admit: () => unrestrictedPrincipal });

@@ -1,5 +1,5 @@
-// The service that the Connect conformance suite calls: a request says how it wants to be answered, and an answer says what has
-// arrived. The messages are known from the suite's own proto files alone, which are read when the server starts.
+// The service that the Connect conformance suite calls. Each request defines the response it wants, and each response
+// echoes what the server received. The message types come from the suite's proto files, loaded at startup.
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { create, type Message, type Registry } from '@bufbuild/protobuf';
@@ -22,14 +22,14 @@ interface WantedError {
   readonly details: readonly Any[];
 }
 
-/** What all requests say in common of their answers. */
+/** The fields that all response definitions share. */
 interface Wanted {
   readonly responseHeaders: readonly Header[];
   readonly responseTrailers: readonly Header[];
   readonly responseDelayMs: number;
 }
 
-interface WantedAnswer extends Wanted {
+interface WantedResponse extends Wanted {
   readonly response:
     | { readonly case: 'responseData'; readonly value: Uint8Array }
     | { readonly case: 'error'; readonly value: WantedError }
@@ -72,7 +72,7 @@ export function conformanceRoutes(registry: Registry): (router: ConnectRouter) =
     return error;
   }
 
-  async function answer(context: HandlerContext, requests: readonly Request<WantedAnswer>[]) {
+  async function reply(context: HandlerContext, requests: readonly Request<WantedResponse>[]) {
     const info = infoOf(context, requests);
     const wanted = requests[0]?.responseDefinition;
     if (wanted === undefined) return { payload: { requestInfo: info } };
@@ -84,7 +84,7 @@ export function conformanceRoutes(registry: Registry): (router: ConnectRouter) =
   }
 
   async function* stream(context: HandlerContext, requests: AsyncIterable<Request<WantedStream>>) {
-    /** Not told yet. */
+    /** Requests that have not been echoed yet. */
     let seen: Request<WantedStream>[] = [];
     let wanted: WantedStream | undefined;
     let isInterleaved = false;
@@ -92,8 +92,8 @@ export function conformanceRoutes(registry: Registry): (router: ConnectRouter) =
     const next = async (data: Uint8Array) => {
       await pause(wanted!.responseDelayMs);
       const info = infoOf(context, seen);
-      const told = sentCount++ === 0 ? info : create(requestInfo, { requests: info.requests });
-      const payload = { data, ...(seen.length > 0 && { requestInfo: told }) };
+      const echoed = sentCount++ === 0 ? info : create(requestInfo, { requests: info.requests });
+      const payload = { data, ...(seen.length > 0 && { requestInfo: echoed }) };
       seen = [];
       return { payload };
     };
@@ -114,17 +114,17 @@ export function conformanceRoutes(registry: Registry): (router: ConnectRouter) =
     if (wanted.error !== undefined) throw errorOf(wanted.error, sentCount === 0 ? infoOf(context, seen) : undefined);
   }
 
-  const unary = (request: Request<WantedAnswer>, context: HandlerContext) => answer(context, [request]);
+  const unary = (request: Request<WantedResponse>, context: HandlerContext) => reply(context, [request]);
   return (router) => {
     router.service(
       registry.getService(`${packageName}.ConformanceService`)!,
       {
         unary,
         idempotentUnary: unary,
-        async clientStream(requests: AsyncIterable<Request<WantedAnswer>>, context: HandlerContext) {
-          const all: Request<WantedAnswer>[] = [];
+        async clientStream(requests: AsyncIterable<Request<WantedResponse>>, context: HandlerContext) {
+          const all: Request<WantedResponse>[] = [];
           for await (const request of requests) all.push(request);
-          return answer(context, all);
+          return reply(context, all);
         },
         serverStream: (request: Request<WantedStream>, context: HandlerContext) => stream(context, only(request)),
         bidiStream: (requests: AsyncIterable<Request<WantedStream>>, context: HandlerContext) =>
@@ -135,7 +135,7 @@ export function conformanceRoutes(registry: Registry): (router: ConnectRouter) =
   };
 }
 
-/** As it was asked for. What is left of it when a call begins depends on the machine. */
+/** The timeout as requested. The time remaining when a call starts depends on the machine. */
 function timeoutOf({ protocolName, requestHeader }: HandlerContext): number | undefined {
   const timeout =
     protocolName === 'connect'

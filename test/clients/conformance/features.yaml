@@ -1,5 +1,5 @@
-# What is tested beyond the suite's defaults, which are all protocols over both versions of HTTP, with and without TLS.
-# Not claimed: bidirectional streams over HTTP/1.1 (supports_half_duplex_bidi_over_http1). The library behind the general
-# handler answers them with 505, since HTTP/1.1 cannot carry both directions at once.
+# Features tested beyond the suite's defaults (all protocols over both HTTP versions, with and without TLS).
+# Unsupported: bidirectional streams over HTTP/1.1 (supports_half_duplex_bidi_over_http1). The library behind the
+# general handler responds with 505, because HTTP/1.1 is not full duplex.
 features:
   supports_tls_client_certs: true

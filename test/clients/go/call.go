@@ -1,4 +1,4 @@
-// Makes one unary call with bytes for messages, and prints how it ended. See ../grpc.system.test.ts.
+// Makes one unary call with raw message bytes, and prints the result. See ../grpc.system.test.ts.
 package main
 
 import (
@@ -40,7 +40,7 @@ func main() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	var answer []byte
-	ended := status.Convert(connection.Invoke(ctx, method, &request, &answer, grpc.ForceCodec(asBytes{})))
-	fmt.Printf("%d\n%x\n%s\n", ended.Code(), answer, ended.Message())
+	var response []byte
+	ended := status.Convert(connection.Invoke(ctx, method, &request, &response, grpc.ForceCodec(asBytes{})))
+	fmt.Printf("%d\n%x\n%s\n", ended.Code(), response, ended.Message())
 }

@@ -1,4 +1,4 @@
-"""Makes one unary call with bytes for messages, and prints how it ended. See ../grpc.system.test.ts."""
+"""Makes one unary call with raw message bytes, and prints the result. See ../grpc.system.test.ts."""
 
 import sys
 
@@ -8,7 +8,7 @@ address, method, request, *authority = sys.argv[1:]
 options = [("grpc.default_authority", name) for name in authority]
 with grpc.insecure_channel(address, options=options) as channel:
     try:
-        answer = channel.unary_unary(method)(bytes.fromhex(request), timeout=60)
-        print(0, answer.hex(), "", sep="\n")
+        response = channel.unary_unary(method)(bytes.fromhex(request), timeout=60)
+        print(0, response.hex(), "", sep="\n")
     except grpc.RpcError as error:
         print(error.code().value[0], "", error.details(), sep="\n")

@@ -1,4 +1,4 @@
-"""Checks what only Python has: content of any type, and fork. Takes the address of a server; prints the checks that passed."""
+"""Tests input types and fork, which only Python has. Takes the address of a server, and prints the checks that passed."""
 
 import array
 import asyncio

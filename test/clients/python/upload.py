@@ -1,4 +1,4 @@
-"""Uploads a file by tus with tuspy, in parts, and says where it went. See ../tus.system.test.ts."""
+"""Uploads a file in chunks with tuspy, and prints its URL. See ../tus.system.test.ts."""
 
 import sys
 
@@ -7,7 +7,7 @@ from tusclient.client import TusClient
 endpoint, path, name = sys.argv[1:]
 uploader = TusClient(endpoint).uploader(path, chunk_size=700_000, metadata={"filename": name})
 uploader.upload_chunk()
-# Another process would go on like this: it knows the place alone, and asks how far it came.
+# Resumes as another process would: it knows only the URL, and requests the offset.
 rest = TusClient(endpoint).uploader(path, chunk_size=700_000, url=uploader.url)
 rest.upload()
 print(rest.url)

@@ -1,4 +1,4 @@
-//! Makes one unary call with bytes for messages, and prints how it ended. See ../grpc.system.test.ts.
+//! Makes one unary call with raw message bytes, and prints the result. See ../grpc.system.test.ts.
 
 use bytes::{Buf, BufMut, Bytes};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
@@ -60,7 +60,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.ready().await?;
     let path = method.parse()?;
     match client.unary(Request::new(from_hex(request)), path, AsBytes).await {
-        Ok(answer) => println!("0\n{:x}\n", answer.into_inner()),
+        Ok(response) => println!("0\n{:x}\n", response.into_inner()),
         Err(status) => println!("{}\n\n{}", status.code() as i32, status.message()),
     }
     Ok(())
