@@ -105,9 +105,9 @@ export class RemoteStore implements BlobStore {
     return blobs.map((blob) => (isSmall(blob) ? results : written).shift()!);
   }
 
-  async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+  async delete(hashes: readonly BlobHash[], { force, collectableOnly }: DeleteOptions = {}): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#client.delete(hashes, options);
+    return this.#client.delete(hashes, { force, partsOnly: collectableOnly });
   }
 
   async list({ after, limit, collectableOnly }: ListOptions): Promise<Digest[]> {

@@ -218,7 +218,7 @@ it('gc keeps every kind; why, rm and du know what it references', () =>
       expect(usage).toContain(line);
       if (blobs.length === 0) continue;
       for (const why of (await server.ok('why', ...blobs)).trimEnd().split('\n'))
-        expect(why).toMatch(neededBy ?? 'by itself');
+        expect(why).toMatch(neededBy ?? 'is a standalone blob');
       const deleted = (await server.run('rm', ...blobs)).stdout.match(/blake3:\w+/g) ?? [];
       expect(deleted, kind).toEqual(neededBy === undefined ? blobs : []);
     }
@@ -274,7 +274,7 @@ it('restore copies single items to a running server, or reports that it cannot',
     expect(await wholeKinds(server)).toEqual(restored.sort());
     expect(restored).toEqual(['alias', 'blob', 'blocks', 'file', 'lfs', 'pin', 'stream', 'tree']);
     await server.ok('block', 'write', '7', pathOf('blob'));
-    expect((await server.run('restore', join(work, 'place'), 'blocks:7')).stderr).toContain('has another one');
+    expect((await server.run('restore', join(work, 'place'), 'blocks:7')).stderr).toContain('has a different item');
     for (const absent of ['pin:none', `blake3:${'1'.repeat(64)}`])
       expect((await server.run('restore', join(work, 'place'), absent)).code).toBe(exitCodes.notFound);
   }));
@@ -300,7 +300,7 @@ it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fail
     expectAllNamed(stdout);
     expect(await server.run('backup', place, '--keep-last', '1')).toMatchObject({ code: exitCodes.corrupt });
     await withServer('target of damaged', [], async ({ url }) => {
-      expect((await server.run('move', url, '--without-accounts')).stderr).toContain('damaged here, and so not moved');
+      expect((await server.run('move', url, '--without-accounts')).stderr).toContain('not moved, because damaged');
     });
     await server.ok(
       'cluster',

@@ -157,20 +157,22 @@ describe('a tree that repeats its nodes', { timeout: 60_000 }, () => {
     withDirectory(async (directory) => {
       const other = formatHash((await put(encodeNode(leaf(file('z', 'x'))))).hash);
       const { code, stderr } = await cairn(...argsOf(await sharingTree(), directory, other));
-      expect(stderr).toContain('the tree is not well formed');
+      expect(stderr).toContain('malformed tree');
       expect(code).not.toBe(0);
     }),
   );
 
   it.each(['.tar', '/'])('is refused at /trees/TREE%s', async (rest) => {
     const response = await fetch(`${served.url}/trees/${await sharingTree()}${rest}`);
-    expect(await response.text()).toContain('the tree is not well formed');
+    expect(await response.text()).toContain('malformed tree');
   });
 
   it('terminates on a path through symlinks that double it', async () => {
     const links = Array.from({ length: 40 }, (_, i) => link(`l${i + 10}`, i === 39 ? '.' : `l${i + 11}/l${i + 11}`));
     const { hash } = await put(encodeNode(leaf(...links)));
-    expect(await (await fetch(`${served.url}/trees/${formatHash(hash)}/l10`)).text()).toContain('too many links');
+    expect(await (await fetch(`${served.url}/trees/${formatHash(hash)}/l10`)).text()).toContain(
+      'too many levels of symbolic links',
+    );
   });
 });
 

@@ -78,7 +78,7 @@ it('reports a damaged blob and its referrer', async () => {
     {
       where: formatHash(hash),
       what: 'the blob is damaged (its bytes are damaged); referenced by "c" of the tree "docs@1"',
-      advice: 'store the same bytes again once the server runs',
+      advice: 'store the same bytes again once the server is running',
     },
   ]);
   // Damages the start of its record, so that only the index identifies the blob.
@@ -186,7 +186,7 @@ it('truncates the metadata before a damaged record with --cut-metadata', async (
   expect(await check()).toEqual([damaged]);
   expect(await check(false, true)).toEqual([
     damaged,
-    expect.objectContaining({ where: 'metadata-known', what: expect.stringContaining('older') }),
+    expect.objectContaining({ where: 'metadata-known', what: expect.stringContaining('rolled back') }),
   ]);
   await serveDirectory(data, async (url) => {
     const files = new FileClient({ addresses: [url], retryCount: 0 });

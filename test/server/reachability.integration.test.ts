@@ -36,7 +36,7 @@ it('is a conflict over HTTP that names the referrer, unless it is forced', async
   const refused = await remove('chunk');
   expect([refused.status, await refused.json()]).toEqual([
     409,
-    { code: 'failed_precondition', message: expect.stringContaining('needed by version 1 of the file "film"') },
+    { code: 'failed_precondition', message: expect.stringContaining('referenced by version 1 of the file "film"') },
   ]);
   expect((await remove('photo', '?force=false')).status).toBe(409);
   expect((await remove('photo', '?force=yes')).status).toBe(400);
@@ -49,7 +49,7 @@ it('deletes none of the blobs of an RPC unless it is forced', async () => {
   const both = [loose, hashOf('other')];
   await expect(client.delete(both)).rejects.toMatchObject({
     code: 'failed_precondition',
-    message: expect.stringContaining(`${formatHash(hashOf('other'))} is needed by "other" of the tree "album@1"`),
+    message: expect.stringContaining(`${formatHash(hashOf('other'))} is referenced by "other" of the tree "album@1"`),
   });
   expect(await client.delete(both, { force: true })).toEqual([true, true]);
 });

@@ -417,7 +417,7 @@ describe('a worker that fails', () => {
       });
       expect((await workers.snapshots()).flat()).toEqual([]);
       await expect.poll(() => failures.map(({ message }) => message)).toEqual(['cannot start']);
-      expect([workers.deathsCount, given.sharing.numbers.keyGeneration[0]]).toEqual([
+      expect([workers.deathsCount, given.sharing.numbers.credentialGeneration[0]]).toEqual([
         1,
         1 + limits.workerStartsCountMax,
       ]);

@@ -1,3 +1,5 @@
+// The registry of gateways. Each contributes its HTTP routes, RPC services and fast-path methods.
+
 import type { Gateway, GatewayName } from './gateway-deps.js';
 import { gitLfsRoutes } from './git-lfs/git-lfs.js';
 import { httpCacheRoutes } from './http-cache/http-cache.js';

@@ -4,14 +4,14 @@
 import { type BlobHash, type Digest, emptyDigest, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { CairnClient } from '../../client/cairn-client.js';
 import { formatDigest, parseDigest } from '../terminal/format.js';
-import type { CommandContext } from './command-context.js';
 
 const digitsMin = limits.digestDigitsCountMin;
 
 export const digestHelp = `digest as blake3:<hex> or <hex>, or a unique prefix of at least ${digitsMin} digits`;
 
-type Client = Pick<CommandContext, 'client' | 'signal'>;
+type Client = { readonly client: CairnClient; readonly signal: AbortSignal };
 
 /** Throws `not_found` for an unknown prefix, `invalid_argument` for an ambiguous one. A full digest is not looked up. */
 export async function blobOf(context: Client, text: string): Promise<BlobHash> {

@@ -1,3 +1,5 @@
+// `connect` for web pages.
+
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';

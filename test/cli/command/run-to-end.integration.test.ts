@@ -72,7 +72,7 @@ it('runs fsck and rebuild to completion across retry delays', () =>
       objects.delete(lost);
       expect(await run('fsck')).toMatchObject({
         code: exitCodes.unwell,
-        stdout: expect.stringContaining('does not have it'),
+        stdout: expect.stringContaining('missing from the bucket'),
       });
       expect(await run('rebuild')).toMatchObject({ code: exitCodes.ok, stdout: expect.stringContaining('0 blobs') });
     } finally {

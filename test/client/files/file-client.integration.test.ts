@@ -249,7 +249,7 @@ describe('uploads', () => {
     expect((await client().download(file_id)).equals(content)).toBe(true);
     await expect(client().uploadFile('folder', dirname(path))).rejects.toMatchObject({
       code: 'invalid_argument',
-      message: expect.stringContaining('no ordinary file'),
+      message: expect.stringContaining('not a regular file'),
     });
     await rm(dirname(path), { recursive: true });
   });

@@ -29,7 +29,7 @@ it('deletes nothing based on a copy that was made just before the last write and
     await server.stop('SIGKILL');
     await rename(meta, newer);
     await cp(older, meta, { recursive: true });
-    expect((await runCairn(['fsck', '--data', data])).stdout).toContain('the metadata is older');
+    expect((await runCairn(['fsck', '--data', data])).stdout).toContain('the metadata was rolled back');
 
     server = await startCairnServer(['--data', data, '--gateway', 'http', '--max-size', '2MiB', '--keep', '1s']);
     expect((await run('gc')).stderr).toContain('--trust-metadata');

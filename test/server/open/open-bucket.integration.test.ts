@@ -149,7 +149,7 @@ it('checks a bucket, reports the names that have lost blobs, and rebuilds the me
     expect([...objects.keys()]).toEqual(before);
     const [lost] = [...objects.keys()].filter((name) => /^log\/.*\/1-/.test(name));
     objects.delete(lost!);
-    expect((await check()).join()).toMatch(/the bucket does not have it,.*the blob is .*needed by .*"film"/);
+    expect((await check()).join()).toMatch(/it is missing from the bucket,.*the blob is .*referenced by .*"film"/);
     expect((await rebuildBucket(config())).lost).toBeGreaterThan(0);
     expect((await check()).join()).toMatch(/^the blob is missing; referenced by .*"film"/);
   }));

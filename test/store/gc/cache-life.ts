@@ -107,7 +107,7 @@ export class CacheLife {
     });
     const retained = await openRetainedOver({
       chunking: { kind: 'fastcdc', averageBytes: 2048 },
-      ...{ clock, random, plain: local, rows: this.#rows, place: this.#place },
+      ...{ clock, random, plain: local, rows: this.#rows, storage: this.#place },
       adapt: (store, holds) => new LeasingStore({ store, leases: new Leases(shared), holds }),
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
       adaptReachability: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,
