@@ -14,15 +14,15 @@ import { type Disk, Machine } from './machine.js';
 
 /** Blocks writes to log files on demand. They may then find the disk full. */
 class GatedFileSystem extends FaultFileSystem {
-  #authorizer: Promise<void> | undefined;
+  #barrier: Promise<void> | undefined;
   waiting = 0;
 
   /** Returns a function that unblocks the writes. */
   shut(failure?: CairnError): () => void {
     let open = () => {};
-    this.#authorizer = new Promise((resolve, reject) => {
+    this.#barrier = new Promise((resolve, reject) => {
       open = () => {
-        this.#authorizer = undefined;
+        this.#barrier = undefined;
         if (failure === undefined) resolve();
         else reject(failure);
       };
@@ -35,7 +35,7 @@ class GatedFileSystem extends FaultFileSystem {
     if (!path.endsWith('.log')) return file;
     const write: OpenFile['write'] = async (pieces, position) => {
       this.waiting++;
-      await this.#authorizer;
+      await this.#barrier;
       return file.write(pieces, position);
     };
     return { ...file, write };

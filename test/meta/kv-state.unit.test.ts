@@ -170,10 +170,10 @@ describe('changes', () => {
 describe('compaction during a slow read', () => {
   /** Value reads block until they are released. */
   class SlowRowDb extends ForgetfulRowDb {
-    authorizer: Promise<void> | undefined;
+    barrier: Promise<void> | undefined;
 
     override async getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-      if (keys.some(([prefix]) => prefix === 'v'.charCodeAt(0))) await this.authorizer;
+      if (keys.some(([prefix]) => prefix === 'v'.charCodeAt(0))) await this.barrier;
       return super.getMany(keys);
     }
   }
@@ -189,7 +189,7 @@ describe('compaction during a slow read', () => {
     const state = await KvState.open(db);
     await state.apply(puts(3));
     let open = () => {};
-    db.authorizer = new Promise((resolve) => {
+    db.barrier = new Promise((resolve) => {
       open = resolve;
     });
     const changes = state.changes(state.revision, spanOf(everyKey));

@@ -39,7 +39,7 @@ import { TurnClock } from './turn-clock.js';
 
 /**
  * Bugs that the simulation must detect. Commits by expired sessions are not among them: they do harm only if they name
- * an object that was just deleted, which few runs produce. `own-changes.unit.test.ts` covers them.
+ * an object that was just deleted, which few runs produce. `session-changes.unit.test.ts` covers them.
  */
 export type PlantedBug =
   | 'the head of the commit log is never read'

@@ -114,10 +114,10 @@ describe('appending', () => {
     const fs = new FaultFileSystem();
     const { create } = fs;
     let open = () => {};
-    const authorizer = new Promise<void>((resolve) => {
+    const barrier = new Promise<void>((resolve) => {
       open = resolve;
     });
-    fs.create = async (path) => ({ ...(await create.call(fs, path)), write: () => authorizer });
+    fs.create = async (path) => ({ ...(await create.call(fs, path)), write: () => barrier });
     const { log } = await openLog(fs);
     const payload = new Uint8Array(2 ** 20);
     const record = { type: 1, version: 1, meta: new Uint8Array(0), payload };
