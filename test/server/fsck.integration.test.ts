@@ -95,7 +95,7 @@ it('reports a damaged blob and its referrer', async () => {
   const [name] = await readdir(join(data, 'large', folder!));
   await flip(`large/${folder}/${name}`, 70_000);
   expect(await check()).toContainEqual(
-    expect.objectContaining({ where: formatHash(other), what: expect.stringMatching(/block 1 .*nothing needs it$/) }),
+    expect.objectContaining({ where: formatHash(other), what: expect.stringMatching(/block 1 .*not referenced$/) }),
   );
   await rm(join(data, `large/${folder}/${name}`));
   expect(await check()).toContainEqual(
