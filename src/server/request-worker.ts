@@ -57,7 +57,7 @@ async function run(start: WorkerStart): Promise<void> {
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
-  const own = config.cluster === undefined ? store : new LocalReplicaProxy(store, channel, numbers);
+  const own = config.meta === 'level' ? store : new LocalReplicaProxy(store, channel, numbers);
   const composition = composeWorker({
     ...{ config, name: String(index + 1), store, own, outboards, numbers, shares },
     ...{ channel, logger, clock, random, tracer, connections },
@@ -109,15 +109,14 @@ async function run(start: WorkerStart): Promise<void> {
     return;
   }
   channel.notifier('startup').ready();
-  if (config.cluster === undefined) return;
+  if (config.meta === 'level') return;
   // Loaded only in a cluster. Until replication is open, the main thread serves blob requests.
   const { openWorkerReplication } = await import('./backend/worker-replication.js');
   while (replication === undefined) {
     try {
       replication = await openWorkerReplication({
         ...{ localReplica: own, kv: kvProxy(channel.proxy('kv')), token: channel.proxy('cluster').nodeToken },
-        ...{ logger, clock, random, tracer },
-        config: config.cluster,
+        ...{ config, logger, clock, random, tracer },
       });
     } catch (err) {
       logger.warn({ err }, 'a worker cannot reach the other nodes; retrying');

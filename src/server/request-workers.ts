@@ -228,28 +228,6 @@ export class RequestWorkers {
   }
 }
 
-function workerConfig(config: ServerConfig): WorkerConfig {
-  const { listen, fastPath, http2, transportTokens, negotiateConcurrency, recommendedConcurrency } = config;
-  const { advertise, corsOrigins, allowedHosts, gateways, tls, logLevel, nodeId, durability, cache } = config;
-  const { slowCallMilliseconds, openTelemetry } = config;
-  return {
-    listen,
-    fastPath,
-    http2,
-    transportTokens,
-    negotiateConcurrency,
-    recommendedConcurrency,
-    advertise,
-    corsOrigins,
-    gateways,
-    durability,
-    allowedHosts,
-    tls,
-    logLevel,
-    slowCallMilliseconds,
-    openTelemetry,
-    nodeId,
-    cluster:
-      config.meta === 'level' ? undefined : { nodeId, data: config.data, durability, cache, tls: config.raft.tls },
-  };
+function workerConfig({ store: _store, bucket: _bucket, ...config }: ServerConfig): WorkerConfig {
+  return config;
 }

@@ -23,26 +23,8 @@ import { exitCodes } from '../terminal/exit-codes.js';
 import { parseCount } from '../terminal/format.js';
 import { applyConfigFile, RepeatableOption } from './config-file.js';
 
-type Settings = { -readonly [Name in keyof ServerConfig]?: ServerConfig[Name] };
-
-/** The options as commander returns them. */
-interface ServeFlags
-  extends Omit<
-      Settings,
-      | 'cache'
-      | 'corsOrigins'
-      | 'allowedHosts'
-      | 'drainMilliseconds'
-      | 'slowCallMilliseconds'
-      | 'indexMemoryBytes'
-      | 'gateways'
-      | 'tls'
-      | 'raft'
-      | 'store'
-      | 'bucket'
-    >,
-    RaftFlags {
-  fastPath: boolean;
+/** The options that need translation, as commander returns them. The others have the name and value of a setting. */
+interface ServeFlags extends RaftFlags {
   allowRegistration?: NonNullable<ServerConfig['registrationRole']>;
   tlsCert?: string;
   tlsKey?: string;
@@ -251,8 +233,7 @@ export function configOf(command: Command): ServerConfig {
   const { config: file } = command.opts<{ config?: string }>();
   try {
     if (file !== undefined) applyConfigFile(command, file);
-    const { config: _, ...flags } = command.opts<ServeFlags & { config?: string }>();
-    return readFlags(flags);
+    return readFlags(command.opts<ServeFlags>());
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     process.stderr.write(`cairn: ${error.message}\n`);
@@ -261,42 +242,9 @@ export function configOf(command: Command): ServerConfig {
 }
 
 function readFlags(flags: ServeFlags): ServerConfig {
-  const {
-    fastPath,
-    corsOrigin,
-    allowHost,
-    drainSeconds: seconds,
-    slowCalls,
-    indexMemory,
-    store,
-    cacheSize,
-    maxSize,
-    keep,
-    gateway,
-    allowRegistration,
-    tlsCert,
-    tlsKey,
-    tlsClientCa,
-    peerListen,
-    peerAdvertise,
-    peers,
-    join,
-    joinSecretFile,
-    peerTlsCert,
-    peerTlsKey,
-    peerTlsCa,
-    ...settings
-  } = flags;
-  const raft = raftConfig({
-    peerListen,
-    peerAdvertise,
-    peers,
-    join,
-    joinSecretFile,
-    peerTlsCert,
-    peerTlsKey,
-    peerTlsCa,
-  });
+  const { corsOrigin, allowHost, drainSeconds: seconds, slowCalls, indexMemory, gateway, allowRegistration } = flags;
+  const { store, cacheSize, maxSize, keep, tlsCert, tlsKey, tlsClientCa } = flags;
+  const raft = raftConfig(flags);
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
   }
@@ -314,8 +262,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     openTelemetry: openTelemetryIn(process.env),
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),
-    ...settings,
-    fastPath,
+    ...settingsAmong(flags),
     raft,
     ...(allowRegistration && { registrationRole: allowRegistration }),
     ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa } }),
@@ -332,7 +279,13 @@ function readFlags(flags: ServeFlags): ServerConfig {
   });
 }
 
-function raftConfig(flags: { readonly [Name in keyof RaftFlags]: RaftFlags[Name] | undefined }): RaftConfig {
+/** Selects the flags that are named after a setting. `--store` is a URL, unlike the setting of that name. */
+function settingsAmong(flags: ServeFlags): Partial<ServerConfig> {
+  const defaults = serverConfig();
+  return Object.fromEntries(Object.entries(flags).filter(([name]) => name in defaults && name !== 'store'));
+}
+
+function raftConfig(flags: RaftFlags): RaftConfig {
   const { raft } = serverConfig();
   const { peerTlsCert: cert, peerTlsKey: key, peerTlsCa: ca } = flags;
   const given = [cert, key, ca].filter((file) => file !== undefined).length;

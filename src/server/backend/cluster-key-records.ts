@@ -36,14 +36,8 @@ export interface ClusterKeyRecords {
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
 }
 
-export function clusterKeyRecordsOf({
-  keyRecords,
-  map,
-  staleMarks,
-  blobs,
-  clock,
-  nodeOf,
-}: ClusterKeyRecordsDeps): ClusterKeyRecords {
+export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyRecords {
+  const { keyRecords, map, staleMarks, blobs, clock, nodeOf } = deps;
   const referenced = new ReferencedBlobs(keyRecords);
   const local = new ReplicaKeyRecords({
     ...{ keyRecords, map, clock, isLater },

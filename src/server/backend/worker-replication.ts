@@ -9,9 +9,7 @@ import { clusterStore } from './cluster-store.js';
 
 export interface WorkerReplicationDeps
   extends Pick<FollowNodesDeps, 'logger' | 'tracer' | 'clock' | 'random' | 'token'> {
-  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache'> & {
-    readonly tls: ServerConfig['raft']['tls'];
-  };
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache' | 'raft'>;
   readonly localReplica: BlobStore;
   readonly kv: Omit<KvStore, 'close'>;
 }
@@ -26,7 +24,7 @@ export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {
 /** Rejects if the metadata cannot be read. */
 export async function openWorkerReplication(deps: WorkerReplicationDeps): Promise<WorkerReplication> {
   const { config } = deps;
-  const nodeView = await followNodes({ ...deps, durability: config.durability, tls: config.tls });
+  const nodeView = await followNodes({ ...deps, durability: config.durability, tls: config.raft.tls });
   const { map, replicated, clients } = clusterStore({ ...deps, nodeView, localReplica: () => deps.localReplica });
   return {
     blobs: clients,

@@ -13,24 +13,17 @@ import { NothingToMove } from '../../cluster/rebalancing.js';
 import { Recovery } from '../../cluster/recovery.js';
 import { settingsIn } from '../../cluster/settings.js';
 import { type TaskReport, Tasks } from '../../cluster/tasks.js';
-import type { KvStore } from '../../meta/kv.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
 import { countStale } from '../../store/replicated/placement/stale-marks.js';
 import type { Replication } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
-import type { HealthMonitor } from '../health/health-monitor.js';
 import { membershipCheck } from '../health/metadata-checks.js';
-import type { NodeView } from '../open/follow-nodes.js';
+import type { Foundation } from './foundation.js';
 
-export interface ClusterComposeDeps extends Pick<MemberClusterDeps, 'stats' | 'refuseWrites' | 'chunkCount'>, Runtime {
+export interface ClusterComposeDeps extends Foundation, Pick<MemberClusterDeps, 'stats' | 'chunkCount'> {
   readonly replication: Replication | undefined;
-  readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
-  readonly nodeView: NodeView;
   readonly health: ClusterHealthSource;
-  readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly store: BlobStore;
-  readonly kv: KvStore;
 }
 
 export interface ClusterComposition {

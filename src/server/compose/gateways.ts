@@ -5,25 +5,18 @@ import { enabledGateways } from '../../api/gateway/gateways.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
-import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import type { Random } from '../../base/random.js';
-import type { KvStore } from '../../meta/kv.js';
 import { LfsObjects } from '../../names/reference/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/reference/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
 import type { ServerConfig } from '../config/config.js';
+import type { Foundation } from './foundation.js';
 
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
-export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retention'> {
-  readonly config: Pick<ServerConfig, 'gateways' | 'durability' | 'tls' | 'cache'>;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly kv: KvStore;
-  readonly nodes: { list(): readonly { readonly capabilities: readonly string[] }[] };
+export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared' | 'retention'> {
   readonly keyRecords: KeyRecordStore;
   /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
@@ -45,20 +38,17 @@ export function refuseGateways({ gateways, store }: ServerConfig): void {
 }
 
 /** The gateway dependencies that are also available in workers. */
-export function gatewayReading({
-  store,
-  keyRecords,
-  durability,
-  countLookup,
-}: Sha256StoreDeps & Pick<GatewayReading, 'countLookup'>): GatewayReading {
+export function gatewayReading(deps: Sha256StoreDeps & Pick<GatewayReading, 'countLookup'>): GatewayReading {
+  const { store, keyRecords, durability, countLookup } = deps;
   return { blobs: store, sha256: new Sha256Store({ store, keyRecords, durability }), keyRecords, countLookup };
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
   const { config, random, keyRecords, isShared, store, retention, clock, countLookup } = deps;
+  const { nodes } = deps.nodeView;
   // A cache evicts values like any standalone blob, and 0.2.0 would collect blobs that only keys reference.
   const valuesAreCollectable = () =>
-    config.cache === undefined && deps.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
+    config.cache === undefined && nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const gatewayDeps: GatewayDeps = {
     ...gatewayReading({ store, keyRecords, durability: config.durability, countLookup }),
     references: new References({ keyRecords, store, retention, isShared, clock, valuesAreCollectable }),

@@ -8,7 +8,6 @@ import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
-import type { ServingState } from '../../api/common/serving-state.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { createCors } from '../../api/listener/cors.js';
 import { createDispatcher } from '../../api/listener/dispatcher.js';
@@ -31,15 +30,11 @@ import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
-import type { Backend, Scrubbing } from '../backend/backend.js';
-import type { ListenAddress, ServerConfig } from '../config/config.js';
+import type { Scrubbing } from '../backend/backend.js';
+import type { ListenAddress } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
-import type { Runtime } from '../config/runtime.js';
-import type { Closers } from '../open/closers.js';
-import type { NodeView } from '../open/follow-nodes.js';
-import type { OpenedMetadata } from '../open/open-metadata.js';
-import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
+import type { Foundation } from './foundation.js';
 import type { Gateways } from './gateways.js';
 import type { NamesComposition } from './names.js';
 import { agentDepsOf, composeNodeCalls } from './node-calls.js';
@@ -47,26 +42,18 @@ import { readersElsewhere } from './remote-readers.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
 
-export interface HandlersDeps extends Runtime {
-  readonly config: ServerConfig;
+export interface HandlersDeps extends Foundation {
   readonly tracer: CallTracer | undefined;
-  readonly serving: ServingState;
   readonly metrics: Metrics;
   readonly tokens: TransportTokens;
-  readonly numbers: SharedNumbers;
   /** Memory for streams. */
   readonly budget: ByteBudget;
-  readonly backend: Backend;
-  readonly metadata: OpenedMetadata;
   readonly accounts: Accounts;
-  readonly nodes: NodeView;
   readonly scrub: Scrubbing | undefined;
   readonly retention: RetentionComposition;
   readonly retentionCalls: RetentionCalls;
   readonly files: NamesComposition;
   readonly gateways: Gateways | undefined;
-  /** Receives the cleanup of what is opened here. */
-  readonly closers: Closers;
 }
 
 export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
@@ -167,7 +154,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: deps.retentionCalls,
     scrub: deps.scrub,
-    readersElsewhere: readersElsewhere({ nodeView: deps.nodes, nodeId, clock, random }),
+    readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
     lookups: new TurnBudget(limits.lookupSliceCountMax),

@@ -1,31 +1,18 @@
 // Registers the health checks for the components that this server has.
 
-import type { ServingState } from '../../api/common/serving-state.js';
-import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
-import type { Backend, Scrubbing } from '../backend/backend.js';
-import type { ServerConfig } from '../config/config.js';
+import type { Scrubbing } from '../backend/backend.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged, etcdCheck, quorumCheck } from '../health/metadata-checks.js';
 import { cacheCheck, diskFailure, scrubCheck, serverCheck } from '../health/node-checks.js';
-import type { NodeView } from '../open/follow-nodes.js';
 import type { Cache } from '../open/open-cache.js';
-import type { OpenedMetadata } from '../open/open-metadata.js';
+import type { Foundation } from './foundation.js';
 
-export interface HealthDeps {
-  readonly config: Pick<ServerConfig, 'nodeId' | 'bucket' | 'meta'>;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly monitor: HealthMonitor;
-  readonly serving: ServingState;
-  readonly backend: Backend;
-  readonly metadata: OpenedMetadata;
-  readonly nodeView: NodeView;
+export interface HealthDeps extends Foundation {
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing | undefined;
   lastWorkerDeathAt(): number | undefined;

@@ -15,7 +15,7 @@ import { DeleteVoter, openStorage } from '../backend/open-storage.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import { HealthMonitor } from '../health/health-monitor.js';
-import { Closers } from '../open/closers.js';
+import { type Closers, closingOnFailure } from '../open/closers.js';
 import { openCache } from '../open/open-cache.js';
 import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
@@ -53,14 +53,8 @@ export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'liste
   close(): Promise<void>;
 }
 
-export async function compose(deps: ComposeDeps): Promise<Composition> {
-  const closers = new Closers();
-  try {
-    return await composeWith(deps, closers);
-  } catch (error) {
-    await closers.close().catch(() => {});
-    throw error;
-  }
+export function compose(deps: ComposeDeps): Promise<Composition> {
+  return closingOnFailure((closers) => composeWith(deps, closers));
 }
 
 async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
@@ -105,21 +99,15 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const backend = await storage.openBackend(nodeView);
   const { replication } = backend;
   closers.add(() => replication?.close());
+  const refuseWrites = () =>
+    replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
+  const base = { ...common, monitor, numbers, metadata, kv, nodeView, backend, closers, refuseWrites };
 
   // Scrubbing, health and metrics.
   const background = new BackgroundTime(clock);
   const scrub = await backend.openScrubber(background);
   closers.add(() => scrub?.scrubber.close());
-  const health = await composeHealth({
-    ...common,
-    monitor,
-    backend,
-    metadata,
-    nodeView,
-    cache,
-    scrub,
-    lastWorkerDeathAt,
-  });
+  const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,
@@ -136,10 +124,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
 
   // The store stack.
-  const refuseWrites = () =>
-    replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
-  const base = { ...common, kv, backend, nodeView, numbers, monitor, metrics, closers, refuseWrites };
-  const retention = await composeRetention({ ...base, background, cache });
+  const retention = await composeRetention({ ...base, metrics, background, cache });
   const { store, retaining } = retention;
   voter.attach(retaining);
   stackClosers.add(() => retaining.close());
@@ -159,14 +144,14 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const gateways =
     keyRecords &&
     composeGateways({
-      ...{ ...common, keyRecords, store, kv, nodes, retention: retaining },
+      ...{ ...base, keyRecords, store, retention: retaining },
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });
   keyRecords?.cleaner?.start();
   closers.add(() => keyRecords?.cleaner?.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
-    ...{ ...base, tokens, budget, metadata, accounts, scrub, nodes: nodeView },
+    ...{ ...base, metrics, tokens, budget, accounts, scrub },
     ...{ retention, retentionCalls, files, gateways },
   });
 

@@ -4,24 +4,15 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
-import type { KvStore } from '../../meta/kv.js';
 import type { CollectorDeps } from '../../store/gc/collector.js';
 import { MetadataRollbackGuard } from '../../store/gc/known-metadata.js';
-import type { Backend } from '../backend/backend.js';
-import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
 import { CheckedTables } from '../open/checked-tables.js';
-
-export interface MetadataGuardDeps extends Runtime {
-  readonly config: Pick<ServerConfig, 'data' | 'store' | 'meta'>;
-  readonly kv: KvStore;
-  readonly backend: Pick<Backend, 'gc'>;
-}
+import type { Foundation } from './foundation.js';
 
 /** Decides whether the metadata can be trusted for deleting blobs. */
 export type MetadataGuard = CollectorDeps['rollbackGuard'] & Pick<MetadataRollbackGuard, 'verify' | 'refusal'>;
 
-export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<MetadataGuard> {
+export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGuard> {
   const { config, logger, kv } = deps;
   const { knownMetadata, inventory } = deps.backend.gc;
   const rollbackGuard = new MetadataRollbackGuard({
@@ -48,7 +39,7 @@ export async function composeMetadataGuard(deps: MetadataGuardDeps): Promise<Met
 }
 
 /** Returns the LevelDB directories that hold metadata on this machine. */
-async function metadataDirectories({ data, store, meta }: MetadataGuardDeps['config']): Promise<string[]> {
+async function metadataDirectories({ data, store, meta }: Foundation['config']): Promise<string[]> {
   if (store !== undefined || meta === 'etcd') return [];
   if (meta === 'level') return [join(data, 'meta')];
   const state = join(data, 'raft/state');

@@ -15,7 +15,6 @@ import type { StagingArea } from '../../base/staging.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { FollowedRows } from '../../meta/followed-rows.js';
-import type { KvStore } from '../../meta/kv.js';
 import { NumberedFiles } from '../../names/block/numbered-files.js';
 import { FileCatalog } from '../../names/file/file-catalog.js';
 import { FileService } from '../../names/file/file-service.js';
@@ -26,37 +25,20 @@ import { TreeNames } from '../../names/tree/tree-names.js';
 import { StagingFiles } from '../../store/cas/files/staging-files.js';
 import { MemoryStaging } from '../../store/cas/memory-staging.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
-import type { Backend } from '../backend/backend.js';
-import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
 import { readDocument } from '../documents.js';
-import type { HealthMonitor } from '../health/health-monitor.js';
-import type { Closers } from '../open/closers.js';
-import type { NodeView } from '../open/follow-nodes.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
+import type { Foundation } from './foundation.js';
 import { nodeStats } from './node-stats.js';
 
-export interface NamesDeps extends Runtime {
-  readonly config: Pick<
-    ServerConfig,
-    'data' | 'store' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
-  >;
+export interface NamesDeps extends Foundation {
   readonly store: BlobStore;
   readonly retention: Retention;
-  readonly kv: KvStore;
   readonly budget: ByteBudget;
-  readonly nodeView: NodeView;
-  readonly backend: Backend;
-  /** Throws during maintenance. */
-  refuseWrites(): void;
   /** The number of client connections, over all threads. */
   connections(): Promise<number>;
   readonly health: ClusterHealthSource;
-  readonly monitor: Pick<HealthMonitor, 'add'>;
-  /** Closes what is opened here. */
-  readonly closers: Closers;
 }
 
 export interface NamesComposition {

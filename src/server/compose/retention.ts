@@ -8,7 +8,6 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KvStore } from '../../meta/kv.js';
 import { Pins } from '../../names/pin/pins.js';
 import { mergeKeyRecords } from '../../names/reference/merge-key-records.js';
 import { withReferences } from '../../names/reference/referenced-blobs.js';
@@ -19,30 +18,17 @@ import { Reachability } from '../../store/gc/reachability.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
-import type { Backend } from '../backend/backend.js';
 import { dataKinds } from '../data-kinds.js';
-import type { HealthMonitor } from '../health/health-monitor.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
-import type { Closers } from '../open/closers.js';
-import type { NodeView } from '../open/follow-nodes.js';
-import type { Cache, CacheDeps } from '../open/open-cache.js';
-import type { SharedNumbers } from '../threads/shared-numbers.js';
+import type { Cache } from '../open/open-cache.js';
+import type { Foundation } from './foundation.js';
 import { composeMetadataGuard } from './metadata-guard.js';
 import { storeStack } from './store-stack.js';
 
-export interface RetentionDeps extends CacheDeps {
-  readonly backend: Backend;
-  readonly kv: KvStore;
+export interface RetentionDeps extends Foundation {
   readonly background: BackgroundTime;
   readonly metrics: Metrics;
-  /** Throws during maintenance. */
-  refuseWrites(): void;
-  readonly nodeView: Pick<NodeView, 'rows'>;
   readonly cache: Cache | undefined;
-  readonly numbers: SharedNumbers;
-  readonly monitor: Pick<HealthMonitor, 'add'>;
-  /** Closes what is opened here. */
-  readonly closers: Closers;
 }
 
 export interface RetentionComposition {

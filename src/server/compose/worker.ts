@@ -40,7 +40,7 @@ import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
-import type { WorkerReplication, WorkerReplicationDeps } from '../backend/worker-replication.js';
+import type { WorkerReplication } from '../backend/worker-replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Runtime } from '../config/runtime.js';
@@ -51,28 +51,8 @@ import type { WorkerChannel } from '../threads/worker-services.js';
 import { gatewayReading } from './gateways.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
-export type WorkerConfig = Pick<
-  ServerConfig,
-  | 'listen'
-  | 'fastPath'
-  | 'http2'
-  | 'transportTokens'
-  | 'negotiateConcurrency'
-  | 'recommendedConcurrency'
-  | 'advertise'
-  | 'corsOrigins'
-  | 'gateways'
-  | 'durability'
-  | 'allowedHosts'
-  | 'tls'
-  | 'logLevel'
-  | 'slowCallMilliseconds'
-  | 'openTelemetry'
-  | 'nodeId'
-> & {
-  /** Undefined unless the node can be a replica. */
-  readonly cluster: WorkerReplicationDeps['config'] | undefined;
-};
+/** The configuration without the settings that hold objects, which cannot be passed to a thread. */
+export type WorkerConfig = Omit<ServerConfig, 'store' | 'bucket'>;
 
 export interface ComposeWorkerDeps extends Runtime {
   readonly config: WorkerConfig;

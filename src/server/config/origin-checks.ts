@@ -8,11 +8,10 @@ import {
 } from '../../api/listener/origin-check.js';
 import type { ServerConfig } from './config.js';
 
-export function originChecksFor({
-  allowedHosts,
-  corsOrigins,
-  tls,
-}: Pick<ServerConfig, 'allowedHosts' | 'corsOrigins' | 'tls'>): (host: string) => OriginCheck {
+export function originChecksFor(
+  config: Pick<ServerConfig, 'allowedHosts' | 'corsOrigins' | 'tls'>,
+): (host: string) => OriginCheck {
+  const { allowedHosts, corsOrigins, tls } = config;
   const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins });
   const exposed = exposedOriginCheck({ corsOrigins, asksForCertificates: tls?.clientCa !== undefined });
   return (host) => (isLoopback(host) ? onLoopback : exposed);

@@ -28,3 +28,14 @@ export class Closers {
     if (failures.length > 0) throw failures[0];
   }
 }
+
+/** Runs a sequence of steps that open resources. If one fails, closes what the earlier ones have added. */
+export async function closingOnFailure<T>(open: (closers: Closers) => Promise<T>): Promise<T> {
+  const closers = new Closers();
+  try {
+    return await open(closers);
+  } catch (error) {
+    await closers.close().catch(() => {});
+    throw error;
+  }
+}

@@ -20,7 +20,7 @@ import { areBlobsOnNodes } from '../../store/replicated/placement/lost-store.js'
 import type { BucketConfig } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { watchBucket } from '../health/watched-bucket.js';
-import { Closers } from './closers.js';
+import { closingOnFailure } from './closers.js';
 import { bucketDirectory } from './data-directory.js';
 import { knownMetadataObject } from './known-metadata-object.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
@@ -56,10 +56,9 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...objectStoreEnvironment }));
   const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
-  const closers = new Closers();
-  closers.add(() => storeFile.release());
-  closers.add(() => objects.close());
-  try {
+  return closingOnFailure(async (closers) => {
+    closers.add(() => storeFile.release());
+    closers.add(() => objects.close());
     await refuseBackups(objects);
     if ((await nodeFileSystem.list(join(data, 'log'))).length > 0) {
       throw new CairnError(
@@ -99,10 +98,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       metadata: { ...metadata, close: () => closers.close() },
       knownMetadata: knownMetadataObject(objects, clock),
     };
-  } catch (error) {
-    await closers.close().catch(() => {});
-    throw error;
-  }
+  });
 }
 
 /** Throws `invalid_argument` for settings that a bucket does not support. */

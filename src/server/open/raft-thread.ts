@@ -27,14 +27,8 @@ export interface RaftThreadDeps {
 }
 
 /** Resolves when the node has joined its group. */
-export async function startRaftThread({
-  data,
-  logger,
-  makeSpace,
-  onFailed,
-  onWaiting,
-  script,
-}: RaftThreadDeps): Promise<RaftThread> {
+export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread> {
+  const { data, logger, makeSpace, onFailed, onWaiting, script } = deps;
   const worker = new Worker(script ?? new URL('raft-worker.js', import.meta.url), { workerData: data });
   let hasFailed = false;
   const fail = (failure?: RaftFailure) => {

@@ -21,7 +21,7 @@ import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { serverConfig } from '../../config/config.js';
 import type { Runtime } from '../../config/runtime.js';
-import { Closers } from '../../open/closers.js';
+import { closingOnFailure } from '../../open/closers.js';
 import { SavedMetadata } from '../../open/saved-metadata.js';
 
 export interface BucketBackupDeps extends Runtime {
@@ -33,10 +33,9 @@ export interface BucketBackupDeps extends Runtime {
 export async function openBucketBackup(deps: BucketBackupDeps): Promise<RepositoryStore> {
   const { objects, isWritable, clock, random, logger } = deps;
   const directory = await makeScratchDirectory();
-  const closers = new Closers();
-  closers.add(() => fs.removeDirectory(directory));
-  closers.add(() => objects.close());
-  try {
+  return closingOnFailure(async (closers) => {
+    closers.add(() => fs.removeDirectory(directory));
+    closers.add(() => objects.close());
     const db = await openLevelRowDb(join(directory, 'meta'));
     const saved = new SavedMetadata({ objects, db, directory });
     const exists = await saved.load().catch(async (error) => {
@@ -98,8 +97,5 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       compact: () => store.tidyUp(),
       close: () => closers.close(),
     };
-  } catch (error) {
-    await closers.close().catch(() => {});
-    throw error;
-  }
+  });
 }

@@ -21,7 +21,7 @@ import { MetadataRollbackGuard } from '../../../store/gc/known-metadata.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
 import { dataKinds } from '../../data-kinds.js';
-import { Closers } from '../../open/closers.js';
+import { closingOnFailure } from '../../open/closers.js';
 import { isReadOnly } from '../../open/data-directory.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
 import { forgetReachedRevision } from '../../open/metadata-progress.js';
@@ -59,8 +59,7 @@ async function openDirectory(data: string, isWritable: boolean): Promise<Reposit
 
 /** LevelDB writes when it is opened, so this opens a copy of the metadata, with links to the large files. */
 async function openReadOnly(directory: string): Promise<RepositoryStore> {
-  const closers = new Closers();
-  try {
+  return closingOnFailure(async (closers) => {
     const copy = await makeScratchDirectory();
     closers.add(() => nodeFileSystem.removeDirectory(copy));
     await copyLevelFiles(join(directory, 'meta'), copy);
@@ -69,10 +68,7 @@ async function openReadOnly(directory: string): Promise<RepositoryStore> {
     const store = await openReadOnlyStore({ fs: nodeFileSystem, directory, random: systemRandom });
     closers.add(() => store.close());
     return { store, kv, compact: async () => {}, close: () => closers.close() };
-  } catch (error) {
-    await closers.close().catch(() => {});
-    throw error;
-  }
+  });
 }
 
 /** Opens or creates a data directory. No server may have it open. */

@@ -1,0 +1,27 @@
+// What the main thread has built once its backend is open. The later steps of the composition all depend on it.
+
+import type { ServingState } from '../../api/common/serving-state.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { Backend } from '../backend/backend.js';
+import type { ServerConfig } from '../config/config.js';
+import type { Runtime } from '../config/runtime.js';
+import type { HealthMonitor } from '../health/health-monitor.js';
+import type { Closers } from '../open/closers.js';
+import type { NodeView } from '../open/follow-nodes.js';
+import type { OpenedMetadata } from '../open/open-metadata.js';
+import type { SharedNumbers } from '../threads/shared-numbers.js';
+
+export interface Foundation extends Runtime {
+  readonly config: ServerConfig;
+  readonly serving: ServingState;
+  readonly monitor: HealthMonitor;
+  readonly numbers: SharedNumbers;
+  readonly metadata: OpenedMetadata;
+  readonly kv: KvStore;
+  readonly nodeView: NodeView;
+  readonly backend: Backend;
+  /** Receives the cleanup of what a step opens. */
+  readonly closers: Closers;
+  /** Throws during maintenance. */
+  refuseWrites(): void;
+}
