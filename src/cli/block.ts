@@ -6,9 +6,10 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { BlockClient, BlockVersion } from '../client/services/block-client.js';
 import { parseBytes } from '../server/config/parse-settings.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
+import { withService } from './command/with-service.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
 import { parseCount } from './terminal/format.js';
@@ -27,6 +28,8 @@ interface WriteFlags {
 
 const inoHelp = 'file number of your choice, from 1 to 2^64 - 1';
 
+const withBlocks = withService(({ client }) => client.blocks());
+
 export function addBlockCommand(program: Command): void {
   const block = addCommand(program, 'block', {
     summary: 'store and read block files: versioned arrays of blocks',
@@ -42,8 +45,10 @@ export function addBlockCommand(program: Command): void {
     .argument('[file]', 'input file (default: standard input)')
     .option('--at <number>', 'write the whole input as the block at this index, counted from 0')
     .option('--size <bytes>', 'split the input into blocks of this size, such as 64KiB', '1MiB')
-    .action((ino: string, path: string | undefined, flags: WriteFlags, command: Command) =>
-      run(command, (blocks, context) => write(blocks, context, parseIno(ino), path, flags)),
+    .action(
+      withBlocks((blocks, context, ino: string, path: string | undefined, flags: WriteFlags) =>
+        write(blocks, context, parseIno(ino), path, flags),
+      ),
     );
   addClientCommand(block, 'read', {
     summary: 'read a range of blocks, concatenated',
@@ -55,31 +60,27 @@ export function addBlockCommand(program: Command): void {
     .option('--last <number>', 'index of the last block to read')
     .option('--file-version <number>', 'read this version (default: latest)')
     .option('-o, --output <file>', 'write to this file instead of standard output')
-    .action((ino: string, flags: ReadFlags, command: Command) =>
-      run(command, (blocks, context) => read(blocks, context, parseIno(ino), flags)),
+    .action(
+      withBlocks((blocks, context, ino: string, flags: ReadFlags) => read(blocks, context, parseIno(ino), flags)),
     );
   addClientCommand(block, 'ls', {
     summary: 'list the block files',
     details: ['Prints "ino<tab>version<tab>time<tab>blocks<tab>bytes" for the latest version of each file.'],
     examples: ['cairn block ls'],
-  }).action((_flags: object, command: Command) => run(command, list));
+  }).action(withBlocks(list));
   addClientCommand(block, 'rm', {
     summary: 'delete a block file with all its versions',
     examples: ['cairn block rm 7'],
   })
     .argument('<ino>', inoHelp)
-    .action((ino: string, _flags: object, command: Command) =>
-      run(command, (blocks, { signal }) => blocks.remove(parseIno(ino), { signal })),
-    );
+    .action(withBlocks((blocks, { signal }, ino: string) => blocks.remove(parseIno(ino), { signal })));
   addClientCommand(block, 'versions', {
     summary: 'list the versions of a block file',
     details: ['Prints "version<tab>time<tab>blocks<tab>bytes" for each version, newest first.'],
     examples: ['cairn block versions 7'],
   })
     .argument('<ino>', inoHelp)
-    .action((ino: string, _flags: object, command: Command) =>
-      run(command, (blocks, context) => show(context, blocks.versions(parseIno(ino), context))),
-    );
+    .action(withBlocks((blocks, context, ino: string) => show(context, blocks.versions(parseIno(ino), context))));
   addKeepOptions(
     addClientCommand(block, 'prune', {
       summary: 'delete old versions of a block file',
@@ -88,8 +89,8 @@ export function addBlockCommand(program: Command): void {
     }),
   )
     .argument('<ino>', inoHelp)
-    .action((ino: string, flags: KeepFlags, command: Command) =>
-      run(command, (blocks, context) => {
+    .action(
+      withBlocks((blocks, context, ino: string, flags: KeepFlags) => {
         const { signal } = context;
         return show(context, blocks.prune(parseIno(ino), keepRuleOf(flags), { dryRun: flags.dryRun, signal }));
       }),
@@ -192,8 +193,4 @@ function parseIno(text: string): bigint {
     'invalid_argument',
     `${JSON.stringify(text)} is not a valid file number: expected 1 to 2^64 - 1`,
   );
-}
-
-function run(command: Command, work: (blocks: BlockClient, context: CommandContext) => Promise<void>): Promise<never> {
-  return runCommand(command, async (context) => work(await context.client.blocks(), context));
 }

@@ -3,11 +3,14 @@
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { type BlobHash, formatHash } from '../base/digest.js';
-import type { Pin, RetentionClient } from '../client/services/retention-client.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import type { Pin } from '../client/services/retention-client.js';
+import { addClientCommand, type CommandContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';
 import { treeOf } from './command/tree-argument.js';
+import { withService } from './command/with-service.js';
 import { formatPath } from './terminal/format.js';
+
+const withRetention = withService(({ client }) => client.retention());
 
 export function addPinCommand(program: Command): void {
   const pin = addCommand(program, 'pin', {
@@ -23,8 +26,8 @@ export function addPinCommand(program: Command): void {
   })
     .argument('<name>', 'pin name, new or existing')
     .argument('<digest...>', 'tree name, or digest of a blob, a tree or a file manifest (see "cairn file info")')
-    .action((name: string, texts: string[], _flags: object, command: Command) =>
-      run(command, async (retention, context) => {
+    .action(
+      withRetention(async (retention, context, name: string, texts: string[]) => {
         await eachOf(context, texts, async (hash) => {
           show(context, await retention.pin(name, hash, { signal: context.signal }));
         });
@@ -41,8 +44,8 @@ export function addPinCommand(program: Command): void {
     { isDefault: true },
   )
     .argument('[name]', 'only pins with this name')
-    .action((name: string | undefined, _flags: object, command: Command) =>
-      run(command, async (retention, context) => {
+    .action(
+      withRetention(async (retention, context, name: string | undefined) => {
         for await (const each of retention.pins(name, { signal: context.signal })) {
           show(context, each);
           await context.output.ready();
@@ -58,20 +61,13 @@ export function addPinCommand(program: Command): void {
   })
     .argument('<name>', 'pin name')
     .argument('[digest...]', 'unpin only these digests or tree names (default: all)')
-    .action((name: string, texts: string[], _flags: object, command: Command) =>
-      run(command, async (retention, context) => {
+    .action(
+      withRetention(async (retention, context, name: string, texts: string[]) => {
         const { signal } = context;
         if (texts.length === 0) await retention.unpin(name, undefined, { signal });
         else await eachOf(context, texts, (hash) => retention.unpin(name, hash, { signal }));
       }),
     );
-}
-
-function run(
-  command: Command,
-  work: (retention: RetentionClient, context: CommandContext) => Promise<void>,
-): Promise<never> {
-  return runCommand(command, async (context) => work(await context.client.retention(), context));
 }
 
 /** Reports a failure and continues with the next argument. */

@@ -5,8 +5,9 @@ import { formatTime } from '../base/clock.js';
 import { formatHash, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { StreamClient, StreamStatus } from '../client/services/stream-client.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext } from './command/command-context.js';
 import { addCommand, type CommandHelp } from './command/help.js';
+import { withService } from './command/with-service.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
 import { digestJson, formatDigest, formatPath, parseCount } from './terminal/format.js';
@@ -21,6 +22,8 @@ interface FollowFlags {
   readonly now?: boolean;
   readonly output?: string;
 }
+
+const withStreams = withService(({ client }) => client.streams());
 
 export function addStreamCommand(program: Command): void {
   const stream = addCommand(program, 'stream', {
@@ -39,9 +42,7 @@ export function addStreamCommand(program: Command): void {
     .argument('[file]', 'input file (default: standard input)')
     .option('--type <type>', 'Content-Type of a new stream for HTTP readers, such as video/webm')
     .option('--keep-live', 'leave the stream open at the end of the input')
-    .action((key: string, path: string | undefined, flags: PublishFlags, command: Command) =>
-      run(command, (streams, context) => publish(streams, context, key, path, flags)),
-    );
+    .action(withStreams(publish));
   add('follow', {
     summary: 'read a stream as it grows, until it ends',
     examples: ['cairn stream follow build-log --from 1024'],
@@ -50,15 +51,13 @@ export function addStreamCommand(program: Command): void {
     .option('--from <offset>', 'start at this byte offset')
     .option('--now', "start at the current end, preceded by the stream's latest metadata")
     .option('-o, --output <file>', 'write to this file instead of standard output')
-    .action((key: string, flags: FollowFlags, command: Command) =>
-      run(command, (streams, context) => follow(streams, context, key, flags)),
-    );
+    .action(withStreams(follow));
   add('ls', {
     summary: 'list the streams',
     details: ['Prints "state<tab>bytes<tab>key" for each stream. The state is live or over.'],
     examples: ['cairn stream ls'],
-  }).action((_: object, command: Command) =>
-    run(command, async (streams, { signal, output, json }) => {
+  }).action(
+    withStreams(async (streams, { signal, output, json }) => {
       for await (const status of streams.list({ signal })) {
         output.line(
           json ? JSON.stringify(fieldsOf(status)) : [stateOf(status), status.size, formatPath(status.key)].join('\t'),
@@ -69,8 +68,8 @@ export function addStreamCommand(program: Command): void {
   );
   add('status', { summary: 'show the state of a stream', examples: ['cairn stream status build-log'] })
     .argument('<key>', keyHelp)
-    .action((key: string, _: object, command: Command) =>
-      run(command, async (streams, { signal, output, json }) => {
+    .action(
+      withStreams(async (streams, { signal, output, json }, key: string) => {
         const fields = fieldsOf(await streams.status(key, { signal }));
         if (json) output.line(JSON.stringify(fields));
         else for (const [name, value] of Object.entries(fields)) output.line(`${name}\t${formatPath(String(value))}`);
@@ -78,17 +77,13 @@ export function addStreamCommand(program: Command): void {
     );
   add('stop', { summary: 'end a stream and print the digest of its blob', examples: ['cairn stream stop build-log'] })
     .argument('<key>', keyHelp)
-    .action((key: string, _: object, command: Command) =>
-      run(command, (streams, context) => stop(streams, context, key)),
-    );
+    .action(withStreams(stop));
   add('rm', {
     summary: 'delete a stream, and its blob if nothing else references it',
     examples: ['cairn stream rm build-log'],
   })
     .argument('<key>', keyHelp)
-    .action((key: string, _: object, command: Command) =>
-      run(command, (streams, { signal }) => streams.remove(key, { signal })),
-    );
+    .action(withStreams((streams, { signal }, key: string) => streams.remove(key, { signal })));
 }
 
 async function publish(
@@ -137,11 +132,4 @@ function fieldsOf(status: StreamStatus): Readonly<Record<string, string | number
     readers,
     ...(blob !== undefined && { digest: formatHash(blob) }),
   };
-}
-
-function run(
-  command: Command,
-  work: (streams: StreamClient, context: CommandContext) => Promise<void>,
-): Promise<never> {
-  return runCommand(command, async (context) => work(await context.client.streams(), context));
 }

@@ -5,11 +5,14 @@ import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
-import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
+import { withService } from './command/with-service.js';
 import { formatPath, parseCount } from './terminal/format.js';
+
+const withNames = withService(({ client }) => client.namedTrees());
 
 export function addTreesCommand(program: Command): void {
   const trees = addCommand(program, 'trees', {
@@ -30,8 +33,8 @@ export function addTreesCommand(program: Command): void {
     { isDefault: true },
   )
     .argument('[name]', 'list all versions of this name, newest first')
-    .action((name: string | undefined, _flags: object, command: Command) =>
-      run(command, async (names, context) => {
+    .action(
+      withNames(async (names, context, name: string | undefined) => {
         const { signal, output } = context;
         for await (const tree of name === undefined ? names.list({ signal }) : names.versions(name, { signal })) {
           show(context, tree);
@@ -50,8 +53,8 @@ export function addTreesCommand(program: Command): void {
       '--if-version <number>',
       'compare-and-swap: fail unless this is the latest version; 0 means that the name must not exist',
     )
-    .action((name: string, tree: string, { ifVersion }: { readonly ifVersion?: string }, command: Command) =>
-      run(command, async (names, context) => {
+    .action(
+      withNames(async (names, context, name: string, tree: string, { ifVersion }: { readonly ifVersion?: string }) => {
         const expectedVersion = ifVersion === undefined ? undefined : parseCount(ifVersion, 'version');
         const options = { expectedVersion, signal: context.signal };
         show(context, await names.set(name, await treeOf(context, tree), options));
@@ -63,8 +66,8 @@ export function addTreesCommand(program: Command): void {
     examples: ['cairn trees rm site@2', 'cairn trees rm site'],
   })
     .argument('<name...>', 'a name for all its versions (docs), or one version (docs@3)')
-    .action((texts: string[], _flags: object, command: Command) =>
-      run(command, async (names, { signal, fail }) => {
+    .action(
+      withNames(async (names, { signal, fail }, texts: string[]) => {
         for (const text of texts) await names.delete(text, { signal }).catch((error) => fail(error, { name: text }));
       }),
     );
@@ -76,8 +79,8 @@ export function addTreesCommand(program: Command): void {
     }),
   )
     .argument('<name...>', 'tree names')
-    .action((texts: string[], flags: KeepFlags, command: Command) =>
-      run(command, async (names, context) => {
+    .action(
+      withNames(async (names, context, texts: string[], flags: KeepFlags) => {
         const rule = keepRuleOf(flags);
         for (const text of texts)
           await prune(names, context, text, rule, flags).catch((error) => context.fail(error, { name: text }));
@@ -96,13 +99,6 @@ async function prune(
     show(context, tree);
     await context.output.ready();
   }
-}
-
-function run(
-  command: Command,
-  work: (names: NamedTreeClient, context: CommandContext) => Promise<void>,
-): Promise<never> {
-  return runCommand(command, async (context) => work(await context.client.namedTrees(), context));
 }
 
 function show({ output, json }: CommandContext, version: NamedTree): void {

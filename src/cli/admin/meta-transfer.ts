@@ -2,6 +2,7 @@
 // count that detects truncation. Revisions are not exported; the importing store assigns its own. Accounts (whose
 // secrets no server reveals) and the bucket index are neither exported nor changed by an import.
 
+import type { MetadataRow } from '../../backup/metadata-pages.js';
 import { CairnError } from '../../base/errors.js';
 import { refuseInnerCluster } from '../../cluster/nested-clusters.js';
 import { allRows } from '../../meta/all-rows.js';
@@ -15,11 +16,6 @@ const format = 'cairn metadata 1';
 
 /** Keys that are specific to one deployment. */
 const stays = (key: Uint8Array) => isOfAccounts(key) || isOfBucket(key);
-
-interface Pair {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-}
 
 /** Yields the lines of an export, read at a single revision. */
 export async function* exportLines(kv: KvStore): AsyncGenerator<string> {
@@ -118,14 +114,14 @@ async function* differencesOf(from: KvStore, to: KvStore): AsyncGenerator<Operat
 }
 
 /** Yields the portable rows (names, but nothing about nodes) in key order, read at a single revision. */
-async function* namesIn(kv: KvStore): AsyncGenerator<Pair, undefined> {
+async function* namesIn(kv: KvStore): AsyncGenerator<MetadataRow, undefined> {
   const { dataKinds } = await import('../../server/data-kinds.js');
   for await (const row of allRows(kv)) if (dataKinds.isPortable(row.key)) yield row;
   return undefined;
 }
 
 /** Throws `invalid_argument` if a key is repeated or out of order, or if the file is truncated. */
-async function* readPairs(path: string): AsyncGenerator<Pair> {
+async function* readPairs(path: string): AsyncGenerator<MetadataRow> {
   const input = openText(path);
   let count = -1;
   let last: Uint8Array | undefined;

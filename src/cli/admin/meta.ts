@@ -6,8 +6,9 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { everyKey, prefixRange } from '../../meta/keys.js';
 import type { KeyRange, KvStatus, KvStore, WatchBatch } from '../../meta/kv.js';
-import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext } from '../command/command-context.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
+import { withService } from '../command/with-service.js';
 import { parseCount } from '../terminal/format.js';
 import { openText, readText } from '../terminal/read-lines.js';
 import { eventJson, itemJson, parseBytes, parseTxn, resultJson, showBytes } from './meta-text.js';
@@ -24,6 +25,12 @@ interface RangeFlags extends ReadFlags {
   readonly count?: boolean;
 }
 
+const withKv = withService(async ({ client, signal }) => {
+  const kv = await client.metadata();
+  signal.addEventListener('abort', () => void kv.close());
+  return kv;
+});
+
 export function addMetaCommand(program: Command): void {
   const meta = addCommand(program, 'meta', {
     summary: 'inspect and edit the metadata key-value store',
@@ -39,14 +46,12 @@ export function addMetaCommand(program: Command): void {
       .option('--stale', "allow a stale read from the server's local state");
   addRead('get', { summary: 'print the value of a key', examples: ['cairn meta get demo/owner'] })
     .argument('<key>', keyHelp)
-    .action((key: string, flags: ReadFlags, command: Command) =>
-      run(command, (kv, context) => get(kv, context, key, flags)),
-    );
+    .action(withKv(get));
   add('put', { summary: 'set a key and print the new revision', examples: ['cairn meta put demo/owner ann'] })
     .argument('<key>', keyHelp)
     .argument('[value]', 'text, or base64:DATA (default: read standard input)')
-    .action((key: string, value: string | undefined, _: object, command: Command) =>
-      run(command, async (kv, { output }) => {
+    .action(
+      withKv(async (kv, { output }, key: string, value: string | undefined) => {
         const bytes = value === undefined ? await readAll(process.stdin) : parseBytes(value);
         const { revision } = await kv.txn({ success: [{ kind: 'put', key: parseBytes(key), value: bytes }] });
         output.line(`${revision}`);
@@ -59,8 +64,8 @@ export function addMetaCommand(program: Command): void {
   })
     .argument('<key>', keyHelp)
     .option('--prefix', 'delete all keys with this prefix')
-    .action((key: string, { prefix = false }: { prefix?: boolean }, command: Command) =>
-      run(command, async (kv, { output }) => {
+    .action(
+      withKv(async (kv, { output }, key: string, { prefix = false }: { prefix?: boolean }) => {
         const range = prefix ? prefixRange(parseBytes(key)) : { start: parseBytes(key) };
         const { results } = await kv.txn({ success: [{ kind: 'delete', range }] });
         output.line(`${results[0]?.kind === 'delete' ? results[0].deleted : 0}`);
@@ -75,8 +80,10 @@ export function addMetaCommand(program: Command): void {
     .option('--limit <count>', 'print at most this many keys')
     .option('--keys-only', 'omit the values')
     .option('--count', 'print only the number of keys')
-    .action((prefix: string | undefined, flags: RangeFlags, command: Command) =>
-      run(command, (kv, context) => range(kv, context, rangeOf(prefix), flags)),
+    .action(
+      withKv((kv, context, prefix: string | undefined, flags: RangeFlags) =>
+        range(kv, context, rangeOf(prefix), flags),
+      ),
     );
   add('txn', {
     summary: 'run a transaction given as JSON and print its result',
@@ -84,8 +91,8 @@ export function addMetaCommand(program: Command): void {
     examples: ['cairn meta txn transaction.json'],
   })
     .argument('[file]', 'JSON file, or - for standard input', '-')
-    .action((file: string, _: object, command: Command) =>
-      run(command, async (kv, { output }) => {
+    .action(
+      withKv(async (kv, { output }, file: string) => {
         const { results, ...result } = await kv.txn(parseTxn(await readText(openText(file), limits.kvInputBytesMax)));
         output.line(JSON.stringify({ ...result, results: results.map(resultJson) }));
       }),
@@ -97,19 +104,19 @@ export function addMetaCommand(program: Command): void {
   })
     .argument('[prefix]', prefixHelp)
     .option('--from <revision>', 'start at this revision, which may be in the past (default: the next)')
-    .action((prefix: string | undefined, { from }: { from?: string }, command: Command) =>
-      run(command, (kv, context) => watch(kv, context, rangeOf(prefix), from)),
+    .action(
+      withKv((kv, context, prefix: string | undefined, { from }: { from?: string }) =>
+        watch(kv, context, rangeOf(prefix), from),
+      ),
     );
   add('compact', { summary: 'discard the history up to a revision', examples: ['cairn meta compact 1000'] })
     .argument('<revision>', 'values overwritten or deleted up to this revision are discarded')
-    .action((revision: string, _: object, command: Command) =>
-      run(command, (kv) => kv.compact(parseCount(revision, 'the revision'))),
-    );
+    .action(withKv((kv, _context, revision: string) => kv.compact(parseCount(revision, 'the revision'))));
   add('status', {
     summary: 'show the leader and the replication progress of each member',
     examples: ['cairn meta status'],
-  }).action((_: object, command: Command) =>
-    run(command, async (kv, { output, json }) => {
+  }).action(
+    withKv(async (kv, { output, json }) => {
       const status = await kv.status();
       for (const line of json ? [JSON.stringify(statusJson(status))] : statusLines(status)) output.line(line);
     }),
@@ -118,8 +125,8 @@ export function addMetaCommand(program: Command): void {
     summary: 'write the metadata to standard output as JSON lines',
     details: ["Accounts and a bucket's blob index are not exported."],
     examples: ['cairn meta export > metadata.jsonl'],
-  }).action((_: object, command: Command) =>
-    run(command, async (kv, { output }) => {
+  }).action(
+    withKv(async (kv, { output }) => {
       for await (const line of exportLines(kv)) {
         output.line(line);
         await output.ready();
@@ -134,20 +141,12 @@ export function addMetaCommand(program: Command): void {
     examples: ['cairn meta import metadata.jsonl'],
   })
     .argument('<file>', 'output of "cairn meta export"')
-    .action((file: string, _: object, command: Command) =>
-      run(command, async (kv, { signal, output, json }) => {
+    .action(
+      withKv(async (kv, { signal, output, json }, file: string) => {
         const { put, deleted } = await importFile(kv, file, signal);
         output.line(json ? JSON.stringify({ put, deleted }) : `${put} put, ${deleted} deleted`);
       }),
     );
-}
-
-function run(command: Command, work: (kv: KvStore, context: CommandContext) => Promise<void>): Promise<never> {
-  return runCommand(command, async (context) => {
-    const kv = await context.client.metadata();
-    context.signal.addEventListener('abort', () => void kv.close());
-    await work(kv, context);
-  });
 }
 
 async function get(kv: KvStore, { output, json }: CommandContext, key: string, flags: ReadFlags): Promise<void> {
