@@ -44,15 +44,11 @@ function file(path: string, digest: Digest): FileItem {
 }
 
 export class BackupSnapshot {
-  readonly #tree: TreeReader;
-  readonly rows: SnapshotRows;
-  readonly keyRecords: SnapshotRows;
-
-  private constructor(tree: TreeReader, rows: SnapshotRows, keyRecords: SnapshotRows) {
-    this.#tree = tree;
-    this.rows = rows;
-    this.keyRecords = keyRecords;
-  }
+  private constructor(
+    private readonly tree: TreeReader,
+    readonly rows: SnapshotRows,
+    readonly keyRecords: SnapshotRows,
+  ) {}
 
   /** Throws `failed_precondition` if the tree is not a snapshot, or a newer release wrote it. */
   static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<BackupSnapshot> {
@@ -82,7 +78,7 @@ export class BackupSnapshot {
   }
 
   blobs(folder: 'standalone' | 'collectable'): AsyncGenerator<Digest> {
-    return digestsIn(this.#tree, folder);
+    return digestsIn(this.tree, folder);
   }
 }
 

@@ -35,12 +35,8 @@ import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
 import { isBrokenConnection, sourceError, toCairnError } from './transport/error-codes.js';
 import { decodeTreeCheck, encodeBytes } from './transport/message.js';
-import type { RangeOptions, ReadOptions } from './transport/read-options.js';
+import type { CallOptions, RangeOptions, ReadOptions } from './transport/read-options.js';
 import { decodeDigest, inRunsOf } from './transport/wire.js';
-
-export interface CallOptions {
-  readonly signal?: AbortSignal | undefined;
-}
 
 export interface DeleteOptions extends CallOptions {
   /** Also deletes referenced blobs. The files and trees that reference them become unreadable. */

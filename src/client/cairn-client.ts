@@ -5,12 +5,13 @@ import { type Random, systemRandom } from '../base/random.js';
 import { hashEngine } from '../lib/blake3/hasher.js';
 import type { KvStore } from '../meta/kv.js';
 import type { HashInput } from './arguments.js';
-import type { CallOptions, LocatedStat } from './blob-client.js';
+import type { LocatedStat } from './blob-client.js';
 import { ManagingClient } from './managing-client.js';
 import type { ClientTransport } from './node-transport.js';
 import type { BlockClient } from './services/block-client.js';
 import type { EventClient } from './services/event-client.js';
 import type { StreamClient } from './services/stream-client.js';
+import type { CallOptions } from './transport/read-options.js';
 
 export class CairnClient extends ManagingClient {
   readonly #connection: ClientTransport;

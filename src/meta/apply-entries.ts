@@ -48,9 +48,6 @@ interface KnownKey {
 const noBytes = new Uint8Array(0);
 
 export class EntryApplier {
-  readonly #db: RowReader;
-  readonly #commit: CommitRows;
-  #state: StateRow;
   /** All keys that the entries mention or have changed, by `keyName`. */
   readonly #keys = new Map<string, KnownKey>();
   /** The same keys by array identity. Each is looked up several times, and `keyName` costs more than the lookup. */
@@ -61,11 +58,11 @@ export class EntryApplier {
   /** The number of entries whose effects are durable. */
   #durableCount = 0;
 
-  constructor(db: RowReader, state: StateRow, commit: CommitRows) {
-    this.#db = db;
-    this.#state = state;
-    this.#commit = commit;
-  }
+  constructor(
+    private readonly db: RowReader,
+    private state: StateRow,
+    private readonly commit: CommitRows,
+  ) {}
 
   /**
    * Call once. `known` gets the outcomes as soon as they are certain, before they are all durable. Rejects if nothing
@@ -76,7 +73,7 @@ export class EntryApplier {
       await this.#readHeads(entries);
       for (const { index, command } of entries) {
         const outcome = command && (await this.#perform(command));
-        this.#state = { ...this.#state, appliedIndex: index };
+        this.state = { ...this.state, appliedIndex: index };
         this.#outcomes.push(outcome);
       }
       known(this.#outcomes);
@@ -92,10 +89,10 @@ export class EntryApplier {
   }
 
   #compact(revision: number): KvOutcome {
-    if (revision > this.#state.revision) {
+    if (revision > this.state.revision) {
       return new CairnError('out_of_range', `revision ${revision} is in the future`);
     }
-    this.#state = { ...this.#state, compacted: Math.max(this.#state.compacted, revision) };
+    this.state = { ...this.state, compacted: Math.max(this.state.compacted, revision) };
     return undefined;
   }
 
@@ -121,26 +118,26 @@ export class EntryApplier {
       }
       doomed.set(operation.range, keys);
     }
-    const { results, changes } = performOperations(branch, this.#state.revision + 1, view);
+    const { results, changes } = performOperations(branch, this.state.revision + 1, view);
     if (changes.length > 0) this.#record(changes);
-    return { succeeded, revision: this.#state.revision, results };
+    return { succeeded, revision: this.state.revision, results };
   }
 
   async #readRange(operation: Operation & { kind: 'range' }): Promise<Page> {
     const { range, after, keysOnly } = operation;
-    if (range.end !== undefined) return readPage(this.#db, range, operation);
+    if (range.end !== undefined) return readPage(this.db, range, operation);
     const startsLater = after !== undefined && compareKeys(after, range.start) >= 0;
     const [single] = startsLater ? [] : this.#single(range);
     if (single === undefined) return { items: [], more: false };
     const { key, head } = single;
-    const value = keysOnly ? noBytes : (this.#known(key).value ?? (await readValues(this.#db, [single]))[0]!);
+    const value = keysOnly ? noBytes : (this.#known(key).value ?? (await readValues(this.db, [single]))[0]!);
     return { items: [{ key, value, ...head }], more: false };
   }
 
   async #readDoomed(range: KeyRange): Promise<readonly PresentKey[]> {
     return range.end === undefined
       ? this.#single(range)
-      : presentKeys(this.#db, spanOf(range), limits.kvDeletedCountMax + 1);
+      : presentKeys(this.db, spanOf(range), limits.kvDeletedCountMax + 1);
   }
 
   #single({ start: key }: KeyRange): PresentKey[] {
@@ -153,13 +150,13 @@ export class EntryApplier {
     const wanted = compares
       .filter(({ key, target }) => target === 'value' && this.#known(key).value === undefined)
       .flatMap(({ key }) => this.#single({ start: key }));
-    const values = await readValues(this.#db, wanted);
+    const values = await readValues(this.db, wanted);
     for (const [i, { key }] of wanted.entries()) this.#known(key).value = values[i];
   }
 
   #record(changes: readonly KvChange[]): void {
-    const revision = this.#state.revision + 1;
-    this.#state = { ...this.#state, revision };
+    const revision = this.state.revision + 1;
+    this.state = { ...this.state, revision };
     for (const [index, change] of changes.entries()) {
       const known = this.#known(change.key);
       known.head = change.put?.head;
@@ -179,7 +176,7 @@ export class EntryApplier {
   }
 
   async #flush(): Promise<void> {
-    await this.#commit(this.#rows, this.#state);
+    await this.commit(this.#rows, this.state);
     this.#durableCount = this.#outcomes.length;
     this.#rows = [];
     this.#changed = [];
@@ -198,7 +195,7 @@ export class EntryApplier {
     }
     const named = [...this.#keys.values()];
     const heads = await readHeads(
-      this.#db,
+      this.db,
       named.map(({ key }) => key),
     );
     for (const [i, known] of named.entries()) known.head = heads[i];

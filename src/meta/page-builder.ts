@@ -5,24 +5,22 @@ import type { KeyValue, Page } from './kv.js';
 
 export class PageBuilder {
   readonly #items: KeyValue[] = [];
-  readonly #limit: number;
   #bytes = 0;
-  #more: boolean;
 
   /** `more`: the range has more keys than will be added. */
-  constructor(limit: number, more = false) {
-    this.#limit = limit;
-    this.#more = more;
-  }
+  constructor(
+    private readonly limit: number,
+    private more = false,
+  ) {}
 
   get isFull(): boolean {
-    return this.#items.length === this.#limit || this.#bytes >= limits.kvPageBytesMax;
+    return this.#items.length === this.limit || this.#bytes >= limits.kvPageBytesMax;
   }
 
   /** If the page is full, drops the item and records that there are more. */
   add(item: KeyValue): void {
     if (this.isFull) {
-      this.#more = true;
+      this.more = true;
       return;
     }
     this.#items.push(item);
@@ -30,10 +28,10 @@ export class PageBuilder {
   }
 
   get hasMore(): boolean {
-    return this.#more;
+    return this.more;
   }
 
   end(): Page {
-    return { items: this.#items, more: this.#more };
+    return { items: this.#items, more: this.more };
   }
 }

@@ -22,25 +22,20 @@ interface Entry {
 }
 
 export class AnonymousRequests {
-  readonly #countMax: number;
-  readonly #byAddressCountMax: number;
   /** Each address's requests, oldest first. No set is empty. */
   readonly #byAddress = new Map<string, Set<Entry>>();
   #count = 0;
 
   constructor(
-    countMax: number = limits.anonymousRequestsCountMax,
-    byAddressCountMax: number = limits.anonymousRequestsByAddressCountMax,
-  ) {
-    this.#countMax = countMax;
-    this.#byAddressCountMax = byAddressCountMax;
-  }
+    private readonly countMax: number = limits.anonymousRequestsCountMax,
+    private readonly byAddressCountMax: number = limits.anonymousRequestsByAddressCountMax,
+  ) {}
 
   /** Counts a request until the returned function is called or it is evicted. `evict` must end the request. */
   enter(address: string, evict: () => void): () => void {
     const key = addressKey(address);
-    if ((this.#byAddress.get(key)?.size ?? 0) >= this.#byAddressCountMax) this.#evictOldest(key);
-    else if (this.#count >= this.#countMax) this.#evictOldest(this.#busiest());
+    if ((this.#byAddress.get(key)?.size ?? 0) >= this.byAddressCountMax) this.#evictOldest(key);
+    else if (this.#count >= this.countMax) this.#evictOldest(this.#busiest());
     const entry = { evict };
     this.#byAddress.set(key, (this.#byAddress.get(key) ?? new Set<Entry>()).add(entry));
     this.#count++;

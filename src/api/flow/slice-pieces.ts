@@ -19,29 +19,19 @@ type Blocks = Pick<ReadAhead, 'next' | 'settle'>;
 const onePieceBytesMax = 2 * limits.firstReadBytes;
 
 export class SlicePieces {
-  readonly #handle: BlobHandle;
-  readonly #parents: OpenParents;
-  readonly #encoder: SliceEncoder;
-  readonly #blocks: Blocks;
-  /** See `ReadAheadDeps`. */
-  readonly #recycles: true | undefined;
   #memory: Uint8Array = new Uint8Array(0);
   /** The piece being encoded. The outboard must stay open until it is done. */
   #making: Promise<Uint8Array | undefined> = Promise.resolve(undefined);
 
   private constructor(
-    handle: BlobHandle,
-    parents: OpenParents,
-    encoder: SliceEncoder,
-    blocks: Blocks,
-    recycles: true | undefined,
-  ) {
-    this.#handle = handle;
-    this.#parents = parents;
-    this.#encoder = encoder;
-    this.#blocks = blocks;
-    this.#recycles = recycles;
-  }
+    private readonly handle: BlobHandle,
+    private readonly parents: OpenParents,
+    private readonly encoder: SliceEncoder,
+    private readonly blocks: Blocks,
+
+    /** See `ReadAheadDeps`. */
+    private readonly recycles: true | undefined,
+  ) {}
 
   /** Takes ownership of the handle, and closes it in `close` or on failure. */
   static async open(
@@ -73,8 +63,8 @@ export class SlicePieces {
   }
 
   async #make(): Promise<Uint8Array | undefined> {
-    const block = await this.#blocks.next();
-    return block && this.#encoder.encode(block, (length) => this.#memoryFor(length));
+    const block = await this.blocks.next();
+    return block && this.encoder.encode(block, (length) => this.#memoryFor(length));
   }
 
   /**
@@ -82,17 +72,17 @@ export class SlicePieces {
    * about their length, so the buffer shrinks again after a stall.
    */
   #memoryFor(length: number): Uint8Array {
-    if (!this.#recycles || length <= limits.firstReadBytes) return new Uint8Array(length);
+    if (!this.recycles || length <= limits.firstReadBytes) return new Uint8Array(length);
     const isFitting = this.#memory.length >= length && this.#memory.length <= 2 * length;
     if (!isFitting) this.#memory = new Uint8Array(length);
     return this.#memory;
   }
 
   async close(): Promise<void> {
-    await this.#blocks.settle();
+    await this.blocks.settle();
     await this.#making.catch(() => {});
-    await this.#parents.close();
-    await this.#handle.close();
+    await this.parents.close();
+    await this.handle.close();
   }
 }
 

@@ -63,28 +63,18 @@ ${items.join('\n')}
 }
 
 export function startPageRoutes({ version, readDocument }: StartPageDeps): Route[] {
-  const page = Buffer.from(pageOf(version));
   const headers = {
     'x-content-type-options': 'nosniff',
     'referrer-policy': 'no-referrer',
-    'cache-control': 'no-store',
+    'content-security-policy': policy,
   };
-  return [
-    {
-      path: '/',
-      // Programs do not ask for HTML, and get `not_found`.
-      accept: 'text/html',
-      methods: {
-        GET: {
-          need: 'public',
-          handle: () => ({
-            status: 200,
-            headers: { ...headers, 'content-type': 'text/html; charset=utf-8', 'content-security-policy': policy },
-            body: page,
-          }),
-        },
-      },
-    },
-    ...documentRoutes(readDocument),
-  ];
+  return [homePageRoute(Buffer.from(pageOf(version)), headers), ...documentRoutes(readDocument)];
+}
+
+/** Serves an HTML page at `/`, to any caller. It is never cached, since it changes with each version. */
+export function homePageRoute(body: Uint8Array, securityHeaders: Readonly<Record<string, string>>): Route {
+  const headers = { ...securityHeaders, 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store' };
+  // Programs do not ask for HTML, and get `not_found`.
+  const accept = 'text/html';
+  return { path: '/', accept, methods: { GET: { need: 'public', handle: () => ({ status: 200, headers, body }) } } };
 }

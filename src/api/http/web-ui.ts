@@ -5,6 +5,7 @@ import { contentType } from 'mime-types';
 import { CairnError } from '../../base/errors.js';
 import { codingWeights } from './accept-encoding.js';
 import type { Route } from './router.js';
+import { homePageRoute } from './start-page.js';
 
 export interface WebUiDeps {
   /** The HTML document. */
@@ -34,27 +35,7 @@ const always = { 'x-content-type-options': 'nosniff', 'referrer-policy': 'same-o
 
 export function webUiRoutes({ document, readFile }: WebUiDeps): Route[] {
   return [
-    {
-      path: '/',
-      // Programs do not request HTML, and get `not_found`.
-      accept: 'text/html',
-      methods: {
-        GET: {
-          need: 'public',
-          handle: () => ({
-            status: 200,
-            headers: {
-              ...always,
-              'content-type': 'text/html; charset=utf-8',
-              'content-security-policy': policy,
-              // Asset names change with each version.
-              'cache-control': 'no-store',
-            },
-            body: document,
-          }),
-        },
-      },
-    },
+    homePageRoute(document, { ...always, 'content-security-policy': policy }),
     {
       path: '/ui/{name}',
       methods: {

@@ -48,12 +48,8 @@ export function isForNodes(headers: IncomingHttpHeaders, path: string | undefine
 /** The checks that precede routing. Returns false if it has responded, with a refusal or to a preflight. */
 export type Precheck = (...[request, response]: Parameters<RequestListener>) => boolean;
 
-export function createPrecheck({
-  originCheck,
-  cors,
-  http,
-  serving,
-}: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Precheck {
+export function createPrecheck(deps: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Precheck {
+  const { originCheck, cors, http, serving } = deps;
   return (request, response) => {
     // Close the connection, so that the client sends its next request to another server.
     if (serving.status === 'draining' && 'shouldKeepAlive' in response) response.shouldKeepAlive = false;

@@ -14,7 +14,7 @@ import { limits } from '../../base/limits.js';
 import { checkSequence, digestArgument, isExactDigest, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
-import { sourceError, toCairnError } from '../transport/error-codes.js';
+import { failingAsSource, sourceError, toCairnError } from '../transport/error-codes.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
 
 export interface PutItem {
@@ -353,14 +353,6 @@ async function openedLater(opening: Promise<ContentInput>): Promise<BlobSource> 
 function guarded(content: ContentInput): BlobSource {
   const source = sourceArgument(content, 'the result of open()');
   return source instanceof Uint8Array ? source : failingAsSource(source);
-}
-
-async function* failingAsSource(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  try {
-    yield* source;
-  } catch (error) {
-    throw sourceError(error);
-  }
 }
 
 /** Reads a small source. Throws `digest_mismatch` if its length differs from the digest's size. */

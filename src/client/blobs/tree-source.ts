@@ -9,14 +9,11 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import { decodeNode, type TreeNode, type TreePart } from '../../format/tree/tree-node.js';
+import type { CallOptions } from '../transport/read-options.js';
 
 export interface NodeReads {
   stat(hashes: readonly BlobHash[], options: CallOptions): Promise<(BlobStat | undefined)[]>;
   readBatch(digests: readonly Digest[], options: CallOptions): Promise<(Uint8Array | undefined)[]>;
-}
-
-interface CallOptions {
-  readonly signal?: AbortSignal | undefined;
 }
 
 interface NodeRequest {

@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.js';
 import { uniqueName } from '../../base/random.js';
 import { stringArgument } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
-import { sourceError } from '../transport/error-codes.js';
+import { failingAsSource } from '../transport/error-codes.js';
 
 /** A file to store, of any length. A stream is not read until the preceding files have been sent. */
 export interface NamedContent {
@@ -31,20 +31,12 @@ export function formOf(files: readonly NamedContent[], random: Random): Form {
     for (const [i, content] of contents.entries()) {
       yield heads[i]!;
       if (content instanceof Uint8Array) yield content;
-      else yield* pieces(content);
+      else yield* failingAsSource(content);
       yield Buffer.from('\r\n');
     }
     yield Buffer.from(`--${boundary}--\r\n`);
   }
   return { contentType: `multipart/form-data; boundary=${boundary}`, body: body() };
-}
-
-async function* pieces(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  try {
-    yield* content;
-  } catch (error) {
-    throw sourceError(error);
-  }
 }
 
 function headOf({ name, contentType = 'application/octet-stream' }: NamedContent): string {

@@ -30,14 +30,8 @@ export async function resumableUpload(upload: ResumableUpload): Promise<Uploaded
   }
 }
 
-async function findResumable({
-  name,
-  size,
-  ifExists,
-  copiesMin,
-  read,
-  list,
-}: ResumableUpload): Promise<ResumableSession | undefined> {
+async function findResumable(upload: ResumableUpload): Promise<ResumableSession | undefined> {
+  const { name, size, ifExists, copiesMin, read, list } = upload;
   const alike = (await list()).filter(
     (session) =>
       session.fileName === name &&

@@ -14,6 +14,7 @@ import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
 import { checkSequence } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { called, streamed } from '../transport/called.js';
+import type { CallOptions } from '../transport/read-options.js';
 
 /** A file's number, from 1 to 2⁶⁴ − 1. */
 type FileNumber = number | bigint;
@@ -36,10 +37,6 @@ export interface BlockVersion {
   /** Excludes holes. */
   readonly blockCount: number;
   readonly bytes: number;
-}
-
-interface CallOptions {
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface WriteBlockOptions extends CallOptions {

@@ -7,6 +7,7 @@ import { limits } from '../../base/limits.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { type HashInput, hashArgument, stringArgument } from '../arguments.js';
 import { called } from '../transport/called.js';
+import type { CallOptions } from '../transport/read-options.js';
 
 /** One version of a named tree. */
 export interface NamedTree {
@@ -21,10 +22,6 @@ export interface NamedTree {
   /** The number of files, symlinks and empty directories. */
   readonly itemCount: number;
   readonly fileBytes: number;
-}
-
-interface CallOptions {
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface NameOptions extends CallOptions {

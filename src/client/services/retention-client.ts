@@ -19,6 +19,7 @@ import {
   stringArgument,
 } from '../arguments.js';
 import { called, streamed } from '../transport/called.js';
+import type { CallOptions } from '../transport/read-options.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
 import { type HoldDeps, holdUntil } from './hold-until.js';
 
@@ -32,10 +33,6 @@ export interface CollectPartsOptions {
   readonly trustMetadata?: boolean | undefined;
   /** From now on, lets a cache evict unreferenced blobs that 0.2.0 stored under their SHA-256. */
   readonly evictUnclassified?: boolean | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
-
-interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -4,8 +4,8 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
 import { ScrubService } from '../../gen/cairn/v1/scrub_service_pb.js';
-import type { CallOptions } from '../blob-client.js';
 import { called, streamed } from '../transport/called.js';
+import type { CallOptions } from '../transport/read-options.js';
 import { decodeDigest } from '../transport/wire.js';
 
 export interface ScrubState {

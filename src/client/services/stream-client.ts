@@ -12,6 +12,7 @@ import {
 import { arrayArgument, stringArgument } from '../arguments.js';
 import type { BytesInput } from '../content-argument.js';
 import { called, streamed } from '../transport/called.js';
+import type { CallOptions } from '../transport/read-options.js';
 import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.js';
 import { Publication, type PublishedRecord, type PublishedRecords, toMessage } from './publication.js';
 
@@ -42,10 +43,6 @@ export interface StreamStatus {
   readonly nodeId: string;
   /** The blob with the whole stream, or undefined until it has been created. */
   readonly blob: BlobHash | undefined;
-}
-
-interface CallOptions {
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface PublishOptions extends CallOptions {

@@ -78,3 +78,12 @@ export function sourceError(error: unknown): CairnError {
   const reason = error instanceof Error ? error.message : String(error);
   return new CairnError('failed_precondition', `the source failed: ${reason}`, { cause: error });
 }
+
+/** Passes on the caller's data, and wraps a failure to read it with `sourceError`. */
+export async function* failingAsSource(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* source;
+  } catch (error) {
+    throw sourceError(error);
+  }
+}

@@ -12,3 +12,7 @@ export interface ReadOptions extends RangeOptions {
   /** Yields only bytes that have been verified against the digest, even for a range. */
   readonly verify?: boolean | undefined;
 }
+
+export interface CallOptions {
+  readonly signal?: AbortSignal | undefined;
+}

@@ -32,13 +32,8 @@ export interface JoinContext {
 }
 
 /** Resolves once the node knows which group it belongs to. Waits indefinitely for the other nodes. */
-export async function resolveGroup({
-  options,
-  metadata,
-  context,
-  bootstrap,
-  versionMax,
-}: JoinContext): Promise<InitialState> {
+export async function resolveGroup(join: JoinContext): Promise<InitialState> {
+  const { options, metadata, context, bootstrap, versionMax } = join;
   if (!options.votes && options.join.length === 0 && options.initialMembers.length < 2) {
     throw new CairnError(
       'failed_precondition',

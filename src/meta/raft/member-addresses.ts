@@ -12,13 +12,10 @@ import { identify, type PeerContext, requestChange } from './peer-calls.js';
 import type { MemberRequest } from './peer-service.js';
 
 export class MemberAddresses {
-  readonly #group: () => Group | undefined;
   /** Each report, with the address on record at the time. A newer record supersedes the report. */
   readonly #reported = new Map<NodeId, { readonly address: string; readonly recorded: string | undefined }>();
 
-  constructor(group: () => Group | undefined) {
-    this.#group = group;
-  }
+  constructor(private readonly group: () => Group | undefined) {}
 
   of(id: NodeId): string | undefined {
     const [recorded, reported] = [this.#recorded(id), this.#reported.get(id)];
@@ -30,7 +27,7 @@ export class MemberAddresses {
   }
 
   #recorded(id: NodeId): string | undefined {
-    return this.#group()?.members.find((member) => member.id === id)?.address;
+    return this.group()?.members.find((member) => member.id === id)?.address;
   }
 }
 

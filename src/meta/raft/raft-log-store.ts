@@ -38,21 +38,17 @@ interface Write {
 }
 
 export class RaftLogStore implements RaftStorage {
-  readonly #deps: RaftLogStoreDeps;
-  readonly #log: Log;
   /** Writes waiting, in order, for disk space. The core just sees a slow disk. */
   #delayed: Write[] = [];
-  /** The greatest index of an entry in each segment. */
-  readonly #lastIndexes: Map<number, number>;
-  #hardState: HardState;
   #removing: Promise<void> = Promise.resolve();
 
-  private constructor(deps: RaftLogStoreDeps, log: Log, lastIndexes: Map<number, number>, hardState: HardState) {
-    this.#deps = deps;
-    this.#log = log;
-    this.#lastIndexes = lastIndexes;
-    this.#hardState = hardState;
-  }
+  private constructor(
+    private readonly deps: RaftLogStoreDeps,
+    private readonly log: Log,
+    /** The greatest index of an entry in each segment. */
+    private readonly lastIndexes: Map<number, number>,
+    private hardState: HardState,
+  ) {}
 
   /** Returns the store and the stored log, if there is one. Throws `corrupt` if the log is damaged before its end. */
   static async open(
@@ -115,7 +111,7 @@ export class RaftLogStore implements RaftStorage {
   }
 
   async #writeDelayed(): Promise<void> {
-    const { clock, makeSpace } = this.#deps;
+    const { clock, makeSpace } = this.deps;
     // If no space can be freed now, some may appear by the next retry.
     await makeSpace?.().catch(() => {});
     await sleep(clock, limits.diskRetryMilliseconds);
@@ -126,7 +122,7 @@ export class RaftLogStore implements RaftStorage {
     // The record would overtake the delayed writes.
     if (this.#delayed.length > 0) return;
     // Only one call deletes segments at a time. If it fails, on a full disk for example, the next call catches up.
-    const written = this.#append({ hardState: this.#hardState, entries: [], forgotten: base });
+    const written = this.#append({ hardState: this.hardState, entries: [], forgotten: base });
     this.#removing = Promise.all([written, this.#removing])
       .then(() => this.#removeSegments(base.index))
       .catch(() => {});
@@ -134,7 +130,7 @@ export class RaftLogStore implements RaftStorage {
 
   async close(): Promise<void> {
     await this.#removing;
-    await this.#log.close();
+    await this.log.close();
   }
 
   #append(record: NewLogRecord): Promise<void> {
@@ -145,7 +141,7 @@ export class RaftLogStore implements RaftStorage {
 
   /** Calls `settled` once, synchronously when the log settles the record; without an error if it is durable. */
   #enqueue({ hardState, entries, snapshot, forgotten }: NewLogRecord, settled: (error?: unknown) => void): void {
-    this.#hardState = hardState;
+    this.hardState = hardState;
     const payload = toBinary(
       LogRecordSchema,
       create(LogRecordSchema, {
@@ -158,23 +154,23 @@ export class RaftLogStore implements RaftStorage {
     const last = entries.at(-1)?.index ?? 0;
     const observer: AppendObserver = {
       durable: (_index, { segment }) => {
-        this.#lastIndexes.set(segment, Math.max(last, this.#lastIndexes.get(segment) ?? 0));
+        this.lastIndexes.set(segment, Math.max(last, this.lastIndexes.get(segment) ?? 0));
         settled();
       },
       failed: (_index, error) => settled(error),
     };
     try {
-      this.#log.enqueue({ type: recordType, version: recordVersion, meta: noBytes, payload }, observer, 0);
+      this.log.enqueue({ type: recordType, version: recordVersion, meta: noBytes, payload }, observer, 0);
     } catch (error) {
       settled(error);
     }
   }
 
   async #removeSegments(forgottenIndex: number): Promise<void> {
-    for (const { id, sealed } of this.#log.segments()) {
-      if (!sealed || (this.#lastIndexes.get(id) ?? 0) > forgottenIndex) return;
-      await this.#log.remove(id);
-      this.#lastIndexes.delete(id);
+    for (const { id, sealed } of this.log.segments()) {
+      if (!sealed || (this.lastIndexes.get(id) ?? 0) > forgottenIndex) return;
+      await this.log.remove(id);
+      this.lastIndexes.delete(id);
     }
   }
 }

@@ -36,12 +36,8 @@ export interface Recovered {
 }
 
 /** The end of a stopped node's log. The node with the highest term, and then the highest index, has the newest metadata. */
-export async function lastEntryOf({
-  directory,
-  fs,
-  clock,
-  random,
-}: RecoverDeps): Promise<{ term: number; index: number }> {
+export async function lastEntryOf(deps: RecoverDeps): Promise<{ term: number; index: number }> {
+  const { directory, fs, clock, random } = deps;
   const { store, stored } = await RaftLogStore.open({ fs, directory: join(directory, 'log'), random, clock });
   await store.close();
   if (stored === undefined) throw new CairnError('corrupt', 'the node has lost its log');

@@ -11,14 +11,12 @@ export interface OpenSnapshot {
 }
 
 export class SnapshotStore {
-  readonly directory: string;
-  readonly #fs: FileSystem;
   #newest: { readonly index: number; readonly snapshot: SnapshotFile } | undefined;
 
-  private constructor(fs: FileSystem, directory: string) {
-    this.#fs = fs;
-    this.directory = directory;
-  }
+  private constructor(
+    private readonly fs: FileSystem,
+    readonly directory: string,
+  ) {}
 
   /** Deletes any files from an earlier process, which this process has not offered to any node. */
   static async open(fs: FileSystem, directory: string): Promise<SnapshotStore> {
@@ -32,13 +30,13 @@ export class SnapshotStore {
     const before = this.#newest;
     this.#newest = { index, snapshot };
     if (before !== undefined && before.snapshot.path !== snapshot.path)
-      void this.#fs.remove(before.snapshot.path).catch(() => {});
+      void this.fs.remove(before.snapshot.path).catch(() => {});
   }
 
   /** Throws `not_found` if this is not the newest snapshot; the leader will offer that one. The caller closes the file. */
   async openSnapshot(index: number): Promise<OpenSnapshot> {
     const newest = this.#newest;
-    const file = newest?.index === index ? await this.#fs.open(newest.snapshot.path, 'read') : undefined;
+    const file = newest?.index === index ? await this.fs.open(newest.snapshot.path, 'read') : undefined;
     if (newest === undefined || file === undefined) {
       throw new CairnError('not_found', `no snapshot at index ${index}`);
     }

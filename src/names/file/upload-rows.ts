@@ -19,9 +19,12 @@ export interface TailRow {
 
 /** Times are milliseconds since the Unix epoch. */
 export interface UploadRow {
+  /** `u_` and 32 hex digits. */
   readonly uploadId: string;
   readonly name: string;
+  /** The size of the whole file in bytes. */
   readonly size: number;
+  /** Undefined if unlimited. */
   readonly partBytesMax: number | undefined;
   readonly contentType: string | undefined;
   readonly ifExists: 'version' | 'fail';
@@ -32,6 +35,7 @@ export interface UploadRow {
   readonly copiesMin?: number | undefined;
   readonly chunking: Chunking;
   readonly createdAt: number;
+  /** Extended by every part. */
   readonly expiresAt: number;
   /** The number of durable bytes: the complete chunks plus the tail. */
   readonly offset: number;

@@ -15,8 +15,6 @@ export interface StreamWriterDeps extends AppendDeps {
 }
 
 export class StreamWriter {
-  readonly #deps: StreamWriterDeps;
-  #known: KnownTail;
   #waiting: StreamRecord[] = [];
   #waitingBytes = 0;
   #isComplete = false;
@@ -25,23 +23,23 @@ export class StreamWriter {
   #isOver = false;
   #wake: (() => void)[] = [];
 
-  constructor(deps: StreamWriterDeps, known: KnownTail) {
-    this.#deps = deps;
-    this.#known = known;
-  }
+  constructor(
+    private readonly deps: StreamWriterDeps,
+    private known: KnownTail,
+  ) {}
 
   /** The tail after this publisher's last commit. */
   get left(): KnownTail {
-    return this.#known;
+    return this.known;
   }
 
   get id(): string {
-    return this.#known.tail.id;
+    return this.known.tail.id;
   }
 
   /** All bytes before this offset are durable. */
   get end(): number {
-    return this.#known.tail.end;
+    return this.known.tail.end;
   }
 
   /** Queues the records, with backpressure. Never rejects: `ends` throws any error after storing the earlier records. */
@@ -74,18 +72,18 @@ export class StreamWriter {
 
   /** Commits the queued records, yielding the stream's size after each piece. Throws `conflict` after a takeover. */
   async *ends(): AsyncGenerator<number, void> {
-    const { leaving } = this.#deps;
+    const { leaving } = this.deps;
     const leave = () => this.#end(leaving.reason);
     leaving.addEventListener('abort', leave);
     if (leaving.aborted) leave();
-    let next = this.#storeNext(this.#known.tail);
+    let next = this.#storeNext(this.known.tail);
     try {
       for (let stored = await next; stored !== undefined; stored = await next) {
-        const written = stored.commit(this.#known.revision).finally(stored.release);
+        const written = stored.commit(this.known.revision).finally(stored.release);
         next = this.#storeNext(stored.tail, written);
         const known = await written;
-        if (known === undefined) throw takenOver(this.#known.tail.key);
-        this.#known = known;
+        if (known === undefined) throw takenOver(this.known.tail.key);
+        this.known = known;
         yield known.tail.end;
       }
       if (this.#failure !== undefined) throw this.#failure;
@@ -110,7 +108,7 @@ export class StreamWriter {
     const store = async () => {
       await this.#until(() => this.#waiting.length > 0 || this.#isComplete || this.#isOver);
       const records = this.#isOver ? [] : this.#take();
-      return records.length === 0 ? undefined : storeRecords(this.#deps, tail, records, written);
+      return records.length === 0 ? undefined : storeRecords(this.deps, tail, records, written);
     };
     const storing = store();
     // The error surfaces where the result is awaited. Until then, avoid an unhandled rejection.

@@ -20,12 +20,8 @@ const wireOperations: Readonly<Record<Operation, WireOperation>> = {
   node: WireOperation.NODE,
 };
 
-export function toUserMessage({
-  name,
-  roles,
-  email,
-  createdAt,
-}: Pick<Account, 'name' | 'roles' | 'email' | 'createdAt'>) {
+export function toUserMessage(account: Pick<Account, 'name' | 'roles' | 'email' | 'createdAt'>) {
+  const { name, roles, email, createdAt } = account;
   return { username: name, roles: roles.map((role) => wireRoles[role]), email, createdAtMs: BigInt(createdAt) };
 }
 

@@ -100,24 +100,22 @@ export function fromMetaOperation({ operation }: MetaOperation): Operation {
 
 /** Truncates pages so that together they fit one response. Call `fit` for each page, in order. */
 export class PageFitter {
-  readonly #json: boolean;
-  readonly #withAccounts: boolean;
   #bytes = 0;
 
-  constructor(json: boolean, withAccounts = false) {
-    this.#json = json;
-    this.#withAccounts = withAccounts;
-  }
+  constructor(
+    private readonly json: boolean,
+    private readonly withAccounts = false,
+  ) {}
 
   fit(page: Page) {
     const items: KeyValue[] = [];
     for (const item of page.items) {
       if (this.#bytes >= limits.kvPageBytesMax) break;
-      this.#bytes += itemBytes(item, this.#json);
+      this.#bytes += itemBytes(item, this.json);
       items.push(item);
     }
     return {
-      items: items.map((item) => toMetaItem(item, this.#withAccounts)),
+      items: items.map((item) => toMetaItem(item, this.withAccounts)),
       more: page.more || items.length < page.items.length,
     };
   }

@@ -11,15 +11,11 @@ import type { ChunkSpill } from '../chunk-spill.js';
 import type { TailRow } from '../upload-rows.js';
 
 export class StagedTail {
-  readonly name: string;
-  readonly #staging: Staging;
-  #checksum: number;
-
-  private constructor(name: string, staging: Staging, checksum: number) {
-    this.name = name;
-    this.#staging = staging;
-    this.#checksum = checksum;
-  }
+  private constructor(
+    readonly name: string,
+    private readonly staging: Staging,
+    private checksum: number,
+  ) {}
 
   /** Creates an empty tail, truncating any staged bytes of that name. */
   static async create(area: StagingArea, name: string): Promise<StagedTail> {
@@ -55,37 +51,37 @@ export class StagedTail {
   }
 
   get size(): number {
-    return this.#staging.size;
+    return this.staging.size;
   }
 
   async append(bytes: Uint8Array): Promise<void> {
     if (bytes.length === 0) return;
-    await this.#staging.append(bytes);
-    this.#checksum = crc32(bytes, this.#checksum);
+    await this.staging.append(bytes);
+    this.checksum = crc32(bytes, this.checksum);
   }
 
   /** Makes the bytes durable, and returns their description for the session's row. */
   async sync(): Promise<TailRow> {
-    await this.#staging.sync();
-    return { name: this.name, size: this.size, checksum: this.#checksum };
+    await this.staging.sync();
+    return { name: this.name, size: this.size, checksum: this.checksum };
   }
 
   /** Whether the staged bytes match the checksum. */
   async isIntact(): Promise<boolean> {
     let checksum = 0;
     for await (const piece of this.pieces()) checksum = crc32(piece, checksum);
-    return checksum === this.#checksum;
+    return checksum === this.checksum;
   }
 
   async *pieces(): AsyncGenerator<Uint8Array> {
     const { size } = this;
     for (let start = 0; start < size; start += limits.readBytesMax) {
-      yield await this.#staging.read({ start, end: Math.min(size, start + limits.readBytesMax) });
+      yield await this.staging.read({ start, end: Math.min(size, start + limits.readBytesMax) });
     }
   }
 
   close(): Promise<void> {
-    return this.#staging.close();
+    return this.staging.close();
   }
 }
 

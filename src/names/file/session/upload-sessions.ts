@@ -47,27 +47,8 @@ export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDe
   readonly report: (error: unknown) => void;
 }
 
-/** Times are milliseconds since the Unix epoch. */
-export interface UploadInfo {
-  /** `u_` and 32 hex digits. */
-  readonly uploadId: string;
-  readonly name: string;
-  /** The size of the whole file in bytes. */
-  readonly size: number;
-  /** The number of durable bytes, which is where the next part starts. */
-  readonly offset: number;
-  /** The maximum size of a part; undefined if unlimited. */
-  readonly partBytesMax: number | undefined;
-  readonly contentType: string | undefined;
-  readonly createdAt: number;
-  /** Extended by every part. */
-  readonly expiresAt: number;
-  readonly ifExists: 'version' | 'fail';
-  /** The self-chosen name of the last client to create or append to the session, if it gave one. */
-  readonly sender: string | undefined;
-  readonly metadata: UploadMetadata | undefined;
-  readonly copiesMin: number | undefined;
-}
+/** A session as clients see it. The next part starts at `offset`. */
+export type UploadInfo = Required<Omit<UploadRow, 'chunking' | 'tail'>>;
 
 export interface CompletedUpload extends StoredFile {
   readonly metadata: UploadMetadata | undefined;
