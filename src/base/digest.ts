@@ -97,7 +97,6 @@ export function hashOfKey(key: string): BlobHash {
   return hash as BlobHash;
 }
 
-/** Returns a Map or Set key for a digest. */
 export function digestKey({ hash, size }: Digest): string {
   return hashKey(hash) + size;
 }

@@ -17,6 +17,16 @@ export interface KeepRule {
   readonly monthly?: number | undefined;
 }
 
+export interface ListVersionsOptions {
+  /** Only versions older than this one. */
+  readonly before?: number | undefined;
+  readonly limit: number;
+}
+
+export interface PruneVersionsOptions extends Pick<ListVersionsOptions, 'before'> {
+  readonly isDryRun?: boolean | undefined;
+}
+
 export interface DatedVersion {
   readonly version: number;
   /** Milliseconds since the Unix epoch. */

@@ -38,7 +38,6 @@ export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   return Math.sign(a.length - b.length);
 }
 
-/** Every key. */
 export const everyKey: KeyRange = { start: new Uint8Array(0), end: new Uint8Array(0) };
 
 /** Every key that begins with these bytes. */
@@ -63,7 +62,6 @@ export function absent(key: Uint8Array): Compare {
   return { key, target: 'version', is: '=', value: 0 };
 }
 
-/** Holds if the key exists. */
 export function present(key: Uint8Array): Compare {
   return { key, target: 'version', is: '>', value: 0 };
 }
@@ -109,7 +107,6 @@ export function isOfBucket(key: Uint8Array): boolean {
   return compareKeys(key.subarray(0, bucketPrefix.length), bucketPrefix) === 0;
 }
 
-/** Whether a key belongs to the accounts. */
 export function isOfAccounts(key: Uint8Array): boolean {
   return compareKeys(key.subarray(0, accountsPrefix.length), accountsPrefix) === 0;
 }

@@ -85,7 +85,6 @@ export type Operation =
 
 export type OperationResult =
   | { readonly kind: 'put' }
-  /** `deleted` is the number of keys removed. */
   | { readonly kind: 'delete'; readonly deleted: number }
   | ({ readonly kind: 'range' } & Page);
 

@@ -37,7 +37,6 @@ export interface Performed {
   readonly changes: readonly KvChange[];
 }
 
-/** Whether all compares hold. */
 export function holdsAll(compares: readonly Compare[], view: KvView): boolean {
   return compares.every((compare) => holds(compare, view));
 }

@@ -110,7 +110,6 @@ export async function countKeysAt(reader: RowReader, range: KeyRange, revision: 
   return count;
 }
 
-/** The first `countMax` keys that are present. */
 export async function presentKeys(reader: RowReader, span: KeySpan, countMax: number): Promise<PresentKey[]> {
   const found: PresentKey[] = [];
   for await (const rows of rowsIn(reader, headBounds(span), false)) {

@@ -107,7 +107,6 @@ export function versionBounds({ start, end }: KeySpan): RowBounds {
   return { gte: prefixed(versionPrefix, escaped(start)), lt };
 }
 
-/** The key's versions up to this revision. */
 export function versionsUpTo(key: Uint8Array, revision: number): RowBounds {
   // No revision is 0, so this bound sorts after all of them.
   return { gte: versionKey(key, revision), lt: versionKey(key, 0) };

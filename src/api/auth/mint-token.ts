@@ -13,7 +13,6 @@ import type { Accounts } from './accounts.js';
 import { type Operation, operationsOf, type Principal } from './principal.js';
 
 export interface TokenRequest {
-  /** The account that the token is for. */
   readonly name: string;
   readonly label: string;
   /** If empty, all operations that both the account and the creator have. */

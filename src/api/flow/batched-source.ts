@@ -12,7 +12,6 @@ export interface BatchFeed {
   fill(): void;
   /** Whether all bytes have been copied. */
   readonly hasEnded: boolean;
-  /** Lifts the backpressure. */
   resume(): void;
   /** Called when the store has read everything or stops early. Must be idempotent. */
   leave(): void;

@@ -19,7 +19,6 @@ export interface GatewayReading {
   readonly sha256: NamedBlobs;
   /** Stores the references. */
   readonly keyRecords: KeyRecordStore;
-  /** Counts a cache hit or miss. */
   countLookup(namespace: string, isHit: boolean): void;
 }
 

@@ -2,7 +2,6 @@
 
 export type ResponseHeaders = Readonly<Record<string, string | number | string[]>>;
 
-/** A streamed body. */
 export interface BodyPieces {
   /** Undefined after the last piece. */
   next(): Promise<Uint8Array | undefined>;

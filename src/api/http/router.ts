@@ -46,7 +46,6 @@ export class Router {
     this.#routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
   }
 
-  /** `accept` is the Accept header. */
   find(method: string, path: string, accept = ''): Found {
     const match = this.#match(path, accept);
     if (match === undefined) {

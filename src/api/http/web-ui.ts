@@ -8,7 +8,6 @@ import type { Route } from './router.js';
 import { homePageRoute } from './start-page.js';
 
 export interface WebUiDeps {
-  /** The HTML document. */
   readonly document: Uint8Array;
   /** Reads an asset, or returns undefined. The name with `.gz` appended is its compressed form. */
   readFile(name: string): Promise<Uint8Array | undefined>;

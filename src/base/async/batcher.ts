@@ -1,7 +1,6 @@
 // Coalesces requests: one batch runs at a time, and the requests that arrive meanwhile form the next ones. The queue has
 // no limit of its own, since each entry belongs to a caller that waits for it.
 
-/** A request that waits for its result. */
 export interface Queued<Request, Result> {
   readonly request: Request;
   resolve(result: Result): void;

@@ -9,7 +9,6 @@ export class Semaphore {
     this.#permits = permits;
   }
 
-  /** The number of tasks that wait for a permit. */
   get waitingCount(): number {
     return this.#waiting.length;
   }

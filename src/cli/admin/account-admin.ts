@@ -9,7 +9,6 @@ export interface AccountFlags {
   readonly data?: string;
 }
 
-/** Adds the options that all account and token commands take. */
 export function addAccountOptions(command: Command): Command {
   return addSharedOptions(command).option(
     '--data <directory>',

@@ -2,6 +2,7 @@
 // skipped, so an interrupted copy resumes where it stopped.
 
 import { type BlobReader, type Copied, type CopyDeps, copyBlobs } from '../../backup/copy-blobs.js';
+import { inBatches } from '../../base/async/in-batches.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -80,15 +81,5 @@ export async function checkCopied(from: CairnClient, to: CairnClient, signal: Ab
   return count;
 }
 
-async function* pagesOf<T>(items: AsyncIterable<T>): AsyncGenerator<T[]> {
-  let page: T[] = [];
-  for await (const item of items) {
-    page.push(item);
-    if (page.length < limits.batchItemsCountMax) continue;
-    yield page;
-    page = [];
-  }
-  if (page.length > 0) yield page;
-}
-
+const pagesOf = <T>(items: AsyncIterable<T>) => inBatches(items, limits.batchItemsCountMax);
 const hashOf = ({ hash }: Digest): BlobHash => hash;

@@ -15,7 +15,6 @@ export interface CheckoutRecordDeps {
   readonly signal: AbortSignal;
   /** The real path of the directory. */
   readonly directory: string;
-  /** The tree that is checked out. */
   readonly tree: BlobHash;
   items(): AsyncIterable<TreeItem>;
   readonly onWarning: (message: string) => void;
@@ -101,7 +100,6 @@ function entriesOf(memory: StatCache | undefined): readonly StatCacheEntry[] {
   return Array.from({ length: memory?.count ?? 0 }, (_, i) => memory!.entry(i));
 }
 
-/** Whether the path or one of its ancestors is in `tops`. */
 export function isAtOrBelow(path: string, tops: ReadonlySet<string>): boolean {
   for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1))
     if (tops.has(path.slice(0, end))) return true;

@@ -38,13 +38,11 @@ export interface CheckoutWriterDeps {
   onFailed(item: FileItem, error: CairnError): void;
 }
 
-/** Files with the same content. */
 interface SameContent {
   readonly digest: Digest;
   readonly files: PendingFile[];
 }
 
-/** Errors that fail only one file. */
 const perFileErrors: ReadonlySet<ErrorCode> = new Set([
   'not_found',
   'corrupt',

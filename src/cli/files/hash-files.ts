@@ -5,6 +5,7 @@ import type { Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
+import { inBatches } from '../../base/async/in-batches.js';
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -105,7 +106,7 @@ export class FileHasher {
   ): AsyncGenerator<Checked<File>[]> {
     let task: Checked<File>[] = [];
     let bytes = 0;
-    for await (const run of inRuns(files)) {
+    for await (const run of inBatches(files, limits.hashTaskFilesCountMax)) {
       for (const checked of await Promise.all(run.map(check))) {
         onFound?.(checked.size);
         if (checked.size > limits.hashTaskFileBytesMax && task.length > 0) {
@@ -147,15 +148,4 @@ function refusal(name: string, stats: Stats): CairnError | undefined {
     ? `is a directory: use \`${commandName()} sync\` to store it`
     : `is not a regular file: pipe its contents to \`${commandName()} put -\``;
   return new CairnError('failed_precondition', `${name} ${reason}`);
-}
-
-async function* inRuns<File>(files: Iterable<File> | AsyncIterable<File>): AsyncGenerator<File[]> {
-  let run: File[] = [];
-  for await (const file of files) {
-    run.push(file);
-    if (run.length < limits.hashTaskFilesCountMax) continue;
-    yield run;
-    run = [];
-  }
-  if (run.length > 0) yield run;
 }

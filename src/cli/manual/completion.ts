@@ -9,7 +9,6 @@ import { allCommands, type CommandNode, choicesOf, commandTree } from './command
 const scripts = { bash: bashScript, zsh: zshScript, fish: fishScript } as const;
 type Shell = keyof typeof scripts;
 
-/** `wholeProgram` returns the program with all commands. */
 export function addCompletionCommand(program: Command, wholeProgram: () => Promise<Command>): void {
   addCommand(program, 'completion', {
     summary: 'print a completion script for bash, zsh or fish',

@@ -10,7 +10,6 @@ import { allCommands, type CommandNode, commandTree } from './command-tree.js';
 
 const help = new Help();
 
-/** `wholeProgram` returns the program with all commands. */
 export function addManualCommand(program: Command, wholeProgram: () => Promise<Command>): void {
   addCommand(program, 'manual', { summary: 'print the manual page', examples: ['cairn manual | man -l -'] }).action(
     async () => print(manualPage(commandTree(await wholeProgram()))),

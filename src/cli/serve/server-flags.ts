@@ -345,7 +345,6 @@ function parseEndpoint(text: string): ServerConfig['advertise'] {
   return { ip: host, port };
 }
 
-/** Selects the standard OpenTelemetry variables. */
 function openTelemetryIn(variables: NodeJS.ProcessEnv): ServerConfig['openTelemetry'] {
   const ours = Object.entries(variables).flatMap(([name, value]) =>
     name.startsWith('OTEL_') && value ? [[name, value] as const] : [],

@@ -159,7 +159,6 @@ export class StatCache {
     return walked.kind !== 'symlink' || this.#texts.targets.get(index) === walked.target;
   }
 
-  /** Whether the stats match the cached ones. */
   isSameFile(index: number, stats: FileStats): boolean {
     const { marks, sizes, mtimes, ctimes, inodes, devices } = this.columns;
     const mark = marks[index]!;

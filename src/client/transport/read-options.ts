@@ -1,4 +1,4 @@
-// Options for reads.
+// Options for reads, and for calls in general.
 
 export interface RangeOptions {
   /** The offset of the first byte; 0 by default. */

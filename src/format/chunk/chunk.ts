@@ -14,7 +14,6 @@ export interface Chunk {
 
 const prefix = 'c_';
 
-/** Returns the digest of an in-memory chunk. */
 export function digestChunk(bytes: Uint8Array): Digest {
   return digestBlob(bytes);
 }

@@ -17,7 +17,6 @@ import {
 } from './manifest-node.js';
 
 export interface Manifest {
-  /** The hash of the root node. */
   readonly root: BlobHash;
   readonly bytes: number;
   readonly chunkCount: number;

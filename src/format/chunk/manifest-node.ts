@@ -8,7 +8,6 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Chunk } from './chunk.js';
 
-/** A child of a branch. */
 export interface ManifestChild {
   readonly node: BlobHash;
   /** File bytes in the subtree. */

@@ -14,7 +14,6 @@ import {
 
 /** Any method may throw a `ConnectionError`, after which the reader must not be used. */
 export interface FrameListener {
-  /** A whole frame. */
   frame(type: number, flags: number, streamId: number, payload: Buffer): void;
   /** Starts an unpadded DATA frame. Calls of `data` with `length` bytes in total follow, then `dataEnds`. */
   dataBegins(flags: number, streamId: number, length: number): void;

@@ -55,7 +55,6 @@ function isComplete(request: Readonly<Record<string, string>>): boolean {
   return method !== undefined && scheme !== undefined && !!path && (authority ?? host) !== undefined;
 }
 
-/** Whether the headers are valid as request trailers. */
 export function areTrailers(headers: readonly Header[]): boolean {
   return headers.every((header) => {
     header.kind ??= kindOf(header);

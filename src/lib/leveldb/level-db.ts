@@ -148,7 +148,6 @@ export class LevelDb implements LevelReader {
     };
   }
 
-  /** The first `count` rows of the range. */
   async list(range: LevelRange, count: number): Promise<LevelRow[]> {
     const cursor = this.cursor(range);
     const found: LevelRow[] = [];

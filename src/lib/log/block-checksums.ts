@@ -87,7 +87,6 @@ function writeChecksum(target: Uint8Array, at: number, checksum: number): void {
   target[at + 3] = checksum >>> 24;
 }
 
-/** Entry `index` of a table. */
 export function readChecksum(table: Uint8Array, index: number): number {
   const at = 4 * index;
   return (table[at]! | (table[at + 1]! << 8) | (table[at + 2]! << 16) | (table[at + 3]! << 24)) >>> 0;

@@ -15,7 +15,6 @@ export interface Configuration {
 
 export const emptyConfiguration: Configuration = { voters: [], outgoing: [], learners: [], learnersNext: [] };
 
-/** Returns a configuration with only these voters. */
 export function votersOnly(voters: readonly NodeId[]): Configuration {
   return { ...emptyConfiguration, voters: [...new Set(voters)].sort((a, b) => a - b) };
 }

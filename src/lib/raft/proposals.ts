@@ -31,7 +31,6 @@ export class Proposals<Result> {
     });
   }
 
-  /** Reports applied entries and their results. */
   applied(entries: readonly Entry[], results: readonly Result[]): void {
     entries.forEach((entry, at) => {
       this.#complete(entry, results[at]!);

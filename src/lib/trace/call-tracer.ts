@@ -12,7 +12,6 @@ import type { Span, Tracer } from '../../base/tracer.js';
 import type { Attributes, FinishedSpan } from './finished-span.js';
 import { readTraceContext, type TraceContext, traceHeaders } from './trace-context.js';
 
-/** Which traces are sampled. */
 export interface Sampling {
   /** Whether to follow the sampling decision of a caller that is part of a trace. */
   readonly followsCaller: boolean;

@@ -21,7 +21,6 @@ export interface SpanExporterDeps {
   readonly onTrouble: (error: CairnError | undefined, lostCount: number) => void;
 }
 
-/** The statuses that are worth retrying. */
 const retryableStatuses = [429, 502, 503, 504];
 
 export class SpanExporter {

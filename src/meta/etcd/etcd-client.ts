@@ -166,7 +166,6 @@ const codeByMessage: readonly (readonly [RegExp, ErrorCode])[] = [
   [/larger than configured readMaxBytes/, 'too_large'],
 ];
 
-/** Converts an error from an etcd call to a `CairnError`. */
 export function etcdError(error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   const { code, rawMessage } = ConnectError.from(error);

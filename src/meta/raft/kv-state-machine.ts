@@ -48,7 +48,6 @@ export interface StateMachineDeps {
   readonly refuse: (group: Group) => void;
 }
 
-/** The initial state of a node. */
 export interface InitialState {
   readonly group: Group;
   /** A single-node database to adopt. If undefined, the metadata starts empty. */

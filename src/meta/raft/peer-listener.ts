@@ -13,7 +13,6 @@ import { type PeerHost, peerService } from './peer-service.js';
 
 export interface PeerListener {
   readonly port: number;
-  /** Starts serving requests. */
   serve(): void;
   close(): Promise<void>;
 }

@@ -5,7 +5,14 @@ import { NameLocks } from '../../base/async/name-locks.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, nextVersionTime, versionsToPrune } from '../../base/keep-rule.js';
+import {
+  checkKeepRule,
+  type KeepRule,
+  type ListVersionsOptions,
+  nextVersionTime,
+  type PruneVersionsOptions,
+  versionsToPrune,
+} from '../../base/keep-rule.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
@@ -30,18 +37,6 @@ export interface NumberedFilesDeps {
 export interface BlockSlot {
   readonly index: number;
   readonly block: BlockRef | undefined;
-}
-
-export interface ListBlockVersionsOptions {
-  /** Only versions older than this one. */
-  readonly before?: number | undefined;
-  readonly limit: number;
-}
-
-export interface PruneBlocksOptions {
-  /** Only versions older than this one. */
-  readonly before?: number | undefined;
-  readonly isDryRun?: boolean | undefined;
 }
 
 /** Computes a file's next version. `before` is undefined for a new file. */
@@ -123,7 +118,7 @@ export class NumberedFiles {
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */
-  async versions(ino: bigint, { before, limit }: ListBlockVersionsOptions): Promise<BlockVersion[]> {
+  async versions(ino: bigint, { before, limit }: ListVersionsOptions): Promise<BlockVersion[]> {
     await this.#read(ino);
     const after = before === undefined ? undefined : blockKeys.version(ino, before);
     const { items } = await this.deps.kv.range(prefixRange(blockKeys.versions(ino)), { after, limit });
@@ -138,7 +133,7 @@ export class NumberedFiles {
    * Removes and returns the versions that the rule does not keep, newest first. Always keeps the newest version. If the
    * result has `prunedPerTxnCountMax` items, call again for more.
    */
-  async prune(ino: bigint, rule: KeepRule, { before, isDryRun }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
+  async prune(ino: bigint, rule: KeepRule, { before, isDryRun }: PruneVersionsOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
     const { kv, store, retention } = this.deps;
     const { item } = await this.#read(ino);

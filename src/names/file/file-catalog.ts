@@ -4,7 +4,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, versionsToPrune } from '../../base/keep-rule.js';
+import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
@@ -28,12 +28,6 @@ import type { FoundVersion } from './open-file.js';
 import { readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';
 import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderDeps } from './version-adder.js';
-
-export interface PruneOptions {
-  /** Only versions older than this one. */
-  readonly before?: number | undefined;
-  readonly isDryRun?: boolean | undefined;
-}
 
 export class FileCatalog {
   readonly #adder: VersionAdder;
@@ -128,7 +122,11 @@ export class FileCatalog {
   }
 
   /** See `FileService.prune`. */
-  async prune(fileId: string, rule: KeepRule, { before, isDryRun = false }: PruneOptions = {}): Promise<FileInfo[]> {
+  async prune(
+    fileId: string,
+    rule: KeepRule,
+    { before, isDryRun = false }: PruneVersionsOptions = {},
+  ): Promise<FileInfo[]> {
     checkKeepRule(rule);
     const pruned = await this.#adder.change(async () => {
       const found = await this.#readById(fileId);

@@ -10,7 +10,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeepRule } from '../../base/keep-rule.js';
+import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
@@ -21,7 +21,7 @@ import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { StoreSpill } from './chunk-spill.js';
 import { ChunkWriter } from './chunk-writer.js';
-import { FileCatalog, type PruneOptions } from './file-catalog.js';
+import { FileCatalog } from './file-catalog.js';
 import type { FileCounts, FileInfo, PageOf, PageRequest, StoredFile } from './file-info.js';
 import { checkContentType, checkFileName } from './file-name.js';
 import { builderReferrer, manifestsReferrer } from './file-roots.js';
@@ -199,7 +199,7 @@ export class FileService {
    * Removes and returns the versions that the rule does not keep, newest first. Always keeps the latest version. If the
    * result has `prunedPerTxnCountMax` items, call again for more. Throws `not_found` if there is no such file.
    */
-  prune(fileId: string, rule: KeepRule, options?: PruneOptions): Promise<FileInfo[]> {
+  prune(fileId: string, rule: KeepRule, options?: PruneVersionsOptions): Promise<FileInfo[]> {
     return this.#catalog.prune(fileId, rule, options);
   }
 

@@ -21,7 +21,6 @@ export type FolderEntry = { readonly file: FileInfo } | { readonly folder: strin
 export interface FolderPage {
   /** Sorted by UTF-8 name. */
   readonly entries: readonly FolderEntry[];
-  /** Whether more entries follow. */
   readonly more: boolean;
 }
 

@@ -239,7 +239,6 @@ function refuseTaken({ ifExists, when }: Pick<NewVersion, 'ifExists' | 'when'>, 
   when?.(found && fileInfo(found.row, found.row.latest));
 }
 
-/** Returns the row with one more version. */
 export function nextVersion(
   clock: Pick<Clock, 'now'>,
   row: FileRow,

@@ -138,7 +138,6 @@ function rangeOfLatestMetadata(marks: readonly RecordMark[], start: number): Str
   return found;
 }
 
-/** The references of these pieces. */
 export function piecesReferrer(pieces: readonly StreamPiece[]): Referrer {
   return {
     async mark(marks) {

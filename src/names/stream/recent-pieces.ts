@@ -37,7 +37,6 @@ export class RecentPieces {
     }
   }
 
-  /** Finds the piece that contains `offset`. */
   find(id: string, offset: number): RecentPiece | undefined {
     const pieces = this.#ofStream.get(id) ?? [];
     let [low, high] = [0, pieces.length];

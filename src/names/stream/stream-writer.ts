@@ -55,7 +55,6 @@ export class StreamWriter {
     }
   }
 
-  /** Marks the end of the input. */
   #end(failure: unknown): void {
     this.#failure ??= failure;
     this.#isComplete = true;

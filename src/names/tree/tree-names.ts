@@ -5,7 +5,14 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, nextVersionTime, versionsToPrune } from '../../base/keep-rule.js';
+import {
+  checkKeepRule,
+  type KeepRule,
+  type ListVersionsOptions,
+  nextVersionTime,
+  type PruneVersionsOptions,
+  versionsToPrune,
+} from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -44,18 +51,9 @@ export interface ListNamesOptions {
   readonly limit: number;
 }
 
-export interface ListVersionsOptions {
-  /** Only versions older than this one. */
-  readonly before?: number | undefined;
-  readonly limit: number;
-}
-
-export interface PruneOptions {
-  /** Only versions older than this one. */
-  readonly before?: number | undefined;
+export interface PruneOptions extends PruneVersionsOptions {
   /** The time of an upcoming version. The rule counts it as if it existed, to free space in advance. */
   readonly next?: number | undefined;
-  readonly isDryRun?: boolean | undefined;
 }
 
 interface Removal {

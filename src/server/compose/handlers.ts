@@ -60,7 +60,6 @@ export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
   readonly http: HttpHandler;
   /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
-  /** The handlers for one listening address. */
   listenersFor(address: ListenAddress): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 }
 

@@ -38,7 +38,6 @@ export interface ComposeDeps extends Runtime {
   workerDeaths(): number;
   /** In monotonic time. Undefined if no worker has died. */
   lastWorkerDeathAt(): number | undefined;
-  /** Called with the peers that the server is waiting for. */
   onWaiting(peers: readonly string[]): void;
 }
 

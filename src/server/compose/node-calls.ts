@@ -17,7 +17,6 @@ import { version } from '../version.js';
 
 interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
-  /** Undefined without replication. */
   readonly replication: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> | undefined;
 }
 

@@ -6,7 +6,6 @@ import type { NodeStats } from '../../cluster/heartbeats.js';
 
 export interface NodeStatsDeps {
   readonly store: Pick<BlobStore, 'usage'>;
-  /** The free space for blobs. */
   freeBytes(): Promise<number>;
   /** The size limit of a cache, which caps the reported capacity. */
   readonly bytesMax: number | undefined;

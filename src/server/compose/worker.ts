@@ -235,7 +235,6 @@ function isBlobPath(path: string | undefined): boolean {
   return path === '/blobs' || path?.startsWith('/blobs/') === true || path?.startsWith('/blobs?') === true;
 }
 
-/** Whether the request reads the contents of a file. */
 function isFileRead({ method, url = '' }: NodeRequest): boolean {
   return (method === 'GET' || method === 'HEAD') && /^\/api\/v1\/files\/f_[0-9a-f]{16}(\?|$)/.test(url);
 }

@@ -125,7 +125,6 @@ export interface ServerConfig {
   readonly registrationRole: Role | undefined;
   /** Allows serving non-loopback addresses without accounts, and peers without TLS. */
   readonly insecure: boolean;
-  /** Whether to serve the web UI. */
   readonly ui: boolean;
   readonly logLevel: LogLevel;
   /** Calls that take longer are logged. */

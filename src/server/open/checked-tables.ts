@@ -10,7 +10,6 @@ import { damageOfTable, tablesIn } from '../../lib/leveldb/level-files.js';
 
 export interface CheckedTablesDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
-  /** The directories of the databases. */
   readonly directories: () => Promise<readonly string[]>;
 }
 

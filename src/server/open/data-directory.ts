@@ -4,25 +4,19 @@ import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Quota } from '../../base/quota.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import { openLocalStore } from '../../store/cas/open-local-store.js';
+import { type LocalStoreOptions, openLocalStore } from '../../store/cas/open-local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 
-export interface DataDirectoryDeps extends Runtime {
+export interface DataDirectoryDeps extends Runtime, Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota'> {
   readonly config: Pick<ServerConfig, 'data' | 'durability' | 'indexMemoryBytes' | 'maintenanceIntervalMilliseconds'>;
-  /** Called once, when a failed sync makes the store read-only. */
-  readonly onSyncFailure?: (() => void) | undefined;
-  /** Called when the disk fills up, and when it has free space again. */
-  readonly onFull?: ((isFull: boolean) => void) | undefined;
   /** The default creates files that other users can read, as far as the umask allows. */
   readonly fs?: FileSystem | undefined;
-  readonly quota?: Quota | undefined;
   /** Changes how the index is opened. */
   readonly adaptIndex?: (home: IndexHome) => IndexHome;
 }

@@ -69,18 +69,7 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
     else logger.error({ err }, 'a metadata write failed; the database will be reopened before the next write');
   };
   const { kv, members } =
-    config.meta === 'raft'
-      ? await openGroup(
-          config,
-          logger,
-          { clock, makeSpace },
-          {
-            onFailed: (failure) =>
-              failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage'),
-            onWaiting: deps.onWaiting,
-          },
-        )
-      : await openLocal(config, { clock, makeSpace, onTrouble });
+    config.meta === 'raft' ? await openGroup(deps) : await openLocal(config, { clock, makeSpace, onTrouble });
   const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
     logger.warn({ err: error }, "compacting the metadata's history failed"),
   );
@@ -136,12 +125,9 @@ async function refuseEmptyEtcd({ data, store }: MetadataDeps['config'], kv: KvSt
   );
 }
 
-async function openGroup(
-  { data, nodeId, role, raft }: MetadataDeps['config'],
-  logger: Logger,
-  level: Pick<MetadataDeps, 'clock' | 'makeSpace'>,
-  listeners: Pick<RaftThreadDeps, 'onFailed' | 'onWaiting'>,
-): Promise<RaftThread> {
+async function openGroup(deps: MetadataDeps): Promise<RaftThread> {
+  const { logger, clock, makeSpace, setReadOnly = () => {}, onWaiting } = deps;
+  const { data, nodeId, role, raft } = deps.config;
   const { listen, initialMembers, join: addresses, tls } = raft;
   const self = initialMembers.find(({ name }) => name === nodeId);
   if (initialMembers.length > 0 && self === undefined) {
@@ -162,11 +148,18 @@ async function openGroup(
   const metadata = (await hasLocal(data)) ? join(data, 'meta') : undefined;
   if (metadata !== undefined && !(await nodeFileSystem.list(join(directory, 'state'))).includes('CURRENT')) {
     // The group is about to be bootstrapped, and will take over this metadata.
-    const kv = await LevelKv.open({ directory: metadata, nodeId, level });
+    const kv = await LevelKv.open({ directory: metadata, nodeId, level: { clock, makeSpace } });
     await convertToCluster(kv).finally(() => kv.close());
   }
-  const { makeSpace } = level;
-  const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeSpace, ...listeners });
+  const onFailed: RaftThreadDeps['onFailed'] = (failure) =>
+    failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage');
+  const thread = await startRaftThread({
+    data: { directory, metadata, options },
+    logger,
+    makeSpace,
+    onFailed,
+    onWaiting,
+  });
   if (await hasLocal(data))
     logger.warn({ directory: metadata }, "this directory is ignored: the node uses its Raft group's metadata");
   return thread;

@@ -233,7 +233,6 @@ export class BucketStore implements BlobStore {
     return this.#current?.fence.isSuperseded === true;
   }
 
-  /** Hits and misses of the read cache. */
   get cacheReads(): CacheReads {
     return this.deps.cache.reads;
   }

@@ -12,7 +12,6 @@ import { replaceFile } from '../../lib/log/replace-file.js';
 
 export const scrubRangeCount = 256;
 
-/** The progress of an unfinished range. */
 export interface RangeInProgress {
   readonly range: number;
   /** When the check began, in Unix milliseconds. */
@@ -39,7 +38,6 @@ export function hashBeforeRange(range: number): BlobHash | undefined {
   return range === 0 ? undefined : parseHash((range - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
 }
 
-/** Persistent storage for the record. */
 export interface ScrubRecordStorage {
   /** Undefined if there is no record. Throws `corrupt` if it is damaged. */
   read(): Promise<ScrubRecord | undefined>;

@@ -108,19 +108,12 @@ class Search {
 }
 
 export class Reachability {
-  readonly #kv: KvStore;
-  readonly #clock: Clock;
-  readonly #kinds: readonly RootKind[];
   #marked = new MarkedGroups();
   /** The revision for which the marks are valid; undefined while they are incomplete. */
   #revision: number | undefined;
   #isForgotten = false;
 
-  constructor({ kv, clock, kinds }: ReachabilityDeps) {
-    this.#kv = kv;
-    this.#clock = clock;
-    this.#kinds = kinds;
-  }
+  constructor(private readonly deps: ReachabilityDeps) {}
 
   /** Returns the reachable blobs by `hashKey`, each with a root that references it. */
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, Root>> {
@@ -158,14 +151,14 @@ export class Reachability {
   }
 
   async *roots(): AsyncGenerator<Root> {
-    const revision = await currentRevision(this.#kv);
-    for (const kind of this.#kinds)
-      for await (const items of rootRows(this.#kv, kind.prefix, { revision }))
+    const revision = await currentRevision(this.deps.kv);
+    for (const kind of this.deps.kinds)
+      for await (const items of rootRows(this.deps.kv, kind.prefix, { revision }))
         yield* items.map((item) => kind.root(item));
   }
 
   async #bringUpToDate(pause?: Pause): Promise<number> {
-    const revision = await currentRevision(this.#kv);
+    const revision = await currentRevision(this.deps.kv);
     const last = this.#isForgotten || (this.#revision ?? 0) > revision ? undefined : this.#revision;
     this.#isForgotten = false;
     if (last === revision) return revision;
@@ -182,7 +175,7 @@ export class Reachability {
     if (last === revision) return revision;
     try {
       let reached = last;
-      for await (const batch of changesBetween(this.#kv, this.#clock, last + 1, revision)) {
+      for await (const batch of changesBetween(this.deps.kv, this.deps.clock, last + 1, revision)) {
         await this.#take(batch);
         reached = batch.revision;
       }
@@ -204,24 +197,24 @@ export class Reachability {
   /** Marks all roots, and then applies the changes made meanwhile. Returns undefined if those have been compacted. */
   async #readAll(pause?: Pause): Promise<number | undefined> {
     this.#marked = new MarkedGroups();
-    let reached: number | undefined = await currentRevision(this.#kv);
-    let followedAt = this.#clock.monotonic();
-    for (const { prefix } of this.#kinds) {
-      for await (const items of rootRows(this.#kv, prefix, { pause })) {
+    let reached: number | undefined = await currentRevision(this.deps.kv);
+    let followedAt = this.deps.clock.monotonic();
+    for (const { prefix } of this.deps.kinds) {
+      for await (const items of rootRows(this.deps.kv, prefix, { pause })) {
         await Promise.all(items.map((item) => this.#mark(item)));
         // Catch up before the history is compacted.
-        if (this.#clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
-        reached = await this.#follow(reached, await currentRevision(this.#kv));
+        if (this.deps.clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
+        reached = await this.#follow(reached, await currentRevision(this.deps.kv));
         if (reached === undefined) return undefined;
-        followedAt = this.#clock.monotonic();
+        followedAt = this.deps.clock.monotonic();
       }
     }
-    return this.#follow(reached, await currentRevision(this.#kv));
+    return this.#follow(reached, await currentRevision(this.deps.kv));
   }
 
   #groupOf(key: Uint8Array): Pick<Group, 'kind' | 'prefix'> | undefined {
     const text = keyText(key);
-    const kind = this.#kinds.find(({ prefix }) => text.startsWith(prefix));
+    const kind = this.deps.kinds.find(({ prefix }) => text.startsWith(prefix));
     return kind && { kind, prefix: kind.groupOf(text) };
   }
 
@@ -252,7 +245,7 @@ export class Reachability {
     const group = this.#marked.begin(kind, prefix);
     let isEmpty = true;
     try {
-      for await (const items of rootRows(this.#kv, prefix, { revision, pause })) {
+      for await (const items of rootRows(this.deps.kv, prefix, { revision, pause })) {
         isEmpty = false;
         const roots = items.map((item) => kind.root(item));
         await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.record(blob, root))));

@@ -35,7 +35,6 @@ export async function upload(
   return writeUpload(deps, digest, chunks, { signal, ...writeOptionsOf(first) });
 }
 
-/** Extracts the write options from the first message. */
 export function writeOptionsOf(first: UploadRequest | undefined): Pick<WriteOptions, 'collectable' | 'copiesMin'> {
   return { collectable: first?.asPart || undefined, copiesMin: first?.copiesMin || undefined };
 }

@@ -24,7 +24,6 @@ export const callStateKey: ContextKey<CallState | undefined> = createContextKey<
   description: 'state of the call',
 });
 
-/** The principal that the authorizer admitted. */
 export const principalKey: ContextKey<Principal> = createContextKey<Principal>(anonymousPrincipal, {
   description: 'principal',
 });

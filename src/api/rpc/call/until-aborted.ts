@@ -51,7 +51,6 @@ export function untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal): A
   };
 }
 
-/** Resolves when the first of the signals aborts. */
 export function firstAborted(signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     const onAbort = () => {

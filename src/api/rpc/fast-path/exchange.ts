@@ -6,7 +6,6 @@ import type { ResponseEnd } from '../call/protocols.js';
 
 export interface ExchangeListener {
   data(piece: Uint8Array): void;
-  /** The request is complete. */
   end(): void;
   /** Called once, when the exchange is closed in both directions. */
   closed(): void;

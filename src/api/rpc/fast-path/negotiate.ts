@@ -17,7 +17,6 @@ import { messageReader, type RequestMessages } from './request-messages.js';
 
 type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
 
-/** A parsed request, and the encoder of its response. */
 interface ParsedRequest {
   readonly digests: DigestList | readonly DigestMessage[];
   /** Count collectable blobs as present. Like `copiesMin`, only FindMissing has this option. */

@@ -11,7 +11,6 @@ import type { FastPathExchange } from './exchange.js';
 
 export class RequestEnvelopes {
   receivedBytes = 0;
-  /** Whether the request is complete. */
   hasEnded = false;
   /** Called when bytes arrive, or the request ends or fails. Must not throw. */
   onChange: () => void = () => {};
@@ -69,7 +68,6 @@ export class RequestEnvelopes {
     if (this.#failure !== undefined) throw this.#failure.reason;
   }
 
-  /** Lifts the backpressure. */
   resume(): void {
     this.#isPaused = false;
     this.#exchange.resume();

@@ -66,7 +66,6 @@ type ParserState = 'head' | 'prefix' | 'chunk' | 'message' | 'decompressing';
  * bytes are copied directly from the received runs. Any other message is decoded whole. Only decompression is asynchronous.
  */
 export class UploadChunks implements BatchFeed {
-  /** The source that the store reads. */
   readonly source: BatchedSource;
   hasEnded = false;
   readonly #messages: RequestMessages;

@@ -28,7 +28,6 @@ export interface FillProgress {
 export interface AgentDeps {
   readonly nodeId: string;
   readonly version: string;
-  /** The local store. */
   readonly store: Pick<LocalStore, 'list' | 'stat' | 'verify' | 'usage'>;
   readonly clock: Pick<Clock, 'after'>;
   freeBytes(): Promise<number>;

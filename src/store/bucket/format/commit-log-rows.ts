@@ -53,7 +53,6 @@ export type CommitLogKey =
 
 const decoder = new TextDecoder();
 
-/** What follows the prefix in a key. */
 export function nameAfter(prefix: string, key: Uint8Array): string {
   return decoder.decode(key).slice(prefix.length);
 }

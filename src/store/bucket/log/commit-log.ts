@@ -242,7 +242,6 @@ export class CommitLog {
       throw new CairnError('unavailable', 'timed out waiting for the other nodes, the metadata or the bucket');
   }
 
-  /** Returns a function that removes the listener. */
   #onChange(listener: () => void): () => void {
     return this.#listeners.add(listener);
   }

@@ -15,7 +15,6 @@ function checkRange({ start, end }: ByteRange, digest: Digest): void {
   assert(end - start <= limits.readBytesMax, 'a read is within readBytesMax');
 }
 
-/** A handle for the empty blob. */
 export function emptyHandle(digest: Digest): BlobHandle {
   return { digest, localPath: undefined, read: async () => new Uint8Array(0), close: async () => {} };
 }

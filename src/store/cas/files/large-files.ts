@@ -172,7 +172,6 @@ export class LargeFiles {
     return this.#hasOrphans || this.#obsolete.size > 0;
   }
 
-  /** Makes removals durable. */
   async syncRemovals(): Promise<void> {
     for (const directory of [...this.#removedFrom]) {
       await this.#fs.syncDirectory(directory);

@@ -162,7 +162,6 @@ function hashOf(meta: Uint8Array): BlobHash {
   return toHash(meta.slice(0, hashLength));
 }
 
-/** Bytes of checksum table for a blob of this size. */
 function checksumTableBytes(size: number): number {
   return 4 * Math.ceil(size / limits.blockBytes);
 }

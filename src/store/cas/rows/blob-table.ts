@@ -117,7 +117,6 @@ export class BlobTable {
     return new BlobTable([(lowWord(bytes, 0) | 1) >>> 0, (lowWord(bytes, 4) | 1) >>> 0]);
   }
 
-  /** Number of blobs. */
   get count(): number {
     return this.#count;
   }
@@ -283,7 +282,6 @@ export class BlobTable {
     return false;
   }
 
-  /** Rows in one shard. */
   countIn(shard: number): number {
     return this.#used[shard]!;
   }

@@ -33,7 +33,6 @@ const positionFlag = 1;
 
 export interface IndexState {
   readonly position: LogPosition | undefined;
-  /** Number of rows. */
   readonly count: number;
   /** Sum of the rows' checksums, modulo 2³². */
   readonly sum: number;

@@ -263,7 +263,6 @@ function modulo32(value: number): number {
   return ((value % 2 ** 32) + 2 ** 32) % 2 ** 32;
 }
 
-/** An index in LevelDB under this directory. */
 export function levelIndexHome(directory: string, options?: LevelDbOptions): IndexHome {
   return {
     open: (makeSpace) => LevelIndex.open(directory, { ...options, makeSpace }),

@@ -54,7 +54,6 @@ export class MemoryRows {
     return this.#filter;
   }
 
-  /** Memory held, in bytes. */
   get byteLength(): number {
     return this.table.byteLength + (this.#filter?.bytes.length ?? 0) + (this.#nextFilter?.bytes.length ?? 0);
   }

@@ -34,7 +34,6 @@ export interface ScrubberDeps {
   readonly repair?: ((hash: BlobHash) => Promise<void>) | undefined;
 }
 
-/** The totals of a scrub. */
 export interface Scrubbed {
   readonly blobs: number;
   readonly bytes: number;
