@@ -12,6 +12,7 @@ import { addClientCommand, type CommandContext, runCommand } from './command/com
 import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
+import { withFileClient } from './command/with-service.js';
 import { warnChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
@@ -160,16 +161,7 @@ export function addFileCommand(program: Command): void {
 }
 
 function run(command: Command, work: (client: FileClient, context: CommandContext) => Promise<void>): Promise<never> {
-  return runCommand(command, async (context) => {
-    const { urls, options } = context.connection;
-    const { FileClient } = await import('../client/files/file-client.js');
-    const client = new FileClient({ addresses: urls, ...options });
-    try {
-      await work(client, context);
-    } finally {
-      client.close();
-    }
-  });
+  return runCommand(command, (context) => withFileClient(context, (client) => work(client, context)));
 }
 
 async function put(client: FileClient, context: CommandContext, paths: string[], flags: FileFlags): Promise<void> {

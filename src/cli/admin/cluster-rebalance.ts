@@ -1,9 +1,10 @@
 // cairn cluster rebalance: reports rebalancing progress and sets its rate limit.
 
 import { CairnError } from '../../base/errors.js';
-import { FileClient, type RebalanceStatus } from '../../client/files/file-client.js';
+import type { RebalanceStatus } from '../../client/files/file-shapes.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import type { CommandContext } from '../command/command-context.js';
+import { withFileClient } from '../command/with-service.js';
 import { count } from '../terminal/format.js';
 
 export async function rebalance(
@@ -11,20 +12,15 @@ export async function rebalance(
   action: 'status' | 'start',
   rate: string | undefined,
 ): Promise<void> {
-  const { connection, signal, output, json } = context;
+  const { signal, output, json } = context;
   if (rate !== undefined && action !== 'start') {
     throw new CairnError('invalid_argument', '--rate is for `cairn cluster rebalance start`');
   }
   const bytesPerSecond = rate === undefined ? undefined : parseBytes(rate);
-  const client = new FileClient({ addresses: connection.urls, ...connection.options });
-  try {
-    const status = await (action === 'start'
-      ? client.startRebalance({ bytesPerSecond, signal })
-      : client.rebalanceStatus(signal));
-    output.line(json ? JSON.stringify(status) : textOf(status));
-  } finally {
-    client.close();
-  }
+  const status = await withFileClient(context, (client) =>
+    action === 'start' ? client.startRebalance({ bytesPerSecond, signal }) : client.rebalanceStatus(signal),
+  );
+  output.line(json ? JSON.stringify(status) : textOf(status));
 }
 
 function textOf({ status, migrated_chunks, total_chunks }: RebalanceStatus): string {

@@ -7,7 +7,6 @@ import { formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { systemRandom } from '../../base/random.js';
-import { FileClient } from '../../client/files/file-client.js';
 import { Nodes, noNode } from '../../cluster/nodes.js';
 import { settingsIn } from '../../cluster/settings.js';
 import { parseChunkId } from '../../format/chunk/chunk.js';
@@ -26,6 +25,7 @@ import { loseStore } from '../../store/replicated/placement/lost-store.js';
 import { possibleReplicas } from '../../store/replicated/placement/placement-target.js';
 import type { CommandContext } from '../command/command-context.js';
 import { blobsOf } from '../command/digest-argument.js';
+import { withFileClient } from '../command/with-service.js';
 import { count, formatBytes } from '../terminal/format.js';
 
 interface PlacementView {
@@ -147,11 +147,10 @@ export async function replaceNode(context: CommandContext, nodeId: string): Prom
 
 /** Reports each blob without an intact replica as a failure. */
 export async function repairBlobs(context: CommandContext, digests: readonly string[]): Promise<void> {
-  const { connection, signal, output, json } = context;
+  const { signal, output, json } = context;
   const blobs = await blobsOf(context, digests, (error, fields) => context.fail(error, fields));
-  const client = new FileClient({ addresses: connection.urls, ...connection.options });
   const sum = { whole: 0, mendedCopies: 0 };
-  try {
+  await withFileClient(context, async (client) => {
     for (let start = 0; start < blobs.length; start += limits.recoveryChunksCountMax) {
       const some = blobs.slice(start, start + limits.recoveryChunksCountMax);
       const outcome = await client.recoverChunks(some, signal);
@@ -162,9 +161,7 @@ export async function repairBlobs(context: CommandContext, digests: readonly str
         context.fail(new CairnError('corrupt', `no intact replica of ${digest} is left`), { digest });
       }
     }
-  } finally {
-    client.close();
-  }
+  });
   const repaired = `${count(sum.mendedCopies, 'replica', 'replicas')} repaired`;
   output.line(json ? JSON.stringify(sum) : `${count(sum.whole, 'blob is', 'blobs are')} intact; ${repaired}`);
 }

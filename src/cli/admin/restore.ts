@@ -11,6 +11,7 @@ import type { KeyRecord } from '../../base/key-record-store.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
+import { withFileClient } from '../command/with-service.js';
 import { viewOf } from '../server-view.js';
 import { formatPath } from '../terminal/format.js';
 import { atHelp, repositoryHelp, withRepository } from './backup.js';
@@ -159,16 +160,11 @@ async function restoreNames(
       });
     }
     if (file !== undefined) {
-      const { urls, options } = context.connection;
-      const { FileClient } = await import('../../client/files/file-client.js');
-      const files = new FileClient({ addresses: urls, ...options });
-      try {
-        const { size, contentType } = file;
-        const { version } = await files.uploadStream(file.name, size, file.pieces(), { contentType, signal });
-        show('file', file.name, version);
-      } finally {
-        files.close();
-      }
+      const { size, contentType } = file;
+      const { version } = await withFileClient(context, (files) =>
+        files.uploadStream(file.name, size, file.pieces(), { contentType, signal }),
+      );
+      show('file', file.name, version);
     }
   }
 }

@@ -24,7 +24,7 @@ import {
 } from './checked-download.js';
 import { compressed } from './compressed-body.js';
 import { FileCache } from './file-cache.js';
-import type { FileDetails, FileEntry, UploadedFile } from './file-shapes.js';
+import type { FileDetails, FileEntry, RebalanceStatus, UploadedFile } from './file-shapes.js';
 import { formOf, type NamedContent } from './form-body.js';
 import { filePath, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
@@ -55,13 +55,6 @@ export interface RecoveredChunks {
   readonly mended_copies: number;
   /** The ids of chunks with no intact replica. */
   readonly lost_chunks: readonly string[];
-}
-
-/** The progress of rebalancing blobs between nodes. The counts are estimates. */
-export interface RebalanceStatus {
-  readonly status: 'idle' | 'running' | 'completed';
-  readonly migrated_chunks: number;
-  readonly total_chunks: number;
 }
 
 interface OpenedFile extends OpenedDownload {

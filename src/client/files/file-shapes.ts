@@ -70,3 +70,10 @@ export interface PageQuery {
   readonly page?: number | undefined;
   readonly pageSize?: number | undefined;
 }
+
+/** The progress of rebalancing blobs between nodes. The counts are estimates. */
+export interface RebalanceStatus {
+  readonly status: 'idle' | 'running' | 'completed';
+  readonly migrated_chunks: number;
+  readonly total_chunks: number;
+}

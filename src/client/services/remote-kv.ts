@@ -12,11 +12,10 @@ import {
 } from '@bufbuild/protobuf';
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { backoff } from '../../base/async/backoff.js';
-import { type Clock, sleep } from '../../base/clock.js';
+import { sleep } from '../../base/clock.js';
 import { envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Random } from '../../base/random.js';
 import {
   type MetaCompareSchema,
   MetaComparison,
@@ -59,15 +58,12 @@ import type {
 import { PendingCalls } from '../pending-calls.js';
 import type { Call } from '../transport/blob-connection.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
+import type { ReconnectionDeps } from '../transport/reconnection.js';
 
 /** The connections to the server. The caller closes them. */
-export interface RemoteKvDeps {
-  /** Lets the owning client's `close()` end watches. */
-  readonly pending?: PendingCalls | undefined;
+export interface RemoteKvDeps extends ReconnectionDeps {
   readonly transport: Transport;
   readonly call: Call;
-  readonly clock: Clock;
-  readonly random: Random;
   /** Makes `range` also return accounts, including their password hashes. Backups need this. */
   readonly withAccounts?: boolean | undefined;
 }

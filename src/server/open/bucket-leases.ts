@@ -7,14 +7,12 @@ import { Leases, type SharedLeases } from '../../store/gc/leases.js';
 import { decodeLeases, encodeLeases } from './leases-file.js';
 
 export class BucketLeases implements BlobUse {
-  readonly #shared: SharedLeases;
   readonly #leases: Leases;
   #hasBegun = false;
   /** For each stopped server that has not handed over its leases, the time until which they may last. */
   #unknown: readonly { readonly until: number }[] = [];
 
-  constructor(shared: SharedLeases) {
-    this.#shared = shared;
+  constructor(private readonly shared: SharedLeases) {
     this.#leases = new Leases(shared);
   }
 
@@ -35,16 +33,16 @@ export class BucketLeases implements BlobUse {
   begin(isKnown: boolean): void {
     // A server that rejoins keeps its own leases, but other servers may have come and gone in the meantime.
     if (this.#hasBegun && !isKnown) this.onNodeGone();
-    if (!this.#hasBegun && isKnown) this.#shared.cells.fill(0);
+    if (!this.#hasBegun && isKnown) this.shared.cells.fill(0);
     this.#hasBegun = true;
   }
 
   onNodeGone(): (handOver: Uint8Array) => void {
     const { now } = this.#leases;
-    const gone = { until: now + this.#shared.seconds };
+    const gone = { until: now + this.shared.seconds };
     this.#unknown = [...this.#unknown.filter(({ until }) => now < until), gone];
     return (handOver) => {
-      const leases = decodeLeases(handOver, this.#shared.cells.length);
+      const leases = decodeLeases(handOver, this.shared.cells.length);
       if (leases === undefined) return;
       this.#leases.inherit(leases);
       this.#unknown = this.#unknown.filter((other) => other !== gone);
@@ -52,6 +50,6 @@ export class BucketLeases implements BlobUse {
   }
 
   leave(): Uint8Array | undefined {
-    return this.#hasUnknownLeases ? undefined : encodeLeases(this.#shared);
+    return this.#hasUnknownLeases ? undefined : encodeLeases(this.shared);
   }
 }

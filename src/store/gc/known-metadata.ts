@@ -24,23 +24,18 @@ export async function distrustMetadata(storage: KnownMetadataStorage): Promise<v
   await storage.write({ id: known?.id ?? 'lost', revision: Number.MAX_SAFE_INTEGER });
 }
 
+export interface RollbackGuardDeps {
+  readonly kv: Pick<KvStore, 'range'>;
+  readonly id: string;
+  readonly storage: KnownMetadataStorage;
+}
+
 export class MetadataRollbackGuard {
-  readonly #kv: Pick<KvStore, 'range'>;
-  readonly #id: string;
-  readonly #storage: KnownMetadataStorage;
   #refusal: CairnError | undefined;
   #isRefusalRecorded = false;
   #trustCount = 0;
 
-  constructor(deps: {
-    readonly kv: Pick<KvStore, 'range'>;
-    readonly id: string;
-    readonly storage: KnownMetadataStorage;
-  }) {
-    this.#kv = deps.kv;
-    this.#id = deps.id;
-    this.#storage = deps.storage;
-  }
+  constructor(private readonly deps: RollbackGuardDeps) {}
 
   /** Why the metadata is distrusted, as of the last `check` or `verify`; undefined if it is trusted. */
   get refusal(): CairnError | undefined {
@@ -50,9 +45,9 @@ export class MetadataRollbackGuard {
   /** Like `verify`, but also records the outcome durably. Calls must not overlap. */
   async check(): Promise<void> {
     const { knownId, revision } = await this.#compare();
-    if (this.#refusal === undefined) return this.#storage.write({ id: this.#id, revision }, true);
+    if (this.#refusal === undefined) return this.deps.storage.write({ id: this.deps.id, revision }, true);
     // Make the refusal permanent: the revision of rolled-back metadata would eventually overtake the recorded one.
-    await this.#storage.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
+    await this.deps.storage.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
     this.#isRefusalRecorded = true;
     throw this.#refusal;
   }
@@ -68,12 +63,14 @@ export class MetadataRollbackGuard {
 
   async #compare(): Promise<{ readonly knownId: string; readonly revision: number }> {
     const trustCount = this.#trustCount;
-    const known = await this.#storage.read();
-    const revision = await currentRevision(this.#kv);
+    const known = await this.deps.storage.read();
+    const revision = await currentRevision(this.deps.kv);
     if (trustCount !== this.#trustCount) return this.#compare();
-    if (known !== undefined && (known.id !== this.#id || revision < known.revision)) {
+    if (known !== undefined && (known.id !== this.deps.id || revision < known.revision)) {
       const what =
-        known.id === this.#id ? 'is older than the last one used with this store' : `does not belong to ${known.id}`;
+        known.id === this.deps.id
+          ? 'is older than the last one used with this store'
+          : `does not belong to ${known.id}`;
       const message = `GC and eviction are suspended: the metadata ${what}, so it may lack references to live blobs. Restore the right metadata if it exists, then run \`cairn gc --trust-metadata\``;
       this.#refusal = new CairnError('failed_precondition', message);
       this.#isRefusalRecorded = known.revision === Number.MAX_SAFE_INTEGER;
@@ -81,11 +78,11 @@ export class MetadataRollbackGuard {
       // An operator has trusted the metadata on another node that shares the record.
       this.#refusal = undefined;
     }
-    return { knownId: known?.id ?? this.#id, revision };
+    return { knownId: known?.id ?? this.deps.id, revision };
   }
 
   async trust(): Promise<void> {
-    await this.#storage.write({ id: this.#id, revision: await currentRevision(this.#kv) });
+    await this.deps.storage.write({ id: this.deps.id, revision: await currentRevision(this.deps.kv) });
     this.#refusal = undefined;
     this.#trustCount++;
   }

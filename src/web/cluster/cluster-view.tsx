@@ -1,5 +1,6 @@
 // The cluster section: health, nodes, Raft status and traffic, refreshed by polling.
 
+import type { RebalanceStatus } from '../../client/files/file-shapes.js';
 import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
 import { Failure } from '../components/failure.js';
 import { PageHead } from '../components/page-head.js';
@@ -14,18 +15,11 @@ import { TrafficCharts } from './traffic-charts.js';
 
 const pollMilliseconds = 1000;
 
-/** The response of `api/v1/rebalance/status`. */
-interface Rebalance {
-  readonly status: 'idle' | 'running' | 'completed';
-  readonly migrated_chunks: number;
-  readonly total_chunks: number;
-}
-
 interface ClusterState {
   readonly info: ServerClusterInfo;
   readonly nodes: readonly ServerNode[];
   readonly raft: RaftStatus;
-  readonly rebalance: Rebalance;
+  readonly rebalance: RebalanceStatus;
 }
 
 export function ClusterView() {
@@ -57,7 +51,7 @@ async function loadClusterState(session: Session, signal: AbortSignal): Promise<
     cluster.info(signal),
     cluster.nodes({}, signal),
     dataOf<RaftStatus>('api/v1/raft/status'),
-    dataOf<Rebalance>('api/v1/rebalance/status'),
+    dataOf<RebalanceStatus>('api/v1/rebalance/status'),
   ]);
   return { info, nodes, raft, rebalance };
 }

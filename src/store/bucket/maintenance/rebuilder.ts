@@ -46,9 +46,6 @@ export interface RebuildOptions {
   readonly signal?: AbortSignal | undefined;
   /** Called before the import if the metadata is older than the bucket. */
   readonly onForgetful?: () => Promise<void>;
-  /** `onFound` gets the total size of the objects to import, and `onDone` the size of each finished one. */
-  readonly onFound?: (bytes: number) => void;
-  readonly onDone?: (bytes: number) => void;
 }
 
 export interface Rebuilt {
@@ -102,29 +99,22 @@ export class Rebuilder {
    * Resolves when every readable blob is indexed. May be retried after a failure. Fails with `failed_precondition`
    * while servers with other metadata use the bucket.
    */
-  async rebuild({
-    signal,
-    onForgetful = async () => {},
-    onFound = () => {},
-    onDone = () => {},
-  }: RebuildOptions = {}): Promise<Rebuilt> {
+  async rebuild({ signal, onForgetful = async () => {} }: RebuildOptions = {}): Promise<Rebuilt> {
     const { kv, objects, fence } = this.deps;
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
     const { unregistered, missing, isNewer } = await takeInventory(this.deps);
     if (isNewer || fence.isSuperseded) await onForgetful();
     const found = await this.#readAll(unregistered, signal);
-    onFound(found.objects.reduce((sum, { bytes }) => sum + bytes, 0));
     const isMissing = new Set(missing.map(({ number }) => number));
     let rebuilt = { blobs: 0, bytes: 0 };
-    for (const { name, bytes } of found.objects) {
+    for (const { name } of found.objects) {
       throwIfCanceled(signal);
       if (!found.replaced.has(name)) {
         const taken = await this.#importObject(name, found, isMissing);
         rebuilt = { blobs: rebuilt.blobs + taken.blobs, bytes: rebuilt.bytes + taken.bytes };
       }
       await objects.delete([name]);
-      onDone(bytes);
     }
     // Only after the import: these tombstones would otherwise hide copies in objects that are not imported yet.
     const lost = await this.#forget(await findLostBlobs(this.deps, isMissing));
