@@ -28,7 +28,7 @@ export interface BlobView {
 }
 
 /** `cache-control` for content that is addressed by its digest. */
-export const immutableMaxAge = 'max-age=31536000, immutable';
+const immutableMaxAge = 'max-age=31536000, immutable';
 /** `Accept` can select a slice, and the origin check can refuse the request. */
 export const blobVary = 'accept, origin';
 

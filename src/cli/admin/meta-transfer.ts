@@ -3,6 +3,7 @@
 // secrets no server reveals) and the bucket index are neither exported nor changed by an import.
 
 import type { MetadataRow } from '../../backup/metadata-pages.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { refuseInnerCluster } from '../../cluster/nested-clusters.js';
 import { allRows } from '../../meta/all-rows.js';
@@ -51,7 +52,7 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
       'invalid_argument',
       'cannot import from standard input, because the export is read twice: pass a file name',
     );
-  for await (const _pair of readPairs(path)) refuseWhenAborted(signal);
+  for await (const _pair of readPairs(path)) throwIfCanceled(signal);
   await refuseInnerCluster(kv);
   const summary: ImportSummary = { put: 0, deleted: 0 };
   const writer = new TxnWriter(kv);
@@ -63,7 +64,7 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
     old = await present.next();
   };
   for await (const { key, value } of readPairs(path)) {
-    refuseWhenAborted(signal);
+    throwIfCanceled(signal);
     while (!old.done && compareKeys(old.value, key) < 0) await deleteOld(old.value);
     if (!old.done && compareKeys(old.value, key) === 0) old = await present.next();
     await writer.add({ kind: 'put', key, value });
@@ -80,7 +81,7 @@ export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal)
   const writer = new TxnWriter(to);
   let changed = 0;
   for await (const operation of differencesOf(from, to)) {
-    refuseWhenAborted(signal);
+    throwIfCanceled(signal);
     await writer.add(operation);
     changed += 1;
   }
@@ -159,8 +160,4 @@ async function* keysOf(kv: KvStore): AsyncGenerator<Uint8Array, undefined> {
     ({ more } = page);
   }
   return undefined;
-}
-
-function refuseWhenAborted(signal: AbortSignal): void {
-  if (signal.aborted) throw new CairnError('canceled', 'canceled');
 }

@@ -48,11 +48,13 @@ export interface OpenedBucket {
   readonly knownMetadata: KnownMetadataStorage;
 }
 
-/** Closing the metadata closes the store first. */
+/** Throws `invalid_argument` if workers are configured. Closing the metadata closes the store first. */
 export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, takesBucket } = deps;
   const { data } = config;
-  refuseUnsupported(config);
+  if (config.workers > 0) {
+    throw new CairnError('invalid_argument', '--store does not support worker threads: omit --workers');
+  }
   const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...objectStoreEnvironment }));
   const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
@@ -99,13 +101,6 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       knownMetadata: knownMetadataObject(objects, clock),
     };
   });
-}
-
-/** Throws `invalid_argument` for settings that a bucket does not support. */
-function refuseUnsupported({ workers }: OpenStoresDeps['config']): void {
-  if (workers > 0) {
-    throw new CairnError('invalid_argument', '--store does not support worker threads: omit --workers');
-  }
 }
 
 /** The sources of the object store's credentials, region and endpoint. */
