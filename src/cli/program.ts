@@ -79,7 +79,7 @@ const commandGroups: Readonly<Record<string, Readonly<Record<string, Loader>>>> 
 /** Loads only the command `name` if it exists, and all commands otherwise. */
 export async function createProgram(name?: string): Promise<Command> {
   const helpWidth = ({ columns }: NodeJS.WriteStream) => Math.min(columns || helpColumnsMax, helpColumnsMax);
-  // Commands inherit these settings when they are added.
+  // Each command copies the help, output and exit settings when it is added, so they must be set first.
   const program = addSharedOptions(new Command('cairn'))
     .optionsGroup(globalOptionsHeading)
     .version(version, '--version', 'print the version')

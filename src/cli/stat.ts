@@ -19,7 +19,7 @@ export function addStatCommand(program: Command): void {
     examples: ['cairn stat ea8f163d'],
   })
     .argument('<digest...>', digestHelp)
-    .option('--checked', 'also print the time since which each blob has been verified, or "-" if it has not been')
+    .option('--checked', 'also print a time at or after which each blob was verified, or "-" if there is none')
     .action(withContext(stat));
 }
 

@@ -291,7 +291,7 @@ it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fail
   const expectAllNamed = (report: string) => {
     for (const [kind, { blobs }] of stored) {
       const line = report.split('\n').find((each) => blobs.some((blob) => each.startsWith(blob)));
-      if (blobs.length > 0) expect(line, kind).toMatch(samples[kind]!.neededBy ?? /unreferenced|not referenced/);
+      if (blobs.length > 0) expect(line, kind).toMatch(samples[kind]!.neededBy ?? 'not referenced');
     }
   };
   expectAllNamed((await runCairn(['fsck', '--data', data])).stdout);

@@ -27,7 +27,10 @@ export class RevocationWatch {
     private readonly readmit: Readmit,
   ) {}
 
-  /** Calls `end` at most once, within a minute of the permission's loss. The returned function stops watching. */
+  /**
+   * Calls `end` once, within a minute, if the permission is lost or can no longer be confirmed. The returned function
+   * stops watching.
+   */
   watch(principal: Principal, permission: Permission, end: () => void): () => void {
     if (permission === 'public') return () => {};
     const call = { principal, permission, end, unconfirmedCount: 0 };

@@ -39,7 +39,7 @@ function admit(
 ): ReturnType<Admission> {
   const need = permissionOfMethod(method);
   if (!method.startsWith(`${Transport.typeName}/`)) return deps.authorizer.admit(caller, need);
-  const token = redeemToken(deps, header, session);
+  const token = redeemTransportToken(deps, header, session);
   const presentsAccount = caller.authorization !== undefined && bearerToken(header) === undefined;
   if (presentsAccount) return deps.authorizer.admit(caller, need);
   const holder = token === undefined ? undefined : deps.tokenHolders.holder(token, session);
@@ -47,10 +47,11 @@ function admit(
 }
 
 /**
- * Returns the token if it is valid, and binds it to the HTTP/2 session. Throws `unauthenticated` if tokens are required
- * and this one is absent, unknown, expired or spent.
+ * Returns the transport token if it is valid, and binds it to the HTTP/2 session. For an absent, unknown, expired or
+ * spent one, throws `unauthenticated` if tokens are required, else returns undefined. Throws `overloaded` if too many
+ * are in use.
  */
-function redeemToken({ tokens, transportTokens }: AdmissionDeps, header: Header, session: object | undefined) {
+function redeemTransportToken({ tokens, transportTokens }: AdmissionDeps, header: Header, session: object | undefined) {
   const required = transportTokens === 'required';
   const token = presentedToken(header);
   if (token === undefined) {

@@ -9,7 +9,7 @@ export const bucketLimits = {
   /** Bytes and blobs per commit. A commit is full when it reaches either. */
   bucketCommitBytesMax: 4 * mib,
   bucketCommitBlobsCountMax: 4096,
-  /** A commit that is not full starts when the previous one ends, or this long after the previous one started. */
+  /** A commit that is not full waits for the previous one to end, but at most this long after that one started. */
   bucketCommitMilliseconds: 50,
   bucketCommitsConcurrencyMax: 8,
   /** Bytes queued for commit. Further writes wait (backpressure). */

@@ -56,7 +56,7 @@ async function checkAll({ signal, startProgress }: CommandContext, scrub: ScrubC
 function describe({ digest, damaged, neededBy }: DamagedBlob): string {
   const ranges = damaged.map(({ start, end }) => `${start}-${end - 1}`).join(', ');
   const what = ranges === '' ? 'does not match its digest' : `damaged at bytes ${ranges} of ${digest.size}`;
-  return `${formatHash(digest.hash)} ${what}; ${neededBy === undefined ? 'unreferenced' : `referenced by ${neededBy}`}`;
+  return `${formatHash(digest.hash)} ${what}; ${neededBy === undefined ? 'not referenced' : `referenced by ${neededBy}`}`;
 }
 
 function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubState): string[] {

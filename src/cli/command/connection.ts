@@ -43,8 +43,8 @@ export function addConnectionOptions(command: Command): Command {
 }
 
 /**
- * Flags and environment variables take precedence over the saved login. Throws `invalid_argument` if flags conflict or
- * a file is unreadable.
+ * Uses the saved login's token only if no user, token or client certificate is given. Throws `invalid_argument` for
+ * conflicting credentials, or an unreadable certificate or key file.
  */
 export async function connection(flags: ConnectionFlags): Promise<Connection> {
   const { server, token = process.env.CAIRN_TOKEN, user, cert } = flags;

@@ -25,8 +25,8 @@ export function addKeepRule(command: Command, noun: string): Command {
   return command
     .option('--keep-last <number>', `keep the latest <number> ${noun}s`)
     .option('--keep-daily <number>', periodic('days (UTC)'))
-    .option('--keep-weekly <number>', periodic('weeks (Monday to Sunday)'))
-    .option('--keep-monthly <number>', periodic('months'));
+    .option('--keep-weekly <number>', periodic('weeks (Monday to Sunday, UTC)'))
+    .option('--keep-monthly <number>', periodic('months (UTC)'));
 }
 
 /** Throws `invalid_argument` if a value is not a number or the policy keeps nothing. */

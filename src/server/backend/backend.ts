@@ -13,7 +13,7 @@ import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
-import type { EvictedStore } from '../../store/gc/evictor.js';
+import type { EvictableStore } from '../../store/gc/evictor.js';
 import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { ServerConfig } from '../config/config.js';
@@ -62,8 +62,10 @@ export interface BackendGc {
   twoPhaseDelete(): SharedBlobs | undefined;
   /** Lists the collectable blobs. */
   readonly listCandidates: BlobStore['list'];
-  /** The store that a cache evicts from. Undefined for an injected store, which is never a cache. */
-  readonly evicted: EvictedStore | undefined;
+  /**
+   * What the evictor deletes from, if the server runs as a cache. Undefined only for a store passed to `startServer`.
+   */
+  readonly evictable: EvictableStore | undefined;
   /** Records which metadata belongs to the blobs, so that the server detects a rollback of the metadata. */
   readonly knownMetadata: KnownMetadataStorage;
   /** Only a bucket has this: other servers share its `knownMetadata`, and it can hold objects that the metadata lacks. */

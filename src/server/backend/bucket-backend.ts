@@ -4,7 +4,7 @@ import { BatchingStore } from '../../base/batching-store.js';
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
-import type { EvictedStore } from '../../store/gc/evictor.js';
+import type { EvictableStore } from '../../store/gc/evictor.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck } from '../health/watched-bucket.js';
 import { bucketDirectory } from '../open/data-directory.js';
@@ -22,7 +22,7 @@ export function bucketBackend(
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
-      ...{ evicted: evictedBucket(store), knownMetadata, inventory: store },
+      ...{ evictable: evictableBucket(store), knownMetadata, inventory: store },
     },
     healthChecks: [diskSpaceCheck(serving, config.data, undefined), bucketInventoryCheck(store)],
     metrics: {
@@ -38,7 +38,7 @@ export function bucketBackend(
 }
 
 /** One server evicts for all. Only live bytes count, since the packer reclaims dead ones in the background. */
-function evictedBucket(store: BucketStore): EvictedStore {
+function evictableBucket(store: BucketStore): EvictableStore {
   return {
     list: (options) => store.list(options),
     get liveBytes() {

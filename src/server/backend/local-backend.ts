@@ -27,7 +27,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend {
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
-      evicted: store,
+      evictable: store,
       knownMetadata: knownMetadataFile(config.data),
     },
     healthChecks: [diskSpaceCheck(serving, config.data, store)],
@@ -65,7 +65,7 @@ export function injectedBackend(store: BlobStore): Backend {
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
-      evicted: undefined,
+      evictable: undefined,
       knownMetadata: { read: async () => undefined, write: async () => {} },
     },
     healthChecks: [],

@@ -84,9 +84,9 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const listNotes: RetentionCalls['listNotes'] = async (after, limit) => keyRecords?.list(after, limit) ?? [];
   const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
   // The cache loads the leases of the previous process before the collector can delete anything.
-  if (cache !== undefined && gc.evicted !== undefined) {
+  if (cache !== undefined && gc.evictable !== undefined) {
     await cache.start({
-      ...{ store: gc.evicted, retaining },
+      ...{ store: gc.evictable, retaining },
       protectedBlobs: () => guard.verify().then(() => unclassified.find()),
       evictCollectable: async (candidates) =>
         candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),

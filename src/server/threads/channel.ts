@@ -3,8 +3,8 @@
 // `postMessage`, which costs more than most calls do.
 //
 // Arguments and results are plain data. Three kinds of argument are special:
-//   - A view of a larger buffer is copied, also in a result, since structured cloning would send the whole buffer.
-//   - An `ArrayBuffer` is transferred: the caller loses it.
+//   - A `Uint8Array` over part of an unshared buffer is copied, also in a result: cloning would send all of it.
+//   - An `ArrayBuffer` that is itself an argument of a call is transferred: the caller loses it.
 //   - An `AbortSignal` as the last argument is forwarded. The service's signal also aborts when the channel ends.
 
 import type { MessagePort } from 'node:worker_threads';

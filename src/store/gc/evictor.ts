@@ -26,7 +26,7 @@ const [fullMark, highWatermark, lowWatermark] = [0.94, 0.85, 0.75];
 
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
-export interface EvictedStore extends Pick<BlobStore, 'list'> {
+export interface EvictableStore extends Pick<BlobStore, 'list'> {
   readonly liveBytes: number;
   deadBytes(): number;
   /** Deletes those of the blobs that are standalone and not leased. */
@@ -44,7 +44,7 @@ export interface EvictorDeps {
 }
 
 interface Stores {
-  readonly store: EvictedStore;
+  readonly store: EvictableStore;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
   protectedBlobs?(): Promise<ProtectedBlobs>;
@@ -182,12 +182,12 @@ export class Evictor implements Quota {
     this.#deadBytes = store.deadBytes();
   }
 
-  #isLow({ liveBytes }: EvictedStore): boolean {
+  #isLow({ liveBytes }: EvictableStore): boolean {
     return this.#isClosed || liveBytes <= lowWatermark * this.bytesMax;
   }
 
   /** Estimates the lease expiry up to which blobs must be evicted to reach the low watermark. */
-  async #estimateCutoff(store: EvictedStore): Promise<number> {
+  async #estimateCutoff(store: EvictableStore): Promise<number> {
     const { leases, random } = this.deps;
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {

@@ -1,4 +1,4 @@
-// The form in which a method is handed to the fast path.
+// `FastPathMethod`: the name of an RPC, and a handler for it that bypasses Connect.
 
 import type { DescMethod } from '@bufbuild/protobuf';
 import {

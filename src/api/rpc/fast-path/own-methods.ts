@@ -1,4 +1,4 @@
-// Cairn's own methods on the fast path. Gateways add theirs to this list when the server is put together.
+// Cairn's own fast-path methods. The server combines them with those of the gateways.
 
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';

@@ -350,11 +350,11 @@ export class CommitLog {
   }
 
   /**
-   * Whether this node has read every registered object. Check it before deleting anything as unreferenced. If a lost
-   * object has become readable, this node's view is incomplete: the session ends and the call fails with `unavailable`.
-   * The next session loads the object.
+   * Tries again to read the lost objects, and returns true if there are none. Call it before deleting anything as
+   * unreferenced. If one is readable again, this node's view is incomplete: the session ends, the call throws
+   * `unavailable`, and the next session loads the object.
    */
-  async knowsAll(): Promise<boolean> {
+  async recheckLostObjects(): Promise<boolean> {
     for (const row of [...this.#lost.values()]) {
       const found = await this.#read(row).catch((error: unknown) => {
         if (errorCode(error) !== 'corrupt') throw error;

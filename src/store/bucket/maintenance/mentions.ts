@@ -38,7 +38,7 @@ export class Mentions {
     const release = reads.begin();
     try {
       const { unregistered, missing, isNewer } = await takeInventory(deps);
-      if (isNewer || missing.length > 0 || !(await commitLog.knowsAll())) return undefined;
+      if (isNewer || missing.length > 0 || !(await commitLog.recheckLostObjects())) return undefined;
       const registered = [...rows.objects()];
       const mentions = new Mentions(registered.reduce((sum, { entriesCount }) => sum + entriesCount, 0));
       // Unregistered objects count too, since a rebuild would read them.

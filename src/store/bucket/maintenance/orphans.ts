@@ -37,7 +37,7 @@ export class Orphans {
       if (!commitLog.isLive(sessionOf(name))) left.push(name);
     deadObjects.add(left, commitLog.applied);
     // A lost object may hold the only references to other objects.
-    if (inventory.isNewer || inventory.missing.length > 0 || !(await commitLog.knowsAll())) return;
+    if (inventory.isNewer || inventory.missing.length > 0 || !(await commitLog.recheckLostObjects())) return;
     const redundant: string[] = [];
     /** Blobs that exist only in unregistered objects, which are therefore retained. */
     const retained = new Set<string>();

@@ -112,8 +112,8 @@ export class Packer {
       if (source === undefined) this.#skipped.add(object.name);
       else sources.push(source);
     }
+    await commitLog.recheckLostObjects();
     // This node has no rows for an object that it failed to read earlier, so packing it would drop live blobs.
-    await commitLog.knowsAll();
     const known = sources.filter(({ object }) => !commitLog.isLost(object.name));
     return known.length > 0 && this.#pack(known, mentions);
   }

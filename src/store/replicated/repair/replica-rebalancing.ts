@@ -16,7 +16,7 @@ export interface ReplicaRebalancingDeps {
   readonly rows: Pick<FollowedRows, 'get'>;
   readonly clock: Pick<Clock, 'now'>;
   countMoves(): number;
-  /** Whether any node has a hand-off left, including a node whose drain is blocked. */
+  /** Whether any partition still has a draining replica, or a leaving node that is online. */
   isHandingOff(): boolean;
   blobsPerGroup(): Promise<number>;
 }
