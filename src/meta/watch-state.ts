@@ -16,13 +16,13 @@ export async function* watchState(
   const onEvent = () => wake();
   const stopListening = state.onChange(onEvent);
   signal?.addEventListener('abort', onEvent);
-  const refuseWhenOver = () => {
+  const throwIfEnded = () => {
     if (signal?.aborted) throw new CairnError('canceled', 'the watch was canceled');
     state.refuseWhenClosed();
   };
   try {
     for (let next = from; ; ) {
-      refuseWhenOver();
+      throwIfEnded();
       state.refuseCompacted(next);
       if (next > state.revision) {
         await new Promise<void>((resolve) => {
@@ -32,7 +32,7 @@ export async function* watchState(
       }
       const { batches, through } = await state.changes(next, span);
       for (const batch of batches) {
-        refuseWhenOver();
+        throwIfEnded();
         yield batch;
       }
       if (tellsProgress && batches.at(-1)?.revision !== through) yield { revision: through, events: [] };

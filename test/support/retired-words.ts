@@ -2,7 +2,7 @@
 // release has frozen are exempt: the multi-word names of the protos, and those listed in test/frozen-names.txt.
 
 /** Each pattern matches whole words in lower case. The value is what to write instead. */
-export const retiredWords: Readonly<Record<string, string>> = {
+const retiredWords: Readonly<Record<string, string>> = {
   'answer\\w*': 'response, result, return, acknowledge',
   'questions?': 'request, query',
   'tells?|told|telling': 'report, notify, return',

@@ -39,15 +39,15 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins }: OriginCheckDe
 
 export interface ExposedOriginCheckDeps extends Pick<OriginCheckDeps, 'corsOrigins'> {
   /** Whether the server requests client certificates, which a browser presents on behalf of any page. */
-  readonly asksForCertificates: boolean;
+  readonly requestsClientCertificates: boolean;
 }
 
 /** The check for a server that other machines can reach. It applies only to requests with ambient credentials. */
-export function exposedOriginCheck({ corsOrigins, asksForCertificates }: ExposedOriginCheckDeps): OriginCheck {
+export function exposedOriginCheck({ corsOrigins, requestsClientCertificates }: ExposedOriginCheckDeps): OriginCheck {
   const refuseForeign = originCheck(corsOrigins);
   return ({ headers }) => {
     const { authorization } = headers;
-    const isAmbient = authorization === undefined ? asksForCertificates : /^basic\b/i.test(authorization);
+    const isAmbient = authorization === undefined ? requestsClientCertificates : /^basic\b/i.test(authorization);
     return isAmbient ? refuseForeign(headers, String(headers[':authority'] ?? headers.host ?? '')) : undefined;
   };
 }

@@ -22,13 +22,13 @@ export interface TlsServer {
 export function createTlsServer(certificates: Certificates): TlsServer {
   /** Keyed by both endpoints, because Node does not expose the raw socket of a TLS socket. */
   const waiting = new Map<string, (decrypted: TLSSocket) => void>();
-  const asksForCertificates = certificates.clientCa !== undefined;
+  const requestsClientCertificates = certificates.clientCa !== undefined;
   const server = createServer({
     ...contextOf(certificates),
     ALPNProtocols: ['h2', 'http/1.1'],
     handshakeTimeout: limits.firstBytesMillisecondsMax,
-    requestCert: asksForCertificates,
-    rejectUnauthorized: asksForCertificates,
+    requestCert: requestsClientCertificates,
+    rejectUnauthorized: requestsClientCertificates,
   });
   server.on('secureConnection', (decrypted) => {
     const done = waiting.get(endsOf(decrypted));

@@ -16,13 +16,13 @@ export async function* watchEtcd(
   range: KeyRange,
   { from, signal, endsWhenCutOff = false, tellsProgress = false }: WatchOptions,
 ): AsyncGenerator<WatchBatch, never> {
-  const refuseWhenOver = () => {
+  const throwIfEnded = () => {
     if (signal?.aborted) throw new CairnError('canceled', 'the watch was canceled');
     client.refuseWhenClosed();
   };
   let next = from;
   for (let failures = 0; ; failures++) {
-    refuseWhenOver();
+    throwIfEnded();
     const { connection } = client;
     const stop = new AbortController();
     const end = () => stop.abort();
@@ -38,7 +38,7 @@ export async function* watchEtcd(
         for (const batch of batches) {
           // A member that restores a snapshot from its leader redelivers events (etcd issue 15271).
           if (batch.revision < next) continue;
-          refuseWhenOver();
+          throwIfEnded();
           yield batch;
           next = batch.revision + 1;
         }
@@ -47,7 +47,7 @@ export async function* watchEtcd(
         next = seen + 1;
       }
     } catch (error) {
-      refuseWhenOver();
+      throwIfEnded();
       const failure = etcdError(error);
       if (!isTransient(failure)) throw failure;
       client.failOver(connection);

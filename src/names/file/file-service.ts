@@ -123,7 +123,7 @@ export class FileService {
     const { store, retention } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
-    return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, keepsEqual: true });
+    return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, skipsIfEqual: true });
   }
 
   /** Resolves when all chunks and the manifest are durable. */

@@ -73,7 +73,7 @@ export class StaleKeyRecords {
 }
 
 /** `dropStale` for an unreplicated store. `has` reports whether a blob is currently present. */
-export async function dropStaleAlone(
+export async function dropStaleLocally(
   keyRecords: Pick<LocalKeyRecordStore, 'drop'>,
   has: (blob: BlobHash) => boolean,
   found: readonly NamingKeyRecord[],

@@ -99,7 +99,7 @@ export class StreamReader {
 
   /** Returns the piece that contains the next byte. */
   async #ahead(): Promise<StreamPiece | undefined> {
-    this.#refuseWhenOver();
+    this.#throwIfEnded();
     if (this.#piece !== undefined && this.#at < this.#piece.end && this.#at !== this.#range.end) return this.#piece;
     const end = await this.#extent();
     const found = end === undefined ? undefined : this.deps.pieces.find(this.#range.id, this.#at, end);
@@ -113,7 +113,7 @@ export class StreamReader {
     const { id } = this.#range;
     if (this.#at === this.#range.end) return undefined;
     for (;;) {
-      this.#refuseWhenOver();
+      this.#throwIfEnded();
       const known = tails.find(id);
       if (known?.tail.state !== 'removed' && known !== undefined && known.tail.end > this.#at) return known.tail.end;
       if (known?.tail.state !== 'live') {
@@ -125,7 +125,7 @@ export class StreamReader {
     }
   }
 
-  #refuseWhenOver(): void {
+  #throwIfEnded(): void {
     throwIfCanceled(this.#range.signal);
     this.deps.leaving.throwIfAborted();
   }

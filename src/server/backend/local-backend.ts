@@ -5,7 +5,11 @@ import { BatchingStore } from '../../base/batching-store.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
-import { dropStaleAlone, StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/reference/stale-key-records.js';
+import {
+  dropStaleLocally,
+  StaleKeyRecords,
+  type StaleKeyRecordsDeps,
+} from '../../names/reference/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import { Scrubber } from '../../store/cas/scrub/scrubber.js';
@@ -19,7 +23,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend {
   const { config, logger, clock, random, serving } = deps;
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
   const cleaner = keyRecordCleaner(deps, store, (found) =>
-    dropStaleAlone(store.keyRecords, (blob) => store.has(blob), found),
+    dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
   );
   return {
     ...{ blobs: new BatchingStore(store), nodeStore: store, disk: store, replication: undefined },

@@ -2,7 +2,7 @@
 // cluster has a placement, it behaves like the local backend.
 
 import type { BlobHash } from '../../base/digest.js';
-import { dropStaleAlone } from '../../names/reference/stale-key-records.js';
+import { dropStaleLocally } from '../../names/reference/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { comparisonCheck } from '../health/node-checks.js';
 import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';
@@ -26,7 +26,9 @@ export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replicati
       referenced: deps.config.gateways.length > 0 ? anywhere : onDisk,
       referencedAnywhere: anywhere,
       cleaner: keyRecordCleaner(deps, disk, (found) =>
-        replication.isReplicated ? dropStale(found) : dropStaleAlone(disk.keyRecords, (blob) => disk.has(blob), found),
+        replication.isReplicated
+          ? dropStale(found)
+          : dropStaleLocally(disk.keyRecords, (blob) => disk.has(blob), found),
       ),
     },
     gc: {

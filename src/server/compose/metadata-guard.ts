@@ -24,7 +24,7 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
   const refuseIncomplete = async (rest: () => Promise<void>) => {
     // A GC root in a damaged table is invisible, so the collector would delete its blobs.
     await tables.refuseDamaged(rest);
-    inventory?.refuseForgetful();
+    inventory?.throwIfMetadataIncomplete();
   };
   // Records the current metadata before any collectable blob is written, so that a later rollback is detected.
   await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));

@@ -121,7 +121,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
       ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll, rollbackGuard: guard },
-      isSuspended: () => guard.refusal !== undefined || gc.inventory?.isForgetful === true,
+      isSuspended: () => guard.refusal !== undefined || gc.inventory?.isMetadataIncomplete === true,
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
       onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),
     });

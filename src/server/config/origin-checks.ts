@@ -13,6 +13,6 @@ export function originChecksFor(
 ): (host: string) => OriginCheck {
   const { allowedHosts, corsOrigins, tls } = config;
   const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins });
-  const exposed = exposedOriginCheck({ corsOrigins, asksForCertificates: tls?.clientCa !== undefined });
+  const exposed = exposedOriginCheck({ corsOrigins, requestsClientCertificates: tls?.clientCa !== undefined });
   return (host) => (isLoopback(host) ? onLoopback : exposed);
 }

@@ -48,13 +48,13 @@ export interface RebuiltBucket extends StoreUsage {
  * `purge` also erases the bytes of deleted blobs.
  */
 export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Promise<RebuiltBucket> {
-  return withBucket(config, { takesBucket: true }, async ({ store, knownMetadata }) => {
+  return withBucket(config, { adoptsBucket: true }, async ({ store, knownMetadata }) => {
     let isTrusted = true;
-    const onForgetful = async () => {
+    const onMetadataIncomplete = async () => {
       isTrusted = false;
       await distrustMetadata(knownMetadata);
     };
-    const { blobs: found, bytes: foundBytes, lost } = await store.rebuild({ onForgetful });
+    const { blobs: found, bytes: foundBytes, lost } = await store.rebuild({ onMetadataIncomplete });
     if (purge) await store.purge();
     return { ...(await store.usage()), found, foundBytes, lost, isTrusted };
   });

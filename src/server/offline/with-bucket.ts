@@ -11,7 +11,7 @@ import { type OpenBucketDeps, type OpenedBucket, openBucket } from '../open/open
 /** Throws `failed_precondition` if a server uses the same data directory. */
 export async function withBucket<T>(
   config: ServerConfig,
-  options: Pick<OpenBucketDeps, 'takesBucket'>,
+  options: Pick<OpenBucketDeps, 'adoptsBucket'>,
   work: (opened: OpenedBucket) => Promise<T>,
 ): Promise<T> {
   const { bucket } = config;

@@ -39,7 +39,7 @@ export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   /** A guest has no clients, and only does maintenance. */
   readonly isGuest?: boolean;
   /** See `StoreIdDeps`. */
-  readonly takesBucket?: boolean;
+  readonly adoptsBucket?: boolean;
 }
 
 export interface OpenedBucket {
@@ -50,7 +50,7 @@ export interface OpenedBucket {
 
 /** Throws `invalid_argument` if workers are configured. Closing the metadata closes the store first. */
 export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
-  const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, takesBucket } = deps;
+  const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, adoptsBucket } = deps;
   const { data } = config;
   if (config.workers > 0) {
     throw new CairnError('invalid_argument', '--store does not support worker threads: omit --workers');
@@ -90,7 +90,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
-      ...{ findHeld, use, isGuest, takesBucket },
+      ...{ findHeld, use, isGuest, adoptsBucket },
       report: (level, message, details) => logger[level](details, message),
     });
     closers.add(() => store.close());

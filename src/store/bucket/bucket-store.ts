@@ -75,13 +75,13 @@ export class BucketStore implements BlobStore {
 
   async #join(): Promise<LiveSession> {
     let session: LiveSession | undefined;
-    let isOver = false;
+    let hasEnded = false;
     const onKeyRecord = (keyRecord: Digest) => this.keyRecords.onWritten(keyRecord);
     session = await LiveSession.open({ ...this.deps, onKeyRecord }, () => {
-      isOver = true;
+      hasEnded = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
     });
-    if (isOver) {
+    if (hasEnded) {
       await session.close();
       throw new CairnError('unavailable', "this node's session expired during startup");
     }
@@ -199,8 +199,8 @@ export class BucketStore implements BlobStore {
   }
 
   /** See `LiveSession.tidyUp`. */
-  tidyUp(): Promise<void> {
-    return this.#call((session) => session.tidyUp());
+  runMaintenance(): Promise<void> {
+    return this.#call((session) => session.runMaintenance());
   }
 
   /** See `LiveSession.purge`. */
@@ -238,13 +238,13 @@ export class BucketStore implements BlobStore {
   }
 
   /** Whether the metadata is known to lack committed changes, as after a restore from a backup. */
-  get isForgetful(): boolean {
+  get isMetadataIncomplete(): boolean {
     return this.difference.forgotten > 0 || this.isSuperseded;
   }
 
-  /** Throws `failed_precondition` while the store `isForgetful`. */
-  refuseForgetful(): void {
-    if (!this.isForgetful) return;
+  /** Throws `failed_precondition` while the store `isMetadataIncomplete`. */
+  throwIfMetadataIncomplete(): void {
+    if (!this.isMetadataIncomplete) return;
     const message = 'the metadata is missing objects that are in the bucket: run `cairn rebuild` first';
     throw new CairnError('failed_precondition', message);
   }
@@ -267,7 +267,7 @@ export class BucketStore implements BlobStore {
       // Garbage collection and eviction rely on the metadata to name every root.
       if (cause !== 'ordered') {
         await fence.untilCurrent();
-        this.refuseForgetful();
+        this.throwIfMetadataIncomplete();
       }
       return deletions.prepare(blobs, cause);
     });

@@ -15,7 +15,7 @@ export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'tem
   /** The maximum size of the read cache. */
   readonly cacheBytesMax: number;
   /** See `StoreIdDeps`. */
-  readonly takesBucket?: boolean | undefined;
+  readonly adoptsBucket?: boolean | undefined;
 }
 
 /** Closing the store closes `objects`, not the metadata. Fails with `failed_precondition` if they do not match. */

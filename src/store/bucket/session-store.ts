@@ -190,7 +190,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     const isPresent = () => rows.isAt(hash, row);
     // If this session has expired, other nodes may have deleted the object legitimately.
     await commitLog.catchUp();
-    if (commitLog.isOver || (isPresent() && !(await commitLog.isUpToDate(row.segment, isPresent)))) {
+    if (commitLog.hasEnded || (isPresent() && !(await commitLog.isUpToDate(row.segment, isPresent)))) {
       return new CairnError('unavailable', `${blob} may have moved; open it again`, { cause: err });
     }
     // If this metadata is superseded, the current one may have moved the blob.

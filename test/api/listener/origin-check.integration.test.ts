@@ -179,8 +179,8 @@ describe('a server on other addresses', () => {
     },
   ])('admits $name: $plain, with client certificates: $asking', ({ headers, plain, asking }) => {
     const corsOrigins = ['https://app.example'];
-    const lets = [false, true].map((asksForCertificates) =>
-      exposedOriginCheck({ corsOrigins, asksForCertificates })({ headers }),
+    const lets = [false, true].map((requestsClientCertificates) =>
+      exposedOriginCheck({ corsOrigins, requestsClientCertificates })({ headers }),
     );
     expect(lets.map((refusal) => refusal === undefined)).toEqual([plain, asking]);
   });

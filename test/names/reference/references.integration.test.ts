@@ -11,7 +11,7 @@ import { readReference } from '../../../src/names/reference/reference.js';
 import { ReferencedBlobs, withReferences } from '../../../src/names/reference/referenced-blobs.js';
 import { References } from '../../../src/names/reference/references.js';
 import { Sha256Store, sha256Digest } from '../../../src/names/reference/sha256-store.js';
-import { dropStaleAlone, StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
+import { dropStaleLocally, StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -103,7 +103,7 @@ it('drops stale key records after many deletions', async () => {
   const clock = new ManualClock();
   const stale = new StaleKeyRecords({
     ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount },
-    dropStale: (found) => dropStaleAlone(store.keyRecords, (blob) => store.has(blob), found),
+    dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
     onFailed(error) {
       throw error;
     },

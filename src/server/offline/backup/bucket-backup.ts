@@ -94,7 +94,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     return {
       ...{ store, kv, isForBackups: true, isRemote: true },
       listDamaged: (options) => store.listDamaged(options),
-      compact: () => store.tidyUp(),
+      compact: () => store.runMaintenance(),
       close: () => closers.close(),
     };
   });

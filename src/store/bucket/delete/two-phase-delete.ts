@@ -69,7 +69,7 @@ export class TwoPhaseDelete {
         return;
       } catch (error) {
         // Retry only while the metadata is unavailable and this session lasts.
-        if (errorCode(error) !== 'unavailable' || commitLog.isOver) return;
+        if (errorCode(error) !== 'unavailable' || commitLog.hasEnded) return;
       }
     }
   }
@@ -144,7 +144,7 @@ export class TwoPhaseDelete {
   /** Unblocks the blobs on all nodes, after this session's earlier changes have settled for good. Never rejects. */
   async #abort(id: string): Promise<void> {
     const { commitLog, changes } = this.deps;
-    while (!commitLog.isOver) {
+    while (!commitLog.hasEnded) {
       const isDone = await changes.make({ success: endOfDelete(id) }).then(
         () => true,
         () => false,

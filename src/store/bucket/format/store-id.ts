@@ -18,16 +18,16 @@ export interface StoreIdDeps {
   readonly report: StoreReport;
   readonly random: Random;
   /** Lets metadata without a store id adopt a bucket that has data, ahead of a rebuild. */
-  readonly takesBucket?: boolean | undefined;
+  readonly adoptsBucket?: boolean | undefined;
 }
 
 /** Initializes a new store if neither side has an id. Fails with `failed_precondition` if they do not match. */
 export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
-  const { kv, objects, random, report, takesBucket = false } = deps;
+  const { kv, objects, random, report, adoptsBucket = false } = deps;
   const found = await readBucketId(objects);
   const known = await kv.get(storeIdKey);
   if (known === undefined) {
-    if (!takesBucket && (found !== undefined || (await findSession(objects, async () => true)))) {
+    if (!adoptsBucket && (found !== undefined || (await findSession(objects, async () => true)))) {
       throw new CairnError(
         'failed_precondition',
         `the bucket has blobs that this metadata does not know (store ${found ?? 'unknown'}): use the metadata that they were stored with, ` +

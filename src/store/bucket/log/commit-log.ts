@@ -55,7 +55,7 @@ export interface CommitLogDeps {
   /** Called when a session other than a guest's ends. */
   readonly onEnded: (session: string) => void;
   /** Called when this session must end: it has expired, or the log can no longer be followed. */
-  readonly onOver: (reason: unknown) => void;
+  readonly onEnded: (reason: unknown) => void;
   /** Called with each transient failure to follow the log. */
   readonly onTrouble: (error: unknown) => void;
 }
@@ -134,7 +134,7 @@ export class CommitLog {
   }
 
   /** Whether this session has ended. */
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     return this.#stopping.signal.aborted || !this.isLive(this.deps.session);
   }
 
@@ -188,7 +188,7 @@ export class CommitLog {
 
   /** Whether this node has applied every entry up to `applied`, with none lost. */
   get isWhole(): boolean {
-    return this.#applied > 0 && !this.isOver && this.#lost.size === 0 && !this.#hasStaleRows;
+    return this.#applied > 0 && !this.hasEnded && this.#lost.size === 0 && !this.#hasStaleRows;
   }
 
   /** To be called once, after `load`. */
@@ -234,10 +234,10 @@ export class CommitLog {
 
   /** Waits for a condition, rechecking it after each revision or local delete. Fails with `unavailable` on timeout. */
   async until(isTrue: () => boolean, milliseconds: number = limits.bucketTimeoutMilliseconds): Promise<void> {
-    const isOver = () => this.#stopping.signal.aborted;
+    const hasEnded = () => this.#stopping.signal.aborted;
     const onChange = (listener: () => void) => this.#onChange(listener);
-    const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.deps.clock, milliseconds);
-    if (isOver()) throw new CairnError('unavailable', "this node's session has ended; try again");
+    const isInTime = await untilTrue(() => hasEnded() || isTrue(), onChange, this.deps.clock, milliseconds);
+    if (hasEnded()) throw new CairnError('unavailable', "this node's session has ended; try again");
     if (!isInTime)
       throw new CairnError('unavailable', 'timed out waiting for the other nodes, the metadata or the bucket');
   }
@@ -264,7 +264,7 @@ export class CommitLog {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, random, onTrouble, onOver } = this.deps;
+    const { kv, clock, random, onTrouble, onEnded } = this.deps;
     const { signal } = this.#stopping;
     for (let failures = 0; !signal.aborted; failures++) {
       // The last queued apply. Applies still in flight when the watch ends belong to this attempt.
@@ -295,7 +295,7 @@ export class CommitLog {
         );
         if (signal.aborted) return;
         // Not transient: the history that this node needs is gone, or an object that it has not read yet.
-        if (errorCode(failure) !== 'unavailable' && errorCode(failure) !== 'timeout') return onOver(failure);
+        if (errorCode(failure) !== 'unavailable' && errorCode(failure) !== 'timeout') return onEnded(failure);
         onTrouble(failure);
       } finally {
         stop();
@@ -327,7 +327,7 @@ export class CommitLog {
       try {
         const found = await this.#read(row);
         if (found !== undefined) return found;
-        await this.#refuseWhenOver();
+        await this.#throwIfEnded();
         throw new CairnError('corrupt', `the object ${name} is registered in the metadata but missing from the bucket`);
       } catch (error) {
         const code = errorCode(error);
@@ -362,7 +362,7 @@ export class CommitLog {
       });
       if (found === undefined) continue;
       const over = new CairnError('unavailable', `the lost object ${row.name} is readable again`);
-      this.deps.onOver(over);
+      this.deps.onEnded(over);
       throw over;
     }
     return this.#lost.size === 0;
@@ -379,25 +379,25 @@ export class CommitLog {
    * ends the session, so that the next one reloads all locations.
    */
   async isUpToDate(number: number, stillPointsToIt: () => boolean): Promise<boolean> {
-    const { kv, rows, onOver } = this.deps;
+    const { kv, rows, onEnded } = this.deps;
     const object = rows.object(number);
     if (object !== undefined && (await kv.get(objectKey(object.name))) !== undefined) return true;
     // It may have been packed just now.
     await this.catchUp();
     if (!stillPointsToIt()) return true;
     this.#hasStaleRows = true;
-    onOver(new CairnError('unavailable', 'this node has missed a pack that moved blobs'));
+    onEnded(new CairnError('unavailable', 'this node has missed a pack that moved blobs'));
     return false;
   }
 
-  async #refuseWhenOver(): Promise<void> {
+  async #throwIfEnded(): Promise<void> {
     const { kv, session } = this.deps;
     if ((await kv.get(sessionKey(session))) !== undefined) return;
     throw new CairnError('failed_precondition', "this node's session has expired");
   }
 
   #apply({ revision, events }: WatchBatch, contents: ReadonlyMap<string, Contents>): void {
-    const { rows, session, onOver } = this.deps;
+    const { rows, session, onEnded } = this.deps;
     // Apply puts before deletes: a pack must be applied while the objects it replaces are still known.
     for (const event of events) {
       if (event.kind === 'delete') continue;
@@ -424,7 +424,7 @@ export class CommitLog {
         if (this.#sessions.get(key.session)?.isGuest === false) this.deps.onEnded(key.session);
         this.#sessions.delete(key.session);
         this.pendingDeletes.sessionEnded(key.session);
-        if (key.session === session) onOver(new CairnError('unavailable', "this node's session has expired"));
+        if (key.session === session) onEnded(new CairnError('unavailable', "this node's session has expired"));
       }
     }
     this.#applied = revision;

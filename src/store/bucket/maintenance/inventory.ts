@@ -56,7 +56,7 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
   const found: StoredObject[] = [];
   let isNewer = false;
   for await (const object of objects.list(logFolder)) {
-    if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
+    if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
     const { name } = object;
     const session = sessionOf(name);
     if (rows.has(name)) seen.add(name);

@@ -42,7 +42,7 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
   for (const damagedOnly of [undefined, true] as const) {
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
-      if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
+      if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
       const page = await rows.catalog.list({ after, limit: limits.indexStepRowsMax, damagedOnly });
       for (const { hash, size } of page) {
         if (missing.size === 0 && size <= limits.sharedObjectBlobBytesMax) continue;

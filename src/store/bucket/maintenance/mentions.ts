@@ -54,7 +54,7 @@ export class Mentions {
     all: readonly (Pick<LogObject, 'name'> & Partial<Pick<LogObject, 'number'>>)[],
   ): Promise<void> {
     for (let at = 0; at < all.length; at += limits.bucketMentionsReadConcurrencyMax) {
-      if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended");
+      if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended");
       const step = all.slice(at, at + limits.bucketMentionsReadConcurrencyMax);
       await Promise.all(
         step.map(async ({ name, number }) => {

@@ -70,17 +70,17 @@ export class Orphans {
   /** Finds the large objects of ended sessions that no record points to. */
   async #findLarge(retained: ReadonlySet<string>): Promise<string[]> {
     const { kv, objects, commitLog } = this.deps;
-    const isOver = new Map<string, boolean>();
+    const hasEnded = new Map<string, boolean>();
     const found: string[] = [];
     for await (const { name } of objects.list(largeFolder)) {
-      if (commitLog.isOver) return [];
+      if (commitLog.hasEnded) return [];
       const session = sessionOf(name);
-      if (!isOver.has(session)) {
-        isOver.set(session, await isSessionOver(kv, session));
+      if (!hasEnded.has(session)) {
+        hasEnded.set(session, await isSessionOver(kv, session));
         // Apply everything that the session has committed.
         await commitLog.catchUp();
       }
-      if (isOver.get(session) && !(await this.#isReferred(name, retained))) found.push(name);
+      if (hasEnded.get(session) && !(await this.#isReferred(name, retained))) found.push(name);
     }
     return found;
   }

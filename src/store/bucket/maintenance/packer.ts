@@ -107,7 +107,7 @@ export class Packer {
     await commitLog.catchUp();
     const sources: Source[] = [];
     for (const object of chosen) {
-      if (commitLog.isOver) return false;
+      if (commitLog.hasEnded) return false;
       const source = await this.#read(object);
       if (source === undefined) this.#skipped.add(object.name);
       else sources.push(source);

@@ -45,7 +45,7 @@ export interface RebuilderDeps extends FindInBucketDeps {
 export interface RebuildOptions {
   readonly signal?: AbortSignal | undefined;
   /** Called before the import if the metadata is older than the bucket. */
-  readonly onForgetful?: () => Promise<void>;
+  readonly onMetadataIncomplete?: () => Promise<void>;
 }
 
 export interface Rebuilt {
@@ -99,12 +99,12 @@ export class Rebuilder {
    * Resolves when every readable blob is indexed. May be retried after a failure. Fails with `failed_precondition`
    * while servers with other metadata use the bucket.
    */
-  async rebuild({ signal, onForgetful = async () => {} }: RebuildOptions = {}): Promise<Rebuilt> {
+  async rebuild({ signal, onMetadataIncomplete = async () => {} }: RebuildOptions = {}): Promise<Rebuilt> {
     const { kv, objects, fence } = this.deps;
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
     const { unregistered, missing, isNewer } = await takeInventory(this.deps);
-    if (isNewer || fence.isSuperseded) await onForgetful();
+    if (isNewer || fence.isSuperseded) await onMetadataIncomplete();
     const found = await this.#readAll(unregistered, signal);
     const isMissing = new Set(missing.map(({ number }) => number));
     let rebuilt = { blobs: 0, bytes: 0 };
@@ -129,7 +129,7 @@ export class Rebuilder {
     const { commitLog, heartbeat, clock, session } = this.deps;
     while (commitLog.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
       throwIfCanceled(signal);
-      if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
+      if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
       await sleep(clock, limits.bucketHeartbeatMilliseconds / 4, signal);
     }
   }

@@ -81,7 +81,7 @@ it('refuses writes with restored metadata from startup until a rebuild', () =>
     const second = await nodes.start(maintained);
     // The restored metadata would report the blob as present.
     await expect(second.write(bytes)).rejects.toMatchObject({ code: 'unavailable' });
-    expect(() => second.refuseForgetful()).toThrow();
+    expect(() => second.throwIfMetadataIncomplete()).toThrow();
     const command = await nodes.start({ isGuest: true });
     expect(await command.rebuild()).toMatchObject({ blobs: 2, lost: 1 });
     await command.close();

@@ -15,7 +15,7 @@ it('fails each queued change at its own deadline while the metadata is unavailab
   const txn = async () => {
     throw new CairnError('unavailable', 'the metadata does not respond');
   };
-  const changes = new SessionChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onOver() {} });
+  const changes = new SessionChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onEnded() {} });
   const began = clock.monotonic();
   const outcomes = await Promise.all(Array.from({ length: 10 }, () => changes.make({ success: [] }).catch(errorCode)));
   expect(new Set(outcomes)).toEqual(new Set(['unavailable']));
@@ -27,16 +27,16 @@ it('changes nothing after other nodes have expired the session', async () => {
   const kv = await openMemoryKv();
   const put = (key: Uint8Array, value = key) => ({ kind: 'put', key, value }) as const;
   await kv.txn({ success: [put(sessionKey('a')), put(lastChangeKey('a'), encodeNumber(0))] });
-  let isOver = false;
-  const onOver = () => {
-    isOver = true;
+  let hasEnded = false;
+  const onEnded = () => {
+    hasEnded = true;
   };
-  const changes = new SessionChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onOver });
+  const changes = new SessionChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onEnded });
   const late = textKey('late');
   expect(await changes.make({ success: [put(textKey('early'))] })).toBe(true);
   await kv.txn({ success: endOfSession('a') });
   await expect(changes.make({ success: [put(late)] })).rejects.toMatchObject({ code: 'unavailable' });
-  expect(isOver).toBe(true);
+  expect(hasEnded).toBe(true);
   expect(await kv.get(late)).toBeUndefined();
   await kv.close();
 });

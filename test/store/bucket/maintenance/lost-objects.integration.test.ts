@@ -105,7 +105,7 @@ it('deletes blobs and frees their objects while the bucket refuses every write',
     await sleep(clock, 10_000);
     await store.close();
     await nodes.restore([]);
-    const next = await nodes.start({ takesBucket: true });
+    const next = await nodes.start({ adoptsBucket: true });
     expect(await next.rebuild()).toMatchObject({ blobs: 1 });
     await readWhole(next, kept.digest);
   }));
@@ -144,7 +144,7 @@ it('aborts the multipart uploads of ended sessions, even those that completed no
         for (const name of uploads) if (name.startsWith(prefix) && (await isAbandoned(name))) aborted.push(name);
       },
     });
-    await second.tidyUp();
+    await second.runMaintenance();
     expect(uploads).toHaveLength(2);
     expect(aborted).toEqual([uploads[0]]);
   }));

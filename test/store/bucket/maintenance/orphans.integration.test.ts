@@ -77,7 +77,7 @@ it.each<{ name: string; leave: (nodes: BucketNodes, session: string) => void }>(
     const second = await sweep();
     await expect.poll(() => second.difference.forgotten).toBeGreaterThan(0);
     expect(before.filter((name) => !nodes.objects.has(name))).toEqual([]);
-    expect(() => second.refuseForgetful()).toThrow('cairn rebuild');
+    expect(() => second.throwIfMetadataIncomplete()).toThrow('cairn rebuild');
   } finally {
     await nodes.close();
   }

@@ -88,7 +88,7 @@ it('rebuilds from the bucket alone, and does not resurrect deleted blobs', () =>
     await nodes.restore([]);
     await expect(nodes.start(maintained)).rejects.toMatchObject({ code: 'failed_precondition' });
 
-    const second = await nodes.start({ ...maintained, takesBucket: true });
+    const second = await nodes.start({ ...maintained, adoptsBucket: true });
     expect(await second.rebuild()).toMatchObject({ blobs: ledger.there.size, lost: 0 });
     expect(await ledger.findMissing(second)).toEqual([]);
     expect((await second.stat(ledger.deleted)).every((stat) => stat === undefined)).toBe(true);
