@@ -4,8 +4,8 @@
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
-import type { LfsObjects } from '../../names/reference/lfs-objects.js';
-import type { References } from '../../names/reference/references.js';
+import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
+import type { References } from '../../names/cache-key/references.js';
 import type { Route } from '../http/router.js';
 import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';

@@ -3,7 +3,7 @@
 import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type Reference, type ReferenceName, readReference } from '../../names/reference/reference.js';
+import { type Reference, type ReferenceName, readReference } from '../../names/cache-key/reference.js';
 import { readBatches } from '../http/body-batches.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';

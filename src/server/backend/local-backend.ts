@@ -9,7 +9,7 @@ import {
   dropStaleLocally,
   StaleKeyRecords,
   type StaleKeyRecordsDeps,
-} from '../../names/reference/stale-key-records.js';
+} from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import { Scrubber } from '../../store/cas/scrub/scrubber.js';

@@ -2,7 +2,7 @@
 // cluster has a placement, it behaves like the local backend.
 
 import type { BlobHash } from '../../base/digest.js';
-import { dropStaleLocally } from '../../names/reference/stale-key-records.js';
+import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { comparisonCheck } from '../health/node-checks.js';
 import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';

@@ -7,9 +7,9 @@ import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { LfsObjects } from '../../names/reference/lfs-objects.js';
-import { References, type ReferencesDeps } from '../../names/reference/references.js';
-import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
+import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
+import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
+import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Foundation } from './foundation.js';
 

@@ -1,7 +1,7 @@
 // Health checks of conditions that suspend GC and eviction until an operator acts.
 
 import type { CairnError } from '../../base/errors.js';
-import type { UnclassifiedBlobs } from '../../names/reference/unclassified-blobs.js';
+import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { Collector } from '../../store/gc/collector.js';
 import type { Evictor } from '../../store/gc/evictor.js';
 import type { HealthCheck } from './health-monitor.js';

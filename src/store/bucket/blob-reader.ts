@@ -10,10 +10,10 @@ import { RecordReader } from '../../lib/log/record-reader.js';
 import { LargeFile } from '../cas/files/large-file.js';
 import { blobRecordBytes, decodeBlobRecord } from '../cas/rows/blob-records.js';
 import type { BlobRow } from '../cas/rows/blob-table.js';
-import type { ObjectCache } from './cache/object-cache.js';
 import { decodeLargeObjectRecord } from './format/large-object.js';
 import { objectChecksum } from './format/log-object.js';
 import type { LogObject, ObjectRows } from './log/object-rows.js';
+import type { ObjectCache } from './read-cache/object-cache.js';
 
 /** A blob opened at one location. */
 interface OpenedBlob {

@@ -24,12 +24,12 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import type { ListableKeyRecords } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
-import type { CacheReads } from './cache/object-cache.js';
 import type { PreparedDelete } from './delete/deletions.js';
 import { type Difference, noDifference } from './format/commit-log-rows.js';
 import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-session.js';
 import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
+import type { CacheReads } from './read-cache/object-cache.js';
 
 export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord'> {
   /** Releases the store's resources after the last session. */

@@ -20,7 +20,6 @@ import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import type { StoreReport } from '../cas/store-report.js';
 import { CommitQueue } from '../cas/writes/commit-queue.js';
 import { findLargeObject } from './blob-reader.js';
-import type { ObjectCache } from './cache/object-cache.js';
 import { type BlobUse, inheritLeases, leaseHandOverName } from './delete/blob-use.js';
 import { DeadObjects } from './delete/dead-objects.js';
 import { Deletions } from './delete/deletions.js';
@@ -55,6 +54,7 @@ import { ObjectScrubber, type ObjectScrubberDeps } from './maintenance/object-sc
 import { Orphans } from './maintenance/orphans.js';
 import { Packer } from './maintenance/packer.js';
 import { Rebuilder } from './maintenance/rebuilder.js';
+import type { ObjectCache } from './read-cache/object-cache.js';
 import { SessionKeyRecords } from './session-key-records.js';
 import { SessionStore } from './session-store.js';
 

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { TemporaryFiles } from '../cas/files/temporary-files.js';
 import { BucketStore, type BucketStoreDeps } from './bucket-store.js';
-import { ObjectCache } from './cache/object-cache.js';
 import { ensureStoreId } from './format/store-id.js';
 import { SavedRows } from './log/saved-rows.js';
+import { ObjectCache } from './read-cache/object-cache.js';
 
 export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'temporary' | 'savedRows' | 'shutDown'> {
   readonly fs: FileSystem;

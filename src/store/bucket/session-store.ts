@@ -37,7 +37,6 @@ import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
 import { type Committer, writeSource } from '../cas/writes/write-source.js';
 import { BucketHandle, findLargeObject, isLoss, openAtRow } from './blob-reader.js';
-import type { ObjectCache } from './cache/object-cache.js';
 import type { DeadObjects } from './delete/dead-objects.js';
 import type { Deletions } from './delete/deletions.js';
 import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
@@ -50,6 +49,7 @@ import type { Heartbeat } from './log/heartbeat.js';
 import type { ObjectRows } from './log/object-rows.js';
 import type { OpenReads } from './log/open-reads.js';
 import type { Access } from './log/pending-deletes.js';
+import type { ObjectCache } from './read-cache/object-cache.js';
 
 export interface SessionStoreDeps {
   readonly session: string;

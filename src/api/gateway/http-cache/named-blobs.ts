@@ -9,7 +9,7 @@ import {
   ActionResultSchema,
   DigestFunction_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type ReferenceName, readReference } from '../../../names/reference/reference.js';
+import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
 import { type Cancelable, hasOutputs } from '../remote-execution/action-cache.js';

@@ -8,7 +8,7 @@
 // | the same below `/nx/NAMESPACE` | separates the caches of several workspaces |
 
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
-import { readReference } from '../../../names/reference/reference.js';
+import { readReference } from '../../../names/cache-key/reference.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type HttpResponse, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';

@@ -15,7 +15,7 @@ import {
   TreeSchema,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type ReferenceName, readReference } from '../../../names/reference/reference.js';
+import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayDeps, GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';

@@ -16,7 +16,7 @@ import {
   type SplitBlobRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
-import { sha256Digest } from '../../../names/reference/sha256-store.js';
+import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';

@@ -11,7 +11,7 @@ import { Type } from '@sinclair/typebox';
 import { hashKey } from '../../../base/digest.js';
 import type { ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { type Reference, readReference } from '../../../names/reference/reference.js';
+import { type Reference, readReference } from '../../../names/cache-key/reference.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
 import { jsonResponse, type ResponseHeaders } from '../../http/response.js';

@@ -9,8 +9,8 @@ import {
   MeasureNamesResponse_Name_Kind as Kind,
   type RetentionService,
 } from '../../../gen/cairn/v1/retention_service_pb.js';
+import type { UnclassifiedBlobs } from '../../../names/cache-key/unclassified-blobs.js';
 import type { Pins } from '../../../names/pin/pins.js';
-import type { UnclassifiedBlobs } from '../../../names/reference/unclassified-blobs.js';
 import type { Collected, Collector } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
 import { authorize } from '../../auth/principal.js';

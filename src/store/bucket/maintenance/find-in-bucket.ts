@@ -3,8 +3,8 @@
 import type { BlobHash } from '../../../base/digest.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { findLargeObject } from '../blob-reader.js';
-import type { ObjectCache } from '../cache/object-cache.js';
 import type { ObjectRows } from '../log/object-rows.js';
+import type { ObjectCache } from '../read-cache/object-cache.js';
 
 export interface FindInBucketDeps {
   readonly objects: Pick<ObjectStore, 'get'>;

@@ -5,7 +5,7 @@ import { expect, it, vi } from 'vitest';
 import { parseHash } from '../../../../src/base/digest.js';
 import { connect } from '../../../../src/client/connect.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { encodeTarget } from '../../../../src/names/reference/target.js';
+import { encodeTarget } from '../../../../src/names/cache-key/target.js';
 import type { ServerConfig } from '../../../../src/server/config/config.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';

@@ -12,8 +12,8 @@ import {
   GetActionResultRequestSchema,
   UpdateActionResultRequestSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { References } from '../../../../src/names/reference/references.js';
-import { Sha256Store, sha256Digest } from '../../../../src/names/reference/sha256-store.js';
+import { References } from '../../../../src/names/cache-key/references.js';
+import { Sha256Store, sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { keepSeconds, withCache } from '../../../support/small-cache.js';
 

@@ -3,7 +3,7 @@ import { errorCode } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import type { OpenFile } from '../../../../src/lib/log/file-system.js';
-import { ObjectCache } from '../../../../src/store/bucket/cache/object-cache.js';
+import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
 import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type BlobHash, toHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { Sha256Store, sha256Digest } from '../../../src/names/reference/sha256-store.js';
+import { Sha256Store, sha256Digest } from '../../../src/names/cache-key/sha256-store.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { shareHolds } from '../../../src/store/gc/holds.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { hashKey, toDigest, toHash } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
-import { encodeReference } from '../../../src/names/reference/reference.js';
-import { StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
-import { encodeTarget } from '../../../src/names/reference/target.js';
+import { encodeReference } from '../../../src/names/cache-key/reference.js';
+import { StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
+import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryKeyRecords } from '../../support/memory-key-records.js';
 import { seededRandom } from '../../support/random.js';
