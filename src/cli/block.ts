@@ -1,4 +1,4 @@
-// cairn block: reads and writes block files, which are versioned arrays of blocks.
+// cairn block: reads and writes numbered files, which are versioned arrays of blocks.
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
@@ -32,8 +32,8 @@ const withBlocks = withService(({ client }) => client.blocks());
 
 export function addBlockCommand(program: Command): void {
   const block = addCommand(program, 'block', {
-    summary: 'store and read block files: versioned arrays of blocks',
-    details: ['A block file is identified by a number. Every write creates a version.'],
+    summary: 'store and read numbered files: versioned arrays of blocks',
+    details: ['A numbered file is identified by a number. Every write creates a version.'],
     examples: ['cairn block write 7 disk.img', 'cairn block read 7 -o disk.img'],
   });
   addClientCommand(block, 'write', {
@@ -64,18 +64,18 @@ export function addBlockCommand(program: Command): void {
       withBlocks((blocks, context, ino: string, flags: ReadFlags) => read(blocks, context, parseIno(ino), flags)),
     );
   addClientCommand(block, 'ls', {
-    summary: 'list the block files',
+    summary: 'list the numbered files',
     details: ['Prints "ino<tab>version<tab>time<tab>blocks<tab>bytes" for the latest version of each file.'],
     examples: ['cairn block ls'],
   }).action(withBlocks(list));
   addClientCommand(block, 'rm', {
-    summary: 'delete a block file with all its versions',
+    summary: 'delete a numbered file with all its versions',
     examples: ['cairn block rm 7'],
   })
     .argument('<ino>', inoHelp)
     .action(withBlocks((blocks, { signal }, ino: string) => blocks.remove(parseIno(ino), { signal })));
   addClientCommand(block, 'versions', {
-    summary: 'list the versions of a block file',
+    summary: 'list the versions of a numbered file',
     details: ['Prints "version<tab>time<tab>blocks<tab>bytes" for each version, newest first.'],
     examples: ['cairn block versions 7'],
   })
@@ -83,7 +83,7 @@ export function addBlockCommand(program: Command): void {
     .action(withBlocks((blocks, context, ino: string) => show(context, blocks.versions(parseIno(ino), context))));
   addKeepOptions(
     addClientCommand(block, 'prune', {
-      summary: 'delete old versions of a block file',
+      summary: 'delete old versions of a numbered file',
       details: [pruneHelp],
       examples: ['cairn block prune 7 --keep-last 10'],
     }),

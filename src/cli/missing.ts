@@ -20,7 +20,7 @@ export function addMissingCommand(program: Command): void {
   addClientCommand(program, 'missing', {
     summary: 'filter a list of digests down to those that the server lacks',
     details: [
-      'Reads lines from standard input as printed by hash, put, ls or b3sum, and prints those whose blobs are missing.',
+      'Reads lines from standard input as printed by hash, put, ls or b3sum, and prints those that put would upload. That includes blobs that only a file or named tree references.',
     ],
     examples: ['cairn hash *.jpg | cairn missing'],
   }).action(withContext(missing));

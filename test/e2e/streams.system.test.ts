@@ -1,4 +1,4 @@
-// Live streams and block files on three servers, one of which is killed. Also plays a stream in a browser.
+// Live streams and numbered files on three servers, one of which is killed. Also plays a stream in a browser.
 
 import { type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

@@ -228,7 +228,11 @@ export class AccountStore {
     if (token !== undefined) await this.#change(name, { success: deletionOf(name, token) });
     // Do this even if the record is gone, since an earlier revocation may have been interrupted.
     await revokeDescendants(this.deps, { name, kind: 'token', id });
-    if (token === undefined) throw new CairnError('not_found', `${name} has no token ${JSON.stringify(id)}`);
+    if (token === undefined)
+      throw new CairnError(
+        'not_found',
+        `${name} has no token ${JSON.stringify(id)}; to revoke another account's token, name that account`,
+      );
   }
 
   async #change(name: string, txn: Txn) {

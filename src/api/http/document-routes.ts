@@ -41,7 +41,8 @@ export function documentRoutes(readDocument: ReadDocument): Route[] {
         return { status: 200, headers: { ...headers, 'content-type': type }, body };
       }
       const successor = renamedPages.get(path);
-      if (successor === undefined) throw new CairnError('not_found', 'the manual has no such page');
+      if (successor === undefined)
+        throw new CairnError('not_found', 'the manual has no such page: its index is /docs/README.md');
       return { status: 308, headers: { ...headers, location: `./${successor}` } };
     },
   };

@@ -9,7 +9,7 @@ export function addDuCommand(program: Command): void {
   addClientCommand(program, 'du', {
     summary: 'show the space used by each file, named tree and pin',
     details: [
-      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, block file, stream and git-lfs repository, largest first, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references.',
+      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, numbered file, stream and git-lfs repository, largest first, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references.',
     ],
     examples: ['cairn du'],
   }).action(withContext(du));

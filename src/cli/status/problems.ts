@@ -25,7 +25,7 @@ export function problemsOf(state: ServerState, credentialsAdvice: string | undef
 export function conditionLines(conditions: readonly Condition[], showsNodes: boolean): string[] {
   return conditions.flatMap(({ state, part, node, message, advice }) => [
     escapeControls(`${state.padEnd(8)} ${part}${showsNodes && node !== undefined ? `, ${node}` : ''}: ${message}`),
-    escapeControls(`     try ${advice}`),
+    escapeControls(`     try: ${advice}`),
   ]);
 }
 

@@ -16,7 +16,10 @@ import { readServerState, type ServerState } from './server-state.js';
 export function addStatusCommand(program: Command): void {
   addClientCommand(program, 'status', {
     summary: 'show the health of a server, with advice for each problem',
-    details: ['Also reports problems of its cluster. Exits with 1 if there is any problem.'],
+    details: [
+      'Also reports problems of its cluster. Exits with 1 if there is any problem.',
+      'Checks only the first server of a list; "cluster status" fails over to the others.',
+    ],
     examples: ['cairn status', 'cairn status --server https://cairn.example.com --json'],
   }).action(withContext(status));
 }

@@ -98,7 +98,7 @@ async function openLocal(
   if (await isRaftDirectory(data)) {
     throw new CairnError(
       'failed_precondition',
-      `the metadata of ${data} belongs to a Raft group: pass --meta raft, or move ${join(data, 'raft')} away to start with empty metadata`,
+      `the metadata of ${data} belongs to a Raft group: pass --meta raft; moving ${join(data, 'raft')} away would start it without any names or accounts`,
     );
   }
   return { kv: await LevelKv.open({ directory, nodeId, level }), members: undefined };

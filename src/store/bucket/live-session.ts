@@ -119,7 +119,7 @@ export class LiveSession {
     id: string,
     begunAt: number,
     known: KnownRows,
-    onEnded: () => void,
+    onSessionLost: () => void,
   ) {
     const { kv, objects, cache, clock, random, report } = deps;
     this.#id = id;
@@ -129,7 +129,7 @@ export class LiveSession {
       if (this.#stopping.signal.aborted) return;
       report('warn', 'the bucket session has ended; opening a new one', { err });
       this.#stopping.abort();
-      onEnded();
+      onSessionLost();
     };
     const commits = new CommitQueue();
     const catalog = new Catalog({
@@ -149,16 +149,16 @@ export class LiveSession {
     };
     this.#rows = new ObjectRows(catalog, { onStored, onKeyRecord }, { objects: knownObjects, revision });
     this.#commitLog = new CommitLog({
-      ...{ kv, objects, clock, random, rows: this.#rows, session: id, onEnded: over },
+      ...{ kv, objects, clock, random, rows: this.#rows, session: id, onSessionLost: over },
       onEnded: (session) => void (deps.use && session !== id && inheritLeases(deps.use, objects, session)),
       onPrepared: (pending) => void twoPhaseDelete.vote(pending),
       onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
     const reads = new OpenReads(() => this.#commitLog.applied);
-    const changes = new SessionChanges({ kv, clock, random, session: id, onEnded: over });
+    const changes = new SessionChanges({ kv, clock, random, session: id, onSessionLost: over });
     const progress = { applied: () => this.#commitLog.applied, confirmedChange: () => changes.confirmed };
     this.#heartbeat = new Heartbeat(
-      { kv, clock, session: id, reading: () => reads.oldest, ...progress, onEnded: over },
+      { kv, clock, session: id, reading: () => reads.oldest, ...progress, onSessionLost: over },
       begunAt,
     );
     const fence = new GenerationFence({
@@ -308,8 +308,8 @@ export class LiveSession {
     return this.#rows.catalog.list({ ...options, damagedOnly: true });
   }
 
-  /** Resolves when the session is ready. `onEnded` is called once if it fails; the caller must still close it. */
-  static async open(deps: LiveSessionDeps, onEnded: () => void): Promise<LiveSession> {
+  /** Resolves when the session is ready. `onSessionLost` is called once if it fails; the caller must still close it. */
+  static async open(deps: LiveSessionDeps, onSessionLost: () => void): Promise<LiveSession> {
     const { kv, clock, random } = deps;
     const id = uniqueName(random).slice(0, 16);
     const begunAt = clock.monotonic();
@@ -327,7 +327,7 @@ export class LiveSession {
         "the metadata no longer has the bucket's store id: see `cairn rebuild`",
       );
     }
-    const session = new LiveSession(deps, id, begunAt, await startingRows(deps), onEnded);
+    const session = new LiveSession(deps, id, begunAt, await startingRows(deps), onSessionLost);
     try {
       await session.#begin();
       return session;

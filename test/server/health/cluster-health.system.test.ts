@@ -66,7 +66,7 @@ it('reports dead nodes immediately, a lost quorum, and the peers that a starting
         .poll(() => probe(`${server}/healthz`))
         .toEqual({ http: 503, status: 'starting', waiting_for: expect.arrayContaining(['master-2', 'master-3']) });
       expect(await probe(`${server}/livez`)).toEqual({ http: 200, status: 'alive' });
-      expect((await runCairn(['status'], { server })).stdout).toMatch(/waits for master-[23], master-[23]\n/);
+      expect((await runCairn(['status'], { server })).stdout).toMatch(/waiting for master-[23], master-[23]\n/);
       await Promise.all([starting, group.start('master-2'), group.start('master-3')]);
       await expect.poll(() => problemsAt(server)).toEqual([]);
     } finally {

@@ -11,5 +11,8 @@ export const itemSuccess: ItemStatus = create(ItemStatusSchema);
 /** Logs server faults, as `toConnectError` does. */
 export function itemFailure(error: unknown, context: ErrorContext): ItemStatus {
   const { code, rawMessage } = toConnectError(error, context);
-  return create(ItemStatusSchema, { code, message: rawMessage.slice(0, limits.itemMessageCharactersMax) });
+  const lengthMax = limits.itemMessageCharactersMax;
+  const message =
+    rawMessage.length > lengthMax ? `${rawMessage.slice(0, lengthMax - 1).replace(/ \S*$/, '')}…` : rawMessage;
+  return create(ItemStatusSchema, { code, message });
 }

@@ -55,7 +55,7 @@ export interface CommitLogDeps {
   /** Called when a session other than a guest's ends. */
   readonly onEnded: (session: string) => void;
   /** Called when this session must end: it has expired, or the log can no longer be followed. */
-  readonly onEnded: (reason: unknown) => void;
+  readonly onSessionLost: (reason: unknown) => void;
   /** Called with each transient failure to follow the log. */
   readonly onTrouble: (error: unknown) => void;
 }
@@ -264,7 +264,7 @@ export class CommitLog {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, random, onTrouble, onEnded } = this.deps;
+    const { kv, clock, random, onTrouble, onSessionLost } = this.deps;
     const { signal } = this.#stopping;
     for (let failures = 0; !signal.aborted; failures++) {
       // The last queued apply. Applies still in flight when the watch ends belong to this attempt.
@@ -295,7 +295,7 @@ export class CommitLog {
         );
         if (signal.aborted) return;
         // Not transient: the history that this node needs is gone, or an object that it has not read yet.
-        if (errorCode(failure) !== 'unavailable' && errorCode(failure) !== 'timeout') return onEnded(failure);
+        if (errorCode(failure) !== 'unavailable' && errorCode(failure) !== 'timeout') return onSessionLost(failure);
         onTrouble(failure);
       } finally {
         stop();
@@ -362,7 +362,7 @@ export class CommitLog {
       });
       if (found === undefined) continue;
       const over = new CairnError('unavailable', `the lost object ${row.name} is readable again`);
-      this.deps.onEnded(over);
+      this.deps.onSessionLost(over);
       throw over;
     }
     return this.#lost.size === 0;
@@ -379,14 +379,14 @@ export class CommitLog {
    * ends the session, so that the next one reloads all locations.
    */
   async isUpToDate(number: number, stillPointsToIt: () => boolean): Promise<boolean> {
-    const { kv, rows, onEnded } = this.deps;
+    const { kv, rows, onSessionLost } = this.deps;
     const object = rows.object(number);
     if (object !== undefined && (await kv.get(objectKey(object.name))) !== undefined) return true;
     // It may have been packed just now.
     await this.catchUp();
     if (!stillPointsToIt()) return true;
     this.#hasStaleRows = true;
-    onEnded(new CairnError('unavailable', 'this node has missed a pack that moved blobs'));
+    onSessionLost(new CairnError('unavailable', 'this node has missed a pack that moved blobs'));
     return false;
   }
 
@@ -397,7 +397,7 @@ export class CommitLog {
   }
 
   #apply({ revision, events }: WatchBatch, contents: ReadonlyMap<string, Contents>): void {
-    const { rows, session, onEnded } = this.deps;
+    const { rows, session, onSessionLost } = this.deps;
     // Apply puts before deletes: a pack must be applied while the objects it replaces are still known.
     for (const event of events) {
       if (event.kind === 'delete') continue;
@@ -424,7 +424,7 @@ export class CommitLog {
         if (this.#sessions.get(key.session)?.isGuest === false) this.deps.onEnded(key.session);
         this.#sessions.delete(key.session);
         this.pendingDeletes.sessionEnded(key.session);
-        if (key.session === session) onEnded(new CairnError('unavailable', "this node's session has expired"));
+        if (key.session === session) onSessionLost(new CairnError('unavailable', "this node's session has expired"));
       }
     }
     this.#applied = revision;

@@ -32,7 +32,7 @@ export interface HeartbeatDeps {
   readonly applied: () => number;
   /** The number of the last change of this session that the metadata has confirmed. */
   readonly confirmedChange: () => number;
-  readonly onEnded: (reason: unknown) => void;
+  readonly onSessionLost: (reason: unknown) => void;
 }
 
 interface Heard {
@@ -127,7 +127,7 @@ export class Heartbeat {
   }
 
   async #beat(): Promise<void> {
-    const { kv, clock, session, reading, applied, confirmedChange, onEnded } = this.deps;
+    const { kv, clock, session, reading, applied, confirmedChange, onSessionLost } = this.deps;
     const sentAt = clock.monotonic();
     const [knownRevision, knownChange] = [applied(), confirmedChange()];
     const key = beatKey(session);
@@ -152,7 +152,7 @@ export class Heartbeat {
         : "this node's session has expired; try again";
       const over = new CairnError('unavailable', why);
       this.#over = over;
-      onEnded(over);
+      onSessionLost(over);
       throw over;
     }
     this.#confirmed = revision;

@@ -25,7 +25,7 @@ export interface SessionChangesDeps {
   readonly random: Random;
   readonly session: string;
   /** Called when a change is refused because the session is over. */
-  readonly onEnded: (reason: unknown) => void;
+  readonly onSessionLost: (reason: unknown) => void;
 }
 
 export class SessionChanges {
@@ -55,7 +55,7 @@ export class SessionChanges {
   }
 
   async #make({ compares = [], success }: Change, end: number): Promise<boolean> {
-    const { kv, clock, random, session, onEnded } = this.deps;
+    const { kv, clock, random, session, onSessionLost } = this.deps;
     // The deadline may have passed while this change was queued.
     if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not respond');
     const number = ++this.#last;
@@ -97,7 +97,7 @@ export class SessionChanges {
     const isForgotten = made !== undefined && decodeNumber(made.value) < this.#confirmed;
     if (alive !== undefined && !isForgotten) return false;
     const over = new CairnError('unavailable', "this node's session has expired; try again");
-    onEnded(over);
+    onSessionLost(over);
     throw over;
   }
 }

@@ -61,7 +61,7 @@ export function tooFew(
   if (count === 0) return new CairnError('no_node', `no replica of this blob takes writes${causes}`);
   const replicas = `${count} of the ${partition.replicas.length} replicas of this blob`;
   const demand = count >= majority(partition) ? `${needed} were asked for` : `a quorum is ${majority(partition)}`;
-  return new CairnError('too_few_replicas', `only ${replicas} can take part, and ${demand}${causes}`);
+  return new CairnError('too_few_replicas', `only ${replicas} can be reached, and ${demand}${causes}`);
 }
 
 function causesIn(partition: Partition, map: Pick<ClusterMap, 'absenceOf'>): string {

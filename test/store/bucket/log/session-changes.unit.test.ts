@@ -15,7 +15,7 @@ it('fails each queued change at its own deadline while the metadata is unavailab
   const txn = async () => {
     throw new CairnError('unavailable', 'the metadata does not respond');
   };
-  const changes = new SessionChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onEnded() {} });
+  const changes = new SessionChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onSessionLost() {} });
   const began = clock.monotonic();
   const outcomes = await Promise.all(Array.from({ length: 10 }, () => changes.make({ success: [] }).catch(errorCode)));
   expect(new Set(outcomes)).toEqual(new Set(['unavailable']));
@@ -28,10 +28,10 @@ it('changes nothing after other nodes have expired the session', async () => {
   const put = (key: Uint8Array, value = key) => ({ kind: 'put', key, value }) as const;
   await kv.txn({ success: [put(sessionKey('a')), put(lastChangeKey('a'), encodeNumber(0))] });
   let hasEnded = false;
-  const onEnded = () => {
+  const onSessionLost = () => {
     hasEnded = true;
   };
-  const changes = new SessionChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onEnded });
+  const changes = new SessionChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onSessionLost });
   const late = textKey('late');
   expect(await changes.make({ success: [put(textKey('early'))] })).toBe(true);
   await kv.txn({ success: endOfSession('a') });
