@@ -45,8 +45,15 @@ export async function makeSmallDisk(size: string): Promise<SmallDisk> {
   return {
     directory,
     async fill() {
-      const { blocks, bfree, bsize } = await statfs(directory);
-      resize(`${(blocks - bfree) * bsize + 2 ** 20}`);
+      // tmpfs refuses a size below its usage, and the server may write more than a MiB between the two calls.
+      for (let attempt = 1; ; attempt++) {
+        const { blocks, bfree, bsize } = await statfs(directory);
+        try {
+          return resize(`${(blocks - bfree) * bsize + 2 ** 20}`);
+        } catch (error) {
+          if (attempt === 10) throw error;
+        }
+      }
     },
     makeSpace: () => resize(size),
     makeReadOnly: () => change('ro'),

@@ -41,7 +41,8 @@ function ofReadiness({ status, reason = status, waiting_for: peers = [] }: Readi
         : `read its log, and see ${reason} in docs/reference/conditions.md`;
     return [{ ...failing, message: what, advice }];
   }
-  const advice = 'start them; if a majority is permanently lost, see docs/operating/troubleshooting.md';
+  const advice =
+    'start them, and check that these are their peer addresses; if a majority is permanently lost, see docs/operating/troubleshooting.md';
   return [{ ...failing, message: `${what}: waiting for ${peers.join(', ')}`, advice }];
 }
 
