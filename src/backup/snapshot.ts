@@ -50,7 +50,7 @@ export class BackupSnapshot {
     readonly keyRecords: SnapshotRows,
   ) {}
 
-  /** Throws `failed_precondition` if the tree is not a snapshot, or a newer release wrote it. */
+  /** Throws `failed_precondition` if the tree is not a snapshot, or has an unknown format version. */
   static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<BackupSnapshot> {
     const read = nodesOf(store);
     const reader = await TreeReader.open(read, tree);

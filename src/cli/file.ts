@@ -44,7 +44,7 @@ export function addFileCommand(program: Command): void {
   )
     .argument('<path...>', 'local files, or - for standard input (requires --name)')
     .option('--name <name>', 'store a single file under this name (default: its base name)')
-    .option('--keep-paths', 'use each path as given as the name, instead of its base name')
+    .option('--keep-paths', 'name each file by its path instead of its base name (./a/b becomes a/b)')
     .option('--fail-if-exists', 'fail if the name exists, instead of adding a version')
     .action((paths: string[], flags: FileFlags, command: Command) =>
       run(command, (client, context) => put(client, context, paths, flags)),

@@ -49,7 +49,7 @@ export function addStreamCommand(program: Command): void {
   })
     .argument('<key>', keyHelp)
     .option('--from <offset>', 'start at this byte offset')
-    .option('--now', "start at the current end, preceded by the stream's latest metadata")
+    .option('--now', 'skip existing data, except the latest metadata record, such as a video header')
     .option('-o, --output <file>', 'write to this file instead of standard output')
     .action(withStreams(follow));
   add('ls', {

@@ -1,6 +1,6 @@
 // Parses the Accept-Encoding header.
 
-/** Returns each coding with its weight, from 0 to 1. */
+/** Maps each coding to its `q` value, by default 1. The values are not validated. */
 export function codingWeights(header: string): ReadonlyMap<string, number> {
   return new Map(
     header.split(',').map((coding) => {

@@ -362,7 +362,7 @@ export class Session {
     this.#refuseIdle(streamId);
     if (!this.#window.receive(length))
       throw new ConnectionError(errorCodes.flowControlError, 'connection window exceeded');
-    // Replenish the connection window immediately. Stream windows bound what is buffered.
+    // Credit the connection window on receipt, not on consumption. Stream windows bound what is buffered.
     const more = this.#window.take(length);
     if (more > 0) {
       this.#writer.windowUpdate(0, more);

@@ -92,8 +92,8 @@ function sendSnapshot(state: RaftState, leader: LeaderRole, to: NodeId, progress
 }
 
 /**
- * Repeats snapshot offers, since an offer or its response may be lost; this does not disturb a fetch in progress. The
- * entries after the snapshot stay pinned until the follower goes silent.
+ * Repeats snapshot offers, since an offer or its response may be lost; this does not disturb a fetch in progress.
+ * Gives up on a follower that has gone silent, so that the entries kept for it can be compacted.
  */
 export function tickSnapshots(state: RaftState, leader: LeaderRole): void {
   const { electionTicks } = state.options;

@@ -57,7 +57,7 @@ export const uploadKeys = {
   sessions: () => textKey('upload/session/'),
   session: (uploadId: string) => textKey(`upload/session/${uploadId}`),
   allChunks: () => textKey('upload/chunks/'),
-  /** Holds the result of `ManifestBuilder.save`. */
+  /** The upload's unfinished manifest, from `ManifestBuilder.save`. */
   chunks: (uploadId: string) => textKey(`upload/chunks/${uploadId}`),
   allDone: () => textKey('upload/done/'),
   done: (uploadId: string) => textKey(`upload/done/${uploadId}`),

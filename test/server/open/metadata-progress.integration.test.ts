@@ -35,7 +35,7 @@ it('deletes nothing based on a copy that was made just before the last write and
     expect((await run('gc')).stderr).toContain('--trust-metadata');
     expect(await run('status')).toMatchObject({
       code: exitCodes.unwell,
-      stdout: expect.stringContaining('back in time'),
+      stdout: expect.stringContaining('rolled back'),
     });
     // Such a backup must not displace those that have the newer names.
     const backUp = () => run('backup', join(work, 'place'), '--keep-last', '1');

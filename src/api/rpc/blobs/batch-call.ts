@@ -12,7 +12,7 @@ export interface BatchCall {
   readonly errors: ErrorContext;
   /** Whether the response is JSON, which encodes bytes as base64. */
   readonly json: boolean;
-  /** Charged with the response's memory, if set. */
+  /** If set, reserves the response's bytes from the memory budget. */
   readonly held: Pick<HeldBytes, 'take'> | undefined;
 }
 

@@ -89,7 +89,7 @@ export async function findReferencedDamage(
     for (const [index, [key, hash]] of [...wrong].entries()) {
       found.set(key, { hash, referrer: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
     }
-    // If a damaged or missing blob was found, it explains the incomplete mark.
+    // A node under this root was unreadable. Unless damage found so far, under any root, explains that, it is malformed.
     if (!isWhole && wrong.size === 0 && found.size === 0) {
       report({
         where: await root.describe(emptyDigest.hash),

@@ -209,8 +209,8 @@ export class ObjectRows {
   }
 
   /**
-   * The `collectable` flag for a collectable write: a write that repairs a damaged standalone blob leaves it
-   * standalone. The writer decides this, so that every node, every release and a rebuild read the same from the log.
+   * The flag to log for a write that asks to be collectable: true, unless it repairs a damaged standalone blob, which
+   * must stay safe from GC.
    */
   staysCollectable(hash: BlobHash): true | undefined {
     const row = this.catalog.find(hash);

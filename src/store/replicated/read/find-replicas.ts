@@ -43,7 +43,7 @@ export async function findAnywhere(
       return deps.map.withPreexistingBlobs;
     },
   };
-  // Fix the order now, since node states may change during the rounds.
+  // Choose the order once, since node states may change during the rounds.
   const orders = new Map<number, ReadingOrder>();
   for (const hash of hashes) {
     const partition = partitionOf(placement, hash);
