@@ -12,7 +12,7 @@ const context = {
 } as const;
 
 it('truncates a long message between two words, and marks the cut', () => {
-  const { message } = itemFailure(new CairnError('conflict', 'replica '.repeat(50)), context);
-  expect(message).toMatch(/^(replica )+replica…$/);
+  const { message } = itemFailure(new CairnError('conflict', 'partition '.repeat(50)), context);
+  expect(message).toMatch(/^(partition )+partition…$/);
   expect(message.length).toBeLessThanOrEqual(limits.itemMessageCharactersMax);
 });
