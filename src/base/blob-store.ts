@@ -90,6 +90,11 @@ export interface BlobHandle {
    * for all blocks that the range touches; reusing it speeds up repeated reads.
    */
   read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array>;
+  /**
+   * Present only if the blob is stored compressed. Like `read`, but returns zstd frames that decompress to the range.
+   * Stored frames are returned unchanged, so a range that starts and ends at multiples of 64 KiB costs no compression.
+   */
+  readCompressed?(range: ByteRange): Promise<Uint8Array>;
   /** Idempotent. Reading afterwards is a programming error. */
   close(): Promise<void>;
 }
