@@ -19,7 +19,7 @@ import {
 /** The modules that each module may import. */
 const moduleTable = readModuleTable();
 
-const fileSystemModules = ['lib/log', 'lib/leveldb', 'store/cas', 'meta', 'server', 'cli'];
+const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'meta', 'server', 'cli'];
 /** The metadata engines that talk to other machines. */
 const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/)/.test(path);
 const transportErrorModules = ['api', 'client'];

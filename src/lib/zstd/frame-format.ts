@@ -1,0 +1,144 @@
+// The framing of Zstandard (RFC 8878, section 3.1): frame headers, block headers, and frames of raw blocks. Reading the
+// framing here lets Cairn check sizes and windows before an engine allocates anything, and in the same way for all engines.
+
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+
+const frameMagic = 0xfd2fb528;
+/** The lowest four bits are free. */
+const skippableMagic = 0x184d2a50;
+const blockHeaderBytes = 3;
+const checksumBytes = 4;
+/** The most that one block holds, before and after compression. */
+const blockBytesMax = 128 * 1024;
+
+const rawBlock = 0;
+const repeatedByteBlock = 1;
+const compressedBlock = 2;
+
+type FrameHeader =
+  | { readonly isSkippable: true; readonly frameBytes: number }
+  | {
+      readonly isSkippable: false;
+      readonly headerBytes: number;
+      /** How much of the earlier content a decoder must keep. */
+      readonly windowBytes: number;
+      /** The size of the checksum that follows the last block, or zero. */
+      readonly trailerBytes: number;
+    };
+
+interface BlockHeader {
+  /** The size of the block, including its header. */
+  readonly blockBytes: number;
+  readonly isLast: boolean;
+}
+
+export function invalidZstd(reason: string, cause?: unknown): CairnError {
+  return new CairnError('invalid_argument', `the data is not valid zstd: ${reason}`, { cause });
+}
+
+/** Returns undefined if `bytes` ends inside the header. Throws for a dictionary, and for a window above the limit. */
+function decodeFrameHeader(bytes: Uint8Array, offset: number): FrameHeader | undefined {
+  const available = bytes.length - offset;
+  if (available < 5) return undefined;
+  const magic = littleEndian(bytes, offset, 4);
+  if (magic - (magic % 16) === skippableMagic) {
+    return available < 8 ? undefined : { isSkippable: true, frameBytes: 8 + littleEndian(bytes, offset + 4, 4) };
+  }
+  if (magic !== frameMagic) throw invalidZstd('a frame does not start with the magic number');
+  const descriptor = bytes[offset + 4]!;
+  const isSingleSegment = (descriptor & 0x20) !== 0;
+  const dictionaryOffset = isSingleSegment ? 5 : 6;
+  const dictionaryFieldBytes = (1 << (descriptor & 3)) >> 1;
+  const sizeOffset = dictionaryOffset + dictionaryFieldBytes;
+  const sizeFieldBytes = descriptor >> 6 === 0 ? Number(isSingleSegment) : 1 << (descriptor >> 6);
+  const headerBytes = sizeOffset + sizeFieldBytes;
+  if (available < headerBytes) return undefined;
+  if (littleEndian(bytes, offset + dictionaryOffset, dictionaryFieldBytes) !== 0) {
+    throw invalidZstd('a frame needs a dictionary');
+  }
+  const windowBytes = isSingleSegment
+    ? littleEndian(bytes, offset + sizeOffset, sizeFieldBytes) + (sizeFieldBytes === 2 ? 256 : 0)
+    : decodeWindow(bytes[offset + 5]!);
+  const windowBytesMax = 2 ** limits.zstdWindowLogMax;
+  if (windowBytes > windowBytesMax) {
+    throw new CairnError(
+      'invalid_argument',
+      `a zstd frame has a window of ${windowBytes} bytes, and the limit is ${windowBytesMax}: ` +
+        'compress at level 19 or below, without --long',
+    );
+  }
+  return { isSkippable: false, headerBytes, windowBytes, trailerBytes: descriptor & 4 ? checksumBytes : 0 };
+}
+
+function decodeWindow(descriptor: number): number {
+  return 2 ** (7 + (descriptor >> 3)) * (8 + (descriptor & 7));
+}
+
+/** Returns undefined if `bytes` ends inside the header. */
+function decodeBlockHeader(bytes: Uint8Array, offset: number): BlockHeader | undefined {
+  if (bytes.length - offset < blockHeaderBytes) return undefined;
+  const header = littleEndian(bytes, offset, blockHeaderBytes);
+  const type = (header >> 1) & 3;
+  const size = header >> 3;
+  if (type > compressedBlock || size > blockBytesMax) throw invalidZstd('a block has an invalid header');
+  return { blockBytes: blockHeaderBytes + (type === repeatedByteBlock ? 1 : size), isLast: (header & 1) === 1 };
+}
+
+/** Splits complete frames, leaving out the skippable ones. Throws if the last frame is cut off. */
+export function* splitFrames(frames: Uint8Array): Generator<Uint8Array> {
+  for (let start = 0; start < frames.length; ) {
+    const header = decodeFrameHeader(frames, start);
+    if (header === undefined) throw cutOff();
+    const end = header.isSkippable
+      ? start + header.frameBytes
+      : endOfBlocks(frames, start + header.headerBytes) + header.trailerBytes;
+    if (end > frames.length) throw cutOff();
+    if (!header.isSkippable) yield frames.subarray(start, end);
+    start = end;
+  }
+}
+
+function endOfBlocks(bytes: Uint8Array, start: number): number {
+  for (let offset = start; ; ) {
+    const block = decodeBlockHeader(bytes, offset);
+    if (block === undefined) throw cutOff();
+    offset += block.blockBytes;
+    if (block.isLast) return offset;
+  }
+}
+
+function cutOff(): CairnError {
+  return invalidZstd('it ends inside a frame');
+}
+
+/** Wraps the bytes in a frame of raw blocks, which declares its size. Adds 10 bytes, and 3 for every 128 KiB. */
+export function rawFrame(bytes: Uint8Array): Uint8Array {
+  const headerBytes = 10;
+  const blockCount = Math.max(1, Math.ceil(bytes.length / blockBytesMax));
+  const frame = Buffer.allocUnsafeSlow(headerBytes + blockCount * blockHeaderBytes + bytes.length);
+  frame.writeUInt32LE(frameMagic, 0);
+  // A content size of four bytes, and a window of one block.
+  frame[4] = 0x80;
+  frame[5] = 0x38;
+  frame.writeUInt32LE(bytes.length, 6);
+  for (let index = 0, offset = headerBytes; index < blockCount; index++) {
+    const block = bytes.subarray(index * blockBytesMax, (index + 1) * blockBytesMax);
+    const header = (block.length << 3) | (rawBlock << 1) | Number(index === blockCount - 1);
+    offset = frame.writeUIntLE(header, offset, blockHeaderBytes);
+    frame.set(block, offset);
+    offset += block.length;
+  }
+  return new Uint8Array(frame.buffer);
+}
+
+/** The size of the largest frame that an engine makes of `sizeBytes`: libzstd's `ZSTD_COMPRESSBOUND`, rounded up. */
+export function frameBytesMax(sizeBytes: number): number {
+  return sizeBytes + Math.ceil(sizeBytes / 256) + 64;
+}
+
+function littleEndian(bytes: Uint8Array, offset: number, size: number): number {
+  let value = 0;
+  for (let index = size - 1; index >= 0; index--) value = value * 256 + bytes[offset + index]!;
+  return value;
+}
