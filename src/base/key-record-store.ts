@@ -37,8 +37,8 @@ export interface ListableKeyRecords extends KeyRecordStore {
   readonly count: number;
   /** Lists the keys greater than `after`, in order. Fewer than `limit` results mean the end. */
   list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
-  /** Called synchronously when a record becomes visible, with its key and length. */
-  onWritten: (record: Digest) => void;
+  /** Adds a listener, which is called synchronously when a record becomes visible, with its key and length. */
+  onWritten(listener: (record: Digest) => void): void;
 }
 
 /** The full interface of the store that physically holds the records. */

@@ -2,8 +2,10 @@
 
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
+import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { runCairn } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 
@@ -50,6 +52,26 @@ it('serves through every server what was stored through one', async () => {
       await expect.poll(() => everywhere(key)).toEqual([404, 404, 404]);
       expect(await everywhere('/cache/team/other')).toEqual(Array(3).fill('from a time without it'));
       expect(await everywhere(blob)).toEqual(Array(3).fill('by its hash'));
+    } finally {
+      await group.stop();
+    }
+  });
+});
+
+it('keeps the value of a key that was written after the last garbage collection', async () => {
+  await withDirectory(async (directory) => {
+    const group = await RaftProcesses.start(directory, 3, { flags: ['--gateway', 'all'] });
+    try {
+      const [server] = group.urls as [string];
+      // The first collection makes every node index its references. The second must find the new key in that index.
+      for (const value of ['first', 'second']) {
+        await put(server, `/cache/team/${value}`, value);
+        expect((await runCairn(['gc'], { server })).code).toBe(0);
+        expect(await get(server, `/cache/team/${value}`)).toBe(value);
+      }
+      await put(server, '/cache/team/third', 'third');
+      const blob = `/blobs/${hashHex(digestBlob(Buffer.from('third')).hash)}`;
+      expect((await fetch(server + blob, { method: 'DELETE' })).status).toBe(409);
     } finally {
       await group.stop();
     }

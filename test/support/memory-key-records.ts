@@ -1,5 +1,6 @@
 // One node's key records, in memory.
 
+import { Listeners } from '../../src/base/async/listeners.js';
 import { type BlobHash, type Digest, hashKey, toDigest } from '../../src/base/digest.js';
 import {
   type FoundKeyRecord,
@@ -9,7 +10,7 @@ import {
 } from '../../src/base/key-record-store.js';
 
 export class MemoryKeyRecords implements LocalKeyRecordStore {
-  onWritten: (keyRecord: Digest) => void = () => {};
+  readonly #listeners = new Listeners<[Digest]>();
   readonly #keyRecords = new Map<string, FoundKeyRecord>();
   #writes = 0;
 
@@ -26,7 +27,7 @@ export class MemoryKeyRecords implements LocalKeyRecordStore {
       const known = this.#keyRecords.get(hashKey(keyRecord.key))?.bytes;
       if (known !== undefined && replaces?.(known, keyRecord) === false) continue;
       this.#keyRecords.set(hashKey(keyRecord.key), { ...keyRecord, version: `${++this.#writes}` });
-      this.onWritten(toDigest(keyRecord.key, keyRecord.bytes.length));
+      this.#listeners.emit(toDigest(keyRecord.key, keyRecord.bytes.length));
     }
   }
 
@@ -36,6 +37,10 @@ export class MemoryKeyRecords implements LocalKeyRecordStore {
 
   written(_key: BlobHash, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
+  }
+
+  onWritten(listener: (keyRecord: Digest) => void): void {
+    this.#listeners.add(listener);
   }
 
   async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]> {

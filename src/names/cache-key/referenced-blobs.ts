@@ -30,7 +30,7 @@ export class ReferencedBlobs {
 
   constructor(keyRecords: ListableKeyRecords) {
     this.#keyRecords = keyRecords;
-    keyRecords.onWritten = (record) => this.#keyRecordWritten(record);
+    keyRecords.onWritten((record) => this.#keyRecordWritten(record));
   }
 
   #keyRecordWritten({ hash, size }: Digest): void {

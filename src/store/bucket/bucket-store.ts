@@ -3,6 +3,7 @@
 // flight fail with `unavailable`, and new calls wait while the node opens another session.
 
 import { backoff } from '../../base/async/backoff.js';
+import { Listeners } from '../../base/async/listeners.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -39,6 +40,7 @@ export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord'> {
 export class BucketStore implements BlobStore {
   /** Key records outlive the blobs they point to. */
   readonly keyRecords: ListableKeyRecords;
+  readonly #keyRecordListeners = new Listeners<[Digest]>();
   readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when the session is ready to serve requests. */
   #session: Promise<LiveSession>;
@@ -76,7 +78,7 @@ export class BucketStore implements BlobStore {
   async #join(): Promise<LiveSession> {
     let session: LiveSession | undefined;
     let hasEnded = false;
-    const onKeyRecord = (keyRecord: Digest) => this.keyRecords.onWritten(keyRecord);
+    const onKeyRecord = (keyRecord: Digest) => this.#keyRecordListeners.emit(keyRecord);
     session = await LiveSession.open({ ...this.deps, onKeyRecord }, () => {
       hasEnded = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
@@ -143,7 +145,7 @@ export class BucketStore implements BlobStore {
   #delegateKeyRecords(): ListableKeyRecords {
     const count = () => this.#current?.keyRecords.count ?? Number.POSITIVE_INFINITY;
     return {
-      onWritten() {},
+      onWritten: (listener) => void this.#keyRecordListeners.add(listener),
       /** Infinite while there is no session, since the count is unknown. */
       get count() {
         return count();

@@ -80,7 +80,7 @@ export interface LiveSessionDeps {
   readonly isGuest?: boolean | undefined;
   /** The metadata is saved in the bucket, which retains every object that it lists. Disables generations. */
   readonly isMetadataInBucket?: boolean | undefined;
-  /** As `ListableKeyRecords.onWritten`. */
+  /** Called like a listener of `ListableKeyRecords.onWritten`. */
   readonly onKeyRecord: (keyRecord: Digest) => void;
   readonly clock: Clock;
   readonly random: Random;

@@ -79,6 +79,14 @@ it('finds the reference that protects a blob, until it is overwritten', async ()
   expect(await needed().findUnreachable([next.hash])).toEqual([next.hash]);
 });
 
+it('finds a new reference through every index of the store', async () => {
+  const indexes = [referenced, new ReferencedBlobs(store.keyRecords)];
+  const blob = await put('indexed twice');
+  for (const index of indexes) expect(await index.find([blob.hash])).toEqual([]);
+  await references.set({ namespace: 'indexed', key: 'k' }, blob);
+  for (const index of indexes) expect(await index.find([blob.hash])).toHaveLength(1);
+});
+
 it('finds the remaining one of two references to a blob', async () => {
   const [blob, other] = [await put('wanted twice'), await put('wanted instead')];
   const [first, second] = ['one', 'two'].map((key) => ({ namespace: 'twice', key }));

@@ -22,7 +22,7 @@ afterAll(() => nodes.close());
 it('have their last written value on every server, even after packing', async () => {
   const [one, two] = [await nodes.start({ maintenanceIntervalMilliseconds: 10 }), await nodes.start()];
   const events: number[] = [];
-  two.keyRecords.onWritten = ({ size }) => events.push(size);
+  two.keyRecords.onWritten(({ size }) => events.push(size));
   await one.keyRecords.write([keyRecord('a', 'first'), keyRecord('b', 'b')]);
   expect(await read(two, 'a', 'b', 'c')).toEqual(['first', 'b', undefined]);
   await two.keyRecords.write([keyRecord('a', 'second')]);

@@ -3,6 +3,7 @@
 // compaction waits for them.
 
 import { allDone } from '../../../base/async/all-done.js';
+import { Listeners } from '../../../base/async/listeners.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
 import {
@@ -44,7 +45,7 @@ export interface LocalKeyRecordsDeps {
 type Replaces = Parameters<LocalKeyRecordStore['write']>[1];
 
 export class LocalKeyRecords implements LocalKeyRecordStore {
-  onWritten: (keyRecord: Digest) => void = () => {};
+  readonly #listeners = new Listeners<[Digest]>();
   /** Callers waiting for a key record; separate from those waiting for blobs. */
   readonly #waiting = new CommitQueue();
   readonly #reader: KeyRecordReader;
@@ -88,7 +89,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
       await log.append(encodeKeyRecord(key, bytes), ({ segment, offset }) => {
         catalog.place(key, { size: bytes.length, segment, offset, large: false, keyRecord: true });
         const written = toDigest(key, bytes.length);
-        this.onWritten(written);
+        this.#listeners.emit(written);
         this.#waiting.announce(written);
       });
     };
@@ -97,6 +98,10 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
 
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
     return this.#waiting.announced(key, signal);
+  }
+
+  onWritten(listener: (keyRecord: Digest) => void): void {
+    this.#listeners.add(listener);
   }
 
   get count(): number {
