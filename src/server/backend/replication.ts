@@ -334,7 +334,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
         const onFailed = (err: unknown) => logger.warn({ err }, 'repair of damaged replicas failed; retrying');
         repairing = repairDamage({ ...moveDeps, store: deps.store, onFailed }, stopping.signal);
         generation?.start({
-          changesCount: () => local.changesCount,
+          changesCount: () => local.changesCount + clusterKeyRecords.local.changesCount,
           isReplica: () => isReplicated && !hasPreexistingBlobs(),
         });
       });

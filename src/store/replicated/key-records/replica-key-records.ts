@@ -26,8 +26,16 @@ const nothing = new Uint8Array(0);
 export class ReplicaKeyRecords implements NodeKeyRecords {
   /** The keys that each running `drop` is about to remove, by `hashKey`. A write removes its key from these sets. */
   readonly #unused = new Set<Set<string>>();
+  #changesCount = 0;
 
-  constructor(private readonly deps: ReplicaKeyRecordsDeps) {}
+  constructor(private readonly deps: ReplicaKeyRecordsDeps) {
+    deps.keyRecords.onWritten(() => this.#changesCount++);
+  }
+
+  /** Incremented after every write that changes a record. */
+  get changesCount(): number {
+    return this.#changesCount;
+  }
 
   readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     return this.deps.keyRecords.read(keys);

@@ -75,6 +75,12 @@ it('the later record wins on every node, in any order of arrival', async () => {
   expect(await Promise.all([a!, b!, c!].map(heldBy))).toEqual(['Z', 'Z', 'Z']);
 });
 
+it('counts the writes that change a record, for the generation of the store', async () => {
+  const { a, b } = await open('abc');
+  for (const letter of 'MMAZ') await a!.replicated.write([keyRecord(letter)]);
+  expect(b!.local.changesCount).toBe(2);
+});
+
 it('a replica that missed a write is not trusted until it has backfilled', async () => {
   const { a, b, c } = await open('abc');
   await a!.replicated.write([keyRecord('A')]);
