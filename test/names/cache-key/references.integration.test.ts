@@ -81,6 +81,8 @@ it('finds the reference that protects a blob, until it is overwritten', async ()
 
 it('finds a new reference through every index of the store', async () => {
   const indexes = [referenced, new ReferencedBlobs(store.keyRecords)];
+  // An empty store is not indexed.
+  await references.set({ namespace: 'indexed', key: 'earlier' }, await put('earlier'));
   const blob = await put('indexed twice');
   for (const index of indexes) expect(await index.find([blob.hash])).toEqual([]);
   await references.set({ namespace: 'indexed', key: 'k' }, blob);
