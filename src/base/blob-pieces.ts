@@ -4,7 +4,7 @@ import type { BlobHandle } from './blob-store.js';
 import { limits } from './limits.js';
 
 /** Each piece is a new buffer. The caller must close the handle. */
-export async function* blobPieces(handle: BlobHandle): AsyncGenerator<Uint8Array> {
+export async function* blobPieces(handle: Pick<BlobHandle, 'digest' | 'read'>): AsyncGenerator<Uint8Array> {
   const { size } = handle.digest;
   for (let start = 0; start < size; start += limits.readBytesMax) {
     yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) });

@@ -33,13 +33,19 @@ export interface StatOptions {
 /** Where a blob was when its write was acknowledged: synced to disk, or only handed to the operating system. */
 export type Durability = 'disk' | 'memory';
 
+/**
+ * Allows GC to delete a blob once it is unreferenced. `chunk` is for a chunk that the server has cut from a blob to share
+ * it. It differs from `true` only in that its size does not count as usage, since the blob's size already does.
+ */
+export type Collectable = true | 'chunk';
+
 export interface WriteOptions {
   /** The expected hash and size. A mismatch fails with `digest_mismatch` and stores nothing. */
   readonly expect?: ExpectedBlob | undefined;
   /** The size of the source, if it is known and `expect` does not give it. */
   readonly size?: number | undefined;
-  /** Allows GC to delete the blob once it is unreferenced. An existing standalone blob stays standalone. */
-  readonly collectable?: true | undefined;
+  /** An existing standalone blob stays standalone. */
+  readonly collectable?: Collectable | undefined;
   /**
    * Replicas on which the blob must be durable before the write is acknowledged. A store may wait for more.
    * `failed_precondition` if this exceeds the replication factor.
@@ -57,7 +63,7 @@ export interface NamedBlob {
 
 export interface WriteManyOptions {
   /** As for `write`. The blobs are retained for as long as the caller's hold lasts. */
-  readonly collectable?: true | undefined;
+  readonly collectable?: Collectable | undefined;
   /** As for `write`. */
   readonly copiesMin?: number | undefined;
   /** After an abort, blobs whose write has not started get `canceled` as their result and are not stored. */
@@ -113,11 +119,13 @@ export interface ListOptions {
   readonly after?: BlobHash | undefined;
   readonly limit: number;
   readonly collectableOnly?: true | undefined;
+  /** A hint to leave out the chunks that the server has cut from blobs. */
+  readonly withoutChunks?: true | undefined;
 }
 
 export interface StoreUsage {
   readonly blobs: number;
-  /** Sum of the blobs' sizes. */
+  /** Sum of the blobs' sizes, without the chunks that the server has cut from them. */
   readonly bytes: number;
 }
 

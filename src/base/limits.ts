@@ -24,6 +24,7 @@ import { objectStoreLimits } from './limits/object-store.js';
 import { raftLimits } from './limits/raft.js';
 import { replicationLimits } from './limits/replication.js';
 import { rpcLimits } from './limits/rpc.js';
+import { savingsLimits } from './limits/savings.js';
 import { scrubLimits } from './limits/scrub.js';
 import { storeLimits } from './limits/store.js';
 import { streamsLimits } from './limits/streams.js';
@@ -54,6 +55,7 @@ export const limits = {
   ...replicationLimits,
   ...gcLimits,
   ...rpcLimits,
+  ...savingsLimits,
   ...scrubLimits,
   ...storeLimits,
   ...streamsLimits,

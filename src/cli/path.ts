@@ -11,7 +11,10 @@ import { blobsOf, digestHelp } from './command/digest-argument.js';
 export function addPathCommand(program: Command): void {
   addClientCommand(program, 'path', {
     summary: 'print the local file path of blobs',
-    details: ['Works for blobs larger than 64 KiB on a server on this machine. Do not modify these files.'],
+    details: [
+      'Works for blobs larger than 64 KiB on a server on this machine. Do not modify these files.',
+      'A compressed or chunked blob is expanded first. The file then stays until the blob is deleted, or `cairn gc --forget-paths` runs.',
+    ],
     examples: ['cairn path 3f7a9c21'],
   })
     .argument('<digest...>', digestHelp)

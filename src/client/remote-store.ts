@@ -52,13 +52,13 @@ export class RemoteStore implements BlobStore {
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
     this.#refuseWhenClosed();
-    const [found] = await this.#client.locate([hash]);
+    const [found] = await this.#client.stat([hash]);
     if (found === undefined) return undefined;
     const digest = toDigest(hash, found.size);
     let open = true;
     return {
       digest,
-      localPath: found.localPath,
+      localPath: undefined,
       read: async ({ start, end }) => {
         assert(
           open && start >= 0 && start <= end && end <= digest.size,
@@ -82,7 +82,7 @@ export class RemoteStore implements BlobStore {
 
   async write(source: BlobSource, { collectable, ...options }: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    const written = await this.#tracked(this.#client.put(source, { ...options, asPart: collectable }));
+    const written = await this.#tracked(this.#client.put(source, { ...options, asPart: collectable !== undefined }));
     return { ...written, durability: this.#durability };
   }
 
@@ -96,7 +96,7 @@ export class RemoteStore implements BlobStore {
         blobs.filter((blob) => !isSmall(blob)),
         options,
       ),
-      this.#tracked(this.#client.putSmall(small, { ...options, asParts: options?.collectable })),
+      this.#tracked(this.#client.putSmall(small, { ...options, asParts: options?.collectable !== undefined })),
     ]);
     const results = small.map(({ digest }, index) => {
       const existed = outcomes[index]!;

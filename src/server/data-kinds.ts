@@ -17,6 +17,7 @@ import { streamRoots } from '../names/stream/stream-roots.js';
 import { decodeStream, streamKeys } from '../names/stream/stream-rows.js';
 import { decodeTreeName } from '../names/tree/tree-name-rows.js';
 import { treeRoots } from '../names/tree/tree-roots.js';
+import { claimRoots, claimsPrefix, decodeClaim } from '../savings/claim-rows.js';
 import { type DataKind, DataKinds, type StoreView } from '../store/gc/data-kind.js';
 import { rootRows } from '../store/gc/root-rows.js';
 
@@ -166,6 +167,15 @@ const alias: DataKind = {
   },
 };
 
+/** The chunks of blobs that the server has cut. Their claims are server state: a backup or a move copies whole blobs. */
+const chunks: DataKind = {
+  name: 'chunks',
+  evictable: false,
+  prefixes: [],
+  roots: (deps) => [claimRoots(deps)],
+  list: listRows(claimsPrefix, (item) => formatHash(decodeClaim(item).blob)),
+};
+
 /** Names, roles and password hashes. Logins, tokens and their signing key are server state, and belong to no kind. */
 const account: DataKind = {
   name: 'account',
@@ -184,6 +194,6 @@ const row: DataKind = {
 };
 
 export const dataKinds: DataKinds = new DataKinds(
-  [blob, file, upload, tree, pin, blocks, stream, lfs, key, alias, account, row],
+  [blob, file, upload, tree, pin, blocks, stream, lfs, key, alias, chunks, account, row],
   ['auth/', 'bucket/', 'cluster/', 'retain/'],
 );

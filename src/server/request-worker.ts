@@ -4,13 +4,14 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { sleep, systemClock } from '../base/clock.js';
-import { assert } from '../base/errors.js';
+import { assert, CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { systemRandom } from '../base/random.js';
 import { nodeFileSystem } from '../lib/log/node-file-system.js';
 import type { SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
+import { localChunksFirst } from '../store/replicated/read/local-chunks-first.js';
 import type { WorkerReplication } from './backend/worker-replication.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
 import { createLogger } from './config/logger.js';
@@ -54,6 +55,14 @@ async function run(start: WorkerStart): Promise<void> {
   const channel: WorkerChannel = new Channel(parentPort);
   const mainThread = storeProxy(channel.proxy('store'));
   const store = new SharedStore({ shared, mainThread, fs: nodeFileSystem, clock, random });
+  const cluster = () => {
+    if (replication !== undefined) return replication.blobs;
+    throw new CairnError('unavailable', 'this node cannot reach the other nodes yet');
+  };
+  const nowhere = { open: async () => undefined };
+  const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
+  if (config.meta !== 'level')
+    store.readChunksFrom(localChunksFirst(store, () => (isReplicated() ? cluster() : nowhere)));
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);

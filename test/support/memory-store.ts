@@ -86,8 +86,8 @@ export class MemoryStore implements BlobStore {
     checkExpected(expect, digest);
     throwIfCanceled(signal);
     const held = this.#find(digest.hash);
-    const existed = held !== undefined && (collectable || !held.collectable) === true;
-    if (!existed) this.#blobs.set(hashHex(digest.hash), { digest, bytes, collectable });
+    const existed = held !== undefined && (collectable !== undefined || !held.collectable);
+    if (!existed) this.#blobs.set(hashHex(digest.hash), { digest, bytes, collectable: collectable && true });
     return { digest, existed, durability: 'memory' };
   }
 

@@ -90,6 +90,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     ...{ describe: 'node', listBlobs: 'node', verify: 'node', fill: 'node', awaitWrites: 'node' },
     ...{ shareHold: 'node', condemnParts: 'node', findHeldParts: 'node', endSweep: 'node' },
     ...{ readNotes: 'node', mergeNotes: 'node', listOwnNotes: 'node', findReferences: 'node', takeBlob: 'node' },
+    ...{ runSavingStep: 'node', shareBlob: 'node' },
   }),
   ...service(ClusterService, {
     registerNode: 'node',

@@ -1,20 +1,22 @@
-// cairn gc: runs a garbage collection now instead of waiting for the background collector.
+// cairn gc: collects garbage, compresses blobs and shares their chunks now, instead of waiting for the background tasks.
 
 import type { Command } from 'commander';
-import type { CollectedBlobs } from '../../client/services/retention-client.js';
+import type { CollectedBlobs, SavedSpace } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { formatBytes } from '../terminal/format.js';
 
 interface GcFlags {
   readonly trustMetadata?: boolean;
   readonly evictUnclassified?: boolean;
+  readonly forgetPaths?: boolean;
 }
 
 export function addGcCommand(program: Command): void {
   addClientCommand(program, 'gc', {
-    summary: 'garbage-collect unreferenced data of files and trees now',
+    summary: 'free space now: collect garbage, compress blobs and share their chunks',
     details: [
-      'Deletes the collectable blobs that nothing references any more, such as the chunks of deleted files and the blobs of removed named trees. Standalone blobs stay. The server also does this in the background, more slowly.',
+      'Deletes the collectable blobs that nothing references any more, such as the chunks of deleted files and the blobs of removed named trees. Standalone blobs stay.',
+      'Then compresses all blobs and stores large ones as shared chunks, however recently they were used. The server also does both in the background, more slowly, and converts only cold blobs.',
     ],
     examples: ['cairn gc'],
   })
@@ -26,18 +28,31 @@ export function addGcCommand(program: Command): void {
       '--evict-unclassified',
       'allow a cache to evict blobs that version 0.2.0 stored under a SHA-256, including git-lfs objects not pushed since',
     )
+    .option(
+      '--forget-paths',
+      'also convert large blobs that `cairn path` has named, or that a version before 0.3.0 stored; their paths become invalid',
+    )
     .action(withContext(gc));
 }
 
-async function gc(
-  { client, signal, json, output }: CommandContext,
-  { trustMetadata, evictUnclassified }: GcFlags,
-): Promise<void> {
+async function gc({ client, signal, json, output }: CommandContext, flags: GcFlags): Promise<void> {
+  const { trustMetadata, evictUnclassified, forgetPaths } = flags;
+  const options = { trustMetadata, evictUnclassified, forgetPaths, saveSpace: true, signal };
   let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
-  for await (const step of (await client.retention()).collect({ trustMetadata, evictUnclassified, signal }))
-    collected = step;
-  const { blobs, bytes } = collected;
-  output.line(
-    json ? JSON.stringify(collected) : `deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`,
-  );
+  for await (const step of (await client.retention()).collect(options)) collected = step;
+  if (json) return output.line(JSON.stringify(collected));
+  const { blobs, bytes, space } = collected;
+  output.line(`deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`);
+  for (const line of space === undefined ? [] : describeSpace(space)) output.line(line);
+}
+
+function* describeSpace({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles }: SavedSpace) {
+  if (savedBytes > 0 || storedBytes < logicalBytes) {
+    const totals = `${formatBytes(logicalBytes)} of blobs take ${formatBytes(storedBytes)}`;
+    yield `saved ${formatBytes(savedBytes)} by compression and shared chunks; ${totals}`;
+  }
+  if (keptPathBytes > 0) {
+    yield `left ${formatBytes(keptPathBytes)} as it is, because programs may use its paths: see --forget-paths`;
+  }
+  for (const obstacle of obstacles) yield `not finished: ${obstacle}`;
 }

@@ -38,6 +38,7 @@ interface ServeFlags extends RaftFlags {
   cacheSize?: number;
   maxSize?: number;
   keep?: number;
+  coldAfter?: number;
   gateway?: ServerConfig['gateways'];
 }
 
@@ -126,6 +127,13 @@ export function addServerFlags(command: Command): void {
     '--chunking <kind>',
     'how files are split into chunks: fastcdc[:AVERAGE] or fixed[:SIZE] (default: fastcdc:512KiB)',
     parseChunking,
+  );
+  command.option('--no-compression-at-rest', 'do not compress cold blobs');
+  command.option('--no-chunk-sharing', 'do not store cold large blobs as shared chunks');
+  option(
+    '--cold-after <time>',
+    'compress and share blobs that were not used for this long (default: 1h)',
+    parseDuration,
   );
 
   command.optionsGroup('Security options:');
@@ -243,7 +251,7 @@ export function configOf(command: Command): ServerConfig {
 
 function readFlags(flags: ServeFlags): ServerConfig {
   const { corsOrigin, allowHost, drainSeconds: seconds, slowCalls, indexMemory, gateway, allowRegistration } = flags;
-  const { store, cacheSize, maxSize, keep, tlsCert, tlsKey, tlsClientCa } = flags;
+  const { store, cacheSize, maxSize, keep, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
   const raft = raftConfig(flags);
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
@@ -273,6 +281,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
       cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep) },
     }),
     ...(store !== undefined && { bucket: { url: store, cacheBytesMax: cacheSize ?? defaultCacheBytes } }),
+    ...(coldAfter !== undefined && { coldAfterSeconds: coldAfter }),
     ...(indexMemory !== undefined && { indexMemoryBytes: indexMemory }),
     ...(seconds !== undefined && { drainMilliseconds: seconds * 1000 }),
     ...(slowCalls !== undefined && { slowCallMilliseconds: slowCalls * 1000 }),

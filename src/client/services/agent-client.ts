@@ -11,7 +11,7 @@ import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { inRunsOf } from '../transport/wire.js';
 import { holdUntil } from './hold-until.js';
 
-/** Implements `DeleteParticipant` and `NodeKeyRecords` of store/replicated. */
+/** Implements `DeleteParticipant` and `NodeKeyRecords` of store/replicated, and `NodeSavings`. */
 export class AgentClient {
   readonly #service: Client<typeof AgentService>;
 
@@ -39,7 +39,7 @@ export class AgentClient {
   ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     let sourceFailure: { readonly error: unknown } | undefined;
     async function* requests() {
-      yield { asPart: collectable === true, ...(expect && { expectedHash: expect.hash }) };
+      yield { asPart: collectable !== undefined, ...(expect && { expectedHash: expect.hash }) };
       try {
         for await (const piece of source) {
           for (let at = 0; at < piece.length; at += limits.forwardedBlobPieceBytesMax) {
@@ -62,6 +62,27 @@ export class AgentClient {
       throw new CairnError('digest_mismatch', 'the content does not match the expected hash', { cause: error });
     }
     throw new CairnError('unavailable', 'a node did not confirm that it stored a blob');
+  }
+
+  async runStep(
+    step: string,
+    options: { readonly forgetPaths?: boolean | undefined; readonly signal?: AbortSignal | undefined },
+  ) {
+    const { forgetPaths = false, signal } = options;
+    for await (const result of this.#service.runSavingStep({ step, forgetPaths }, signal && { signal })) {
+      if (!result.done) continue;
+      return {
+        ...{ logicalBytes: Number(result.logicalBytes), storedBytes: Number(result.storedBytes) },
+        ...{ keptPathBytes: Number(result.keptPathBytes), obstacle: result.obstacle || undefined },
+      };
+    }
+    throw new CairnError('unavailable', 'a node did not finish converting its blobs');
+  }
+
+  async shareBlob(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void> {
+    const request = { hash, chunkSizes: [...(lengths ?? [])] };
+    for await (const { done } of this.#service.shareBlob(request, signal && { signal })) if (done) return;
+    throw new CairnError('unavailable', 'a node did not finish converting a blob');
   }
 
   async prepare(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {

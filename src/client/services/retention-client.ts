@@ -26,9 +26,28 @@ import { type HoldDeps, holdUntil } from './hold-until.js';
 export interface CollectedBlobs {
   readonly blobs: number;
   readonly bytes: number;
+  /** Only in the final result with `saveSpace`, and not from a server before 0.3.0. */
+  readonly space?: SavedSpace;
+}
+
+/** In a cluster, these are sums over the nodes, so every replica counts. */
+export interface SavedSpace {
+  /** What the call has saved by compression and chunk sharing. */
+  readonly savedBytes: number;
+  /** The size of all blobs, and the space that they now take. */
+  readonly logicalBytes: number;
+  readonly storedBytes: number;
+  /** The size of the blobs that stay plain without `forgetPaths`. */
+  readonly keptPathBytes: number;
+  /** Why work was left undone. */
+  readonly obstacles: readonly string[];
 }
 
 export interface CollectPartsOptions {
+  /** After collecting, compresses and chunks all blobs, as far as the server's settings allow. */
+  readonly saveSpace?: boolean | undefined;
+  /** With `saveSpace`: also converts blobs whose paths were handed out, or that a release before 0.3.0 wrote. */
+  readonly forgetPaths?: boolean | undefined;
   /** Trusts the current metadata even if it was replaced or rolled back since the store last saw it. */
   readonly trustMetadata?: boolean | undefined;
   /** From now on, lets a cache evict unreferenced blobs that 0.2.0 stored under their SHA-256. */
@@ -114,14 +133,21 @@ export class RetentionClient {
   async *collect({
     trustMetadata = false,
     evictUnclassified = false,
+    saveSpace = false,
+    forgetPaths = false,
     signal,
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
     const collecting = streamed(
-      (options) => this.#service.collectParts({ trustMetadata, evictUnclassified }, options),
+      (options) => this.#service.collectParts({ trustMetadata, evictUnclassified, saveSpace, forgetPaths }, options),
       signal,
     );
-    for await (const { blobCount, blobBytes } of collecting) {
-      yield { blobs: Number(blobCount), bytes: Number(blobBytes) };
+    for await (const { blobCount, blobBytes, space } of collecting) {
+      const saved = space && {
+        ...{ savedBytes: Number(space.savedBytes), logicalBytes: Number(space.logicalBytes) },
+        ...{ storedBytes: Number(space.storedBytes), keptPathBytes: Number(space.keptPathBytes) },
+        obstacles: space.obstacles,
+      };
+      yield { blobs: Number(blobCount), bytes: Number(blobBytes), ...(saved && { space: saved }) };
     }
   }
 

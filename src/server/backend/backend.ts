@@ -9,6 +9,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore, ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { StaleKeyRecords } from '../../names/cache-key/stale-key-records.js';
+import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
@@ -33,6 +34,8 @@ export interface Backend {
   /** Undefined unless the blobs can have replicas on other nodes. */
   readonly replication: Replication | undefined;
   readonly gc: BackendGc;
+  /** Undefined for an injected store, which keeps its blobs as it likes. */
+  readonly savings: SavingsBackend | undefined;
   readonly healthChecks: readonly HealthCheck[];
   readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes'>;
   /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */

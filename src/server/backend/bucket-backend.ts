@@ -17,7 +17,13 @@ export function bucketBackend(
   { store, knownMetadata }: OpenedBucket,
 ): Backend {
   return {
-    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: undefined, replication: undefined },
+    ...{
+      blobs: new BatchingStore(store),
+      nodeStore: store,
+      disk: undefined,
+      replication: undefined,
+      savings: undefined,
+    },
     keyRecords: keyRecordsOf(store.keyRecords),
     gc: {
       twoPhaseDelete: () => store,

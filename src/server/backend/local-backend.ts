@@ -10,6 +10,7 @@ import {
   StaleKeyRecords,
   type StaleKeyRecordsDeps,
 } from '../../names/cache-key/stale-key-records.js';
+import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import { Scrubber } from '../../store/cas/scrub/scrubber.js';
@@ -19,7 +20,7 @@ import { knownMetadataFile } from '../open/known-metadata-file.js';
 import { type Backend, type BackendDeps, keyRecordsOf } from './backend.js';
 import { localOutboards } from './outboards.js';
 
-export function localBackend(deps: BackendDeps, store: LocalStore): Backend {
+export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { readonly savings: SavingsBackend } {
   const { config, logger, clock, random, serving } = deps;
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
   const cleaner = keyRecordCleaner(deps, store, (found) =>
@@ -33,6 +34,14 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend {
       listCandidates: (options) => store.list(options),
       evictable: store,
       knownMetadata: knownMetadataFile(config.data),
+    },
+    savings: {
+      store: store.encodings,
+      chunks: { open: (hash) => store.encodings.openStored(hash) },
+      forgetPath: (hash) => store.paths.forget(hash),
+      writerStatus: () => 'own',
+      worksInBackground: () => true,
+      replicas: () => undefined,
     },
     healthChecks: [diskSpaceCheck(serving, config.data, store)],
     metrics: { freeBytes },
@@ -65,7 +74,7 @@ export function keyRecordCleaner(
 export function injectedBackend(store: BlobStore): Backend {
   return {
     blobs: new BatchingStore(store),
-    ...{ nodeStore: store, keyRecords: undefined, disk: undefined, replication: undefined },
+    ...{ nodeStore: store, keyRecords: undefined, disk: undefined, replication: undefined, savings: undefined },
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),

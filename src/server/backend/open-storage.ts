@@ -55,7 +55,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
       pendingDeletesCount: numbers.pendingDeletes,
       onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
     });
-    return replicatedBackend(deps, store, replication);
+    return replicatedBackend(deps, store, replication, nodeView);
   };
   return { store, metadata, openBackend };
 }

@@ -5,11 +5,18 @@ import type { BlobHash } from '../../base/digest.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { comparisonCheck } from '../health/node-checks.js';
+import type { NodeView } from '../open/follow-nodes.js';
 import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';
 import { keyRecordCleaner, localBackend } from './local-backend.js';
+import { replicatedSavings } from './replicated-savings.js';
 import type { Replication } from './replication.js';
 
-export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replication: Replication): Backend {
+export function replicatedBackend(
+  deps: BackendDeps,
+  disk: LocalStore,
+  replication: Replication,
+  nodeView: NodeView,
+): Backend {
   const base = localBackend(deps, disk);
   const { local, replicated, partitions, dropStale } = replication.clusterKeyRecords;
   const onDisk = { find: (blobs: readonly BlobHash[]) => local.findReferences(blobs) };
@@ -36,6 +43,7 @@ export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replicati
       twoPhaseDelete: () => (replication.isReplicated ? replication.sweeps : undefined),
       listCandidates: replication.listCandidates,
     },
+    savings: replicatedSavings(base.savings, disk, replication, nodeView),
     healthChecks: [comparisonCheck(replication), ...base.healthChecks],
     hasPeers: () => replication.isReplicated,
   };

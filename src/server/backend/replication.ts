@@ -86,6 +86,8 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   /** Extends a client's hold on this node to all other online nodes, until the returned function is called. */
   shareHold(): Promise<() => void>;
   readonly sweeps: TwoPhaseDeletes;
+  /** Throws `unavailable` for an unknown node. */
+  agentOf(nodeId: string): AgentClient;
   /** The capabilities that this node registers when it joins. */
   readonly capabilities: readonly string[];
   /** Call this after the node has joined. Resolves when the cluster has a placement, or after a timeout. */
@@ -291,6 +293,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     clusterKeyRecords,
     keyRecords: () => clusterKeyRecords.local,
     sweeps,
+    agentOf,
     swept: () => participant,
     take: (...blob) => local.write(...blob),
     capabilities: [

@@ -26,6 +26,7 @@ import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/ret
 import { admission } from '../../api/rpc/token-admission.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
+import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
@@ -111,7 +112,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const nodeCalls = composeNodeCalls({
     ...{ config, clients: rpcDeps, store: backend.nodeStore, outboards: ownOutboards, http },
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
-    agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold }),
+    agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),
   });
 
   const cors = createCors(config.corsOrigins);
@@ -153,6 +154,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: deps.retentionCalls,
     scrub: deps.scrub,
+    keepPath: disk && ((hash: BlobHash) => disk.paths.keep(hash)),
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },

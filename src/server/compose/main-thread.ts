@@ -25,6 +25,7 @@ import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
 import { composeNames } from './names.js';
 import { composeRetention } from './retention.js';
+import { encodesBlobs } from './savings.js';
 
 export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
@@ -125,7 +126,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // The store stack.
   const retention = await composeRetention({ ...base, metrics, background, cache });
   const { store, retaining } = retention;
-  voter.attach(retaining);
+  voter.attach(retention);
   stackClosers.add(() => retaining.close());
 
   // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
@@ -174,7 +175,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     async join(url) {
-      await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues]);
+      await retention.beforeJoin();
+      await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues, encodesBlobs]);
       await replication?.start(cluster.member);
     },
     close: () => closers.close(),

@@ -15,7 +15,7 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { ServerConfig } from '../config/config.js';
 import { version } from '../version.js';
 
-interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold'> {
+interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold' | 'savings'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
   readonly replication: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> | undefined;
 }
@@ -32,14 +32,14 @@ export interface NodeCallsDeps {
   readonly http: Pick<HttpHandler, 'refuse'>;
 }
 
-export function agentDepsOf({ config, store, clock, beginHold, replication }: LocalReplicaDeps): AgentDeps {
+export function agentDepsOf({ config, store, clock, beginHold, replication, savings }: LocalReplicaDeps): AgentDeps {
   const replicated = () => {
     if (replication === undefined)
       throw new CairnError('failed_precondition', 'this node does not hold replicas for other nodes');
     return replication;
   };
   return {
-    ...{ nodeId: config.nodeId, version, store, clock, beginHold },
+    ...{ nodeId: config.nodeId, version, store, clock, beginHold, savings },
     freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
     fill: async (...group) => replicated().fill(...group),
     writesSettled: async (...which) => replication?.writesSettled(...which),
@@ -63,6 +63,8 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     members: undefined,
     retention: undefined,
     scrub: undefined,
+    // Nodes of older releases ask for a path whenever they open a blob, and never use it.
+    keepPath: async () => undefined,
     readersElsewhere: undefined,
     completeTrees: undefined,
   };

@@ -1,5 +1,5 @@
 // Builds the main thread's store stack, and around it everything that decides which blobs stay: GC roots, holds, the
-// collector, and in a cache the evictor.
+// collector, and in a cache the evictor. Chunk sharing belongs here too, because it has GC roots of its own.
 
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
@@ -12,6 +12,9 @@ import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withReferences } from '../../names/cache-key/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import { Pins } from '../../names/pin/pins.js';
+import { collectAndSave } from '../../savings/collect-and-save.js';
+import { evictWithChunks } from '../../savings/evict-chunked.js';
+import type { Savings } from '../../savings/savings.js';
 import { Collector } from '../../store/gc/collector.js';
 import { Holds } from '../../store/gc/holds.js';
 import { Reachability } from '../../store/gc/reachability.js';
@@ -23,6 +26,7 @@ import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../healt
 import type { Cache } from '../open/open-cache.js';
 import type { Foundation } from './foundation.js';
 import { composeMetadataGuard } from './metadata-guard.js';
+import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
 
 export interface RetentionDeps extends Foundation {
@@ -37,6 +41,12 @@ export interface RetentionComposition {
   /** The stack's delete guard, which also commits GC roots. */
   readonly retaining: RetainingStore;
   readonly holds: Holds;
+  /** Undefined for an injected store. */
+  readonly savings: Savings | undefined;
+  /** This server's vote in the two-phase deletes of other servers. */
+  findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
+  /** Call this before the node joins its cluster. */
+  beforeJoin(): Promise<void>;
   /**
    * Starts the collector, and returns what RetentionService calls. The collector runs full scans only while `scansAll`
    * returns true.
@@ -71,6 +81,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const released = new Listeners<[Referrer]>();
   const onReleased = (referrer: Referrer) => released.emit(referrer);
+  const forced = new Listeners();
   const holds = new Holds(numbers.holds, onReleased);
   const { store, guard: retaining } = storeStack({
     ...{ ...deps, backend: blobs },
@@ -78,8 +89,15 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       new RetainingStore({
         ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, distrust },
         shared: gc.twoPhaseDelete,
+        onForced: () => forced.emit(),
       }),
   });
+
+  const isMetadataTrusted = () => guard.refusal === undefined && gc.inventory?.isMetadataIncomplete !== true;
+  const savings = backend.savings && composeSavings({ ...deps, store, retaining, isMetadataTrusted }, backend.savings);
+  const chunked = savings && { backend: backend.savings!, claims: savings.claims, keeper: savings.keeper };
+  forced.add(() => savings?.keeper.scheduleCheck());
+  closers.add(() => savings?.close());
 
   const listNotes: RetentionCalls['listNotes'] = async (after, limit) => keyRecords?.list(after, limit) ?? [];
   const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
@@ -90,13 +108,14 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       protectedBlobs: () => guard.verify().then(() => unclassified.find()),
       evictCollectable: async (candidates) =>
         candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),
+      ...(chunked && { withChunks: (...batch) => evictWithChunks({ ...chunked, retaining, clock }, ...batch) }),
       obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
     monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
 
-  const calls: Omit<RetentionCalls, 'collector'> = {
+  const calls: Omit<RetentionCalls, 'collect'> = {
     ...{ listNotes, unclassified },
     pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
     usage: new UsageMeter({ kv, store: blobs, kinds }),
@@ -121,7 +140,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
       ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll, rollbackGuard: guard },
-      isSuspended: () => guard.refusal !== undefined || gc.inventory?.isMetadataIncomplete === true,
+      isSuspended: () => !isMetadataTrusted(),
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
       onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),
     });
@@ -129,7 +148,27 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     collector.start();
     monitor.add(collectionCheck(collector));
     closers.add(() => collector.close());
-    return { ...calls, collector };
+    savings?.start();
+    const collect: RetentionCalls['collect'] = (options) =>
+      chunked === undefined
+        ? collector.collectAll(options)
+        : collectAndSave({ ...chunked, collector, self: savings!, hasClaims: () => chunked.claims.count > 0 }, options);
+    return { ...calls, collect };
   };
-  return { store, retaining, holds, startCollector };
+  const hasChunkedBlobs = () => (backend.savings?.store.chunkedCount ?? 0) > 0;
+  return {
+    ...{ store, retaining, holds, savings, startCollector },
+    // The collector of an older release does not know chunk claims, so it must not delete anything.
+    findHeld: async (blobs) =>
+      hasChunkedBlobs() && config.meta !== 'level' && olderNodes(deps).length > 0
+        ? [...blobs]
+        : retaining.findHeld(blobs),
+    async beforeJoin() {
+      // With other metadata than before, this store's chunks have no claims, and other nodes would collect them.
+      if (isMetadataTrusted() || !hasChunkedBlobs()) return;
+      await savings
+        ?.runStep('check-claims', {})
+        .catch((err: unknown) => logger.warn({ err }, 'claiming chunks failed'));
+    },
+  };
 }

@@ -93,6 +93,12 @@ export interface ServerConfig {
   readonly durability: Durability;
   /** How new files are split into chunks. Stored files keep their chunks. */
   readonly chunking: Chunking;
+  /** Whether cold blobs are compressed. Compressed blobs stay readable if this is turned off. */
+  readonly compressionAtRest: boolean;
+  /** Whether cold large blobs are stored as chunks, which they share. Chunked blobs stay readable if this is turned off. */
+  readonly chunkSharing: boolean;
+  /** A blob is cold when it has not been read or written for this long. */
+  readonly coldAfterSeconds: number;
   /** Memory for the blob index, about 64 bytes per blob. Beyond this limit, lookups read the disk. */
   readonly indexMemoryBytes: number;
   /** Runs the server as a cache, with this size limit and lease duration. If undefined, blobs are never evicted. */
@@ -159,6 +165,9 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     etcdPrefix: 'cairn/',
     durability: 'disk',
     chunking: defaultChunking,
+    compressionAtRest: true,
+    chunkSharing: true,
+    coldAfterSeconds: 3600,
     indexMemoryBytes: 2 ** 30,
     cache: undefined,
     gateways: [],

@@ -7,6 +7,7 @@ import type {
   BlobSource,
   BlobStat,
   BlobStore,
+  Collectable,
   DeleteOptions,
   ListOptions,
   NamedBlob,
@@ -256,7 +257,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   /** Returns whether the blob already existed. */
-  async #store(digest: Digest, collectable: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
+  async #store(digest: Digest, collectable: Collectable | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
     const { commits, rows, heartbeat, writer, cache, deadObjects, commitLog } = this.deps;
     const { hash } = digest;
     // Nothing may yield between the last check here and `tryBegin`.
@@ -303,7 +304,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     }
   }
 
-  async #itemOf(spooled: Spooled, collectable: true | undefined): Promise<LogItem> {
+  async #itemOf(spooled: Spooled, collectable: Collectable | undefined): Promise<LogItem> {
     const { digest } = spooled;
     const { hash, size } = digest;
     if (spooled.kind === 'packed') {

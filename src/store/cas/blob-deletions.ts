@@ -68,7 +68,7 @@ export class BlobDeletions {
       catalog.restore(hash);
       return false;
     }
-    const closed = row.large ? closeForAll(this.deps, hash) : undefined;
+    const closed = row.large || row.encoding === 'chunked' ? closeForAll(this.deps, hash) : undefined;
     try {
       let isFirst = true;
       await reserve.spend(() => {

@@ -19,10 +19,8 @@ import type { SegmentInfo } from '../../lib/log/segment.js';
 import { segmentHeaderAreaBytes } from '../../lib/log/segment-header.js';
 import {
   decodeBlobRecord,
-  encodeKeyRecord,
   largeBlobRecord,
   type PlacedBlob,
-  packedBlobRecord,
   quarantineRecord,
   quarantineRecordBytes,
   rowOf,
@@ -73,12 +71,15 @@ export class Compactor {
     return this.deps.quota?.isCrowded === true || (await this.deps.reserve.freeSpace()).isScarce;
   }
 
-  /** Compacts the segment with the largest dead fraction, if worthwhile and the copies fit. Returns its id. */
-  async compactOne(): Promise<number | undefined> {
+  /**
+   * Compacts the segment with the largest dead fraction, if worthwhile and the copies fit. Returns its id. A thorough
+   * call accepts a smaller gain, and the active segment.
+   */
+  async compactOne(isThorough = false): Promise<number | undefined> {
     const { log, catalog, reserve } = this.deps;
     if (this.#stopped) return undefined;
     const { freeBytes, allBytes } = await reserve.freeSpace();
-    const segment = this.#choose(await this.isSpaceScarce(), copiedFractionMax * allBytes);
+    const segment = this.#choose(await this.isSpaceScarce(), isThorough, copiedFractionMax * allBytes);
     if (segment === undefined || this.#stopped) return undefined;
     if (!segment.sealed) await log.seal();
     if (catalog.usage.liveBytes(segment.id) > copiedFractionMax * freeBytes) await reserve.lend();
@@ -86,7 +87,7 @@ export class Compactor {
     return isSealed && (await this.compact(segment.id)) ? segment.id : undefined;
   }
 
-  #choose(isSpaceScarce: boolean, liveBytesMax: number): SegmentInfo | undefined {
+  #choose(isSpaceScarce: boolean, isThorough: boolean, liveBytesMax: number): SegmentInfo | undefined {
     const { log, catalog, gainBytesMin } = this.deps;
     const { usage } = catalog;
     const segments = log.segments();
@@ -95,14 +96,16 @@ export class Compactor {
     const possible = segments.filter((segment) => !this.#damaged.has(segment.id) && live(segment) <= liveBytesMax);
     const sealed = possible.filter(({ sealed }) => sealed);
     // When space is scarce, small gains count too, and the active segment is a candidate.
-    const worthwhile = isSpaceScarce
-      ? possible.filter((segment) => segment.bytes - segmentHeaderAreaBytes - live(segment) >= gainBytesMin)
-      : sealed;
+    const worthwhile =
+      isSpaceScarce || isThorough
+        ? possible.filter((segment) => segment.bytes - segmentHeaderAreaBytes - live(segment) >= gainBytesMin)
+        : sealed;
     const best = worthwhile.reduce<SegmentInfo | undefined>(
       (best, candidate) => (best === undefined || dead(candidate) > dead(best) ? candidate : best),
       undefined,
     );
-    if (best !== undefined && (isSpaceScarce || dead(best) > deadFractionMin)) return best;
+    const deadMin = isThorough ? limits.thoroughCompactionDeadFraction : deadFractionMin;
+    if (best !== undefined && (isSpaceScarce || dead(best) > deadMin)) return best;
     const tooManyTombstones = usage.tombstoneBytes > tombstoneFractionMax * usage.totalBlobBytes;
     // Tombstones are dropped only from the oldest segment; compacting another one would just move them.
     return tooManyTombstones && sealed[0] === segments[0] ? sealed[0] : undefined;
@@ -152,17 +155,15 @@ export class Compactor {
     const { hash } = blob.digest;
     if (!this.#pointsTo(hash, record.place)) return;
     const copy = await this.#readCopy(record, blob);
-    // A key record may be being overwritten. The copy of its old value must not follow the new one in the log.
-    for (let other = commits.settled(hash); blob.keyRecord && other !== undefined; other = commits.settled(hash))
-      await other;
+    // The blob or key record may be being rewritten. The copy of its old record must not follow the new one in the log.
+    for (let other = commits.settled(hash); other !== undefined; other = commits.settled(hash)) await other;
     if (!this.#pointsTo(hash, record.place)) return;
-    if (!catalog.hasIntact(hash) || commits.settled(hash) !== undefined) {
-      throw new CairnError('corrupt', `${formatHash(hash)} is damaged`);
-    }
+    if (!catalog.hasIntact(hash)) throw new CairnError('corrupt', `${formatHash(hash)} is damaged`);
+    const { encoding } = catalog.find(hash)!;
     appends.add(
       log.append(copy, (place) => {
         // If the blob was deleted meanwhile, or deleted and stored again, the copy is dead, here and in a replay.
-        if (this.#pointsTo(hash, record.place)) catalog.place(hash, rowOf(blob, place));
+        if (this.#pointsTo(hash, record.place)) catalog.place(hash, { ...rowOf(blob, place), encoding });
       }),
     );
   }
@@ -185,10 +186,10 @@ export class Compactor {
   async #readCopy(record: ScannedRecord, blob: PlacedBlob): Promise<NewRecord> {
     const reader = await this.deps.log.openRecord(record.place, record.place.length);
     try {
+      const meta = reader.meta.slice();
       const payload = await reader.read({ start: 0, end: record.payloadBytes });
-      const { digest, collectable, keyRecord } = blob;
-      if (blob.kind === 'large') return largeBlobRecord(digest, { ...blob, unsynced: false }, payload);
-      return keyRecord ? encodeKeyRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, collectable);
+      if (blob.kind === 'large') return largeBlobRecord(blob.digest, { ...blob, unsynced: false }, payload);
+      return { type: record.type, version: record.version, meta, payload };
     } finally {
       await reader.close();
     }

@@ -24,14 +24,18 @@ import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
+import { BlobPaths } from './blob-paths.js';
+import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { LocalKeyRecords } from './key-records/local-key-records.js';
+import { LocalEncodings } from './local-encodings.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
 import { quarantine } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
+import { recordsFor } from './store-file.js';
 import type { StoreReport } from './store-report.js';
 import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
 import { BatchWriter } from './writes/batch-writer.js';
@@ -44,36 +48,52 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly directory: string;
   readonly logDirectory: string;
   readonly report: StoreReport;
+  /** The store id in the file `CAIRN`. */
+  readonly id: string;
   /** Runs a round of background maintenance now. */
-  readonly keepUp: () => Promise<void>;
+  readonly keepUp: (isThorough?: boolean) => Promise<void>;
   /** Stops background work and releases the store's resources, after the last write. */
   readonly shutDown: () => Promise<void>;
 }
 
 export class LocalStore implements BlobStore {
   readonly keyRecords: LocalKeyRecords;
+  readonly encodings: LocalEncodings;
+  readonly paths: BlobPaths;
   readonly #commits: BlobCommits;
   readonly #deletions: BlobDeletions;
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
   readonly #writes = new Set<Promise<unknown>>();
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
+  #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
   #sharesCount = 0;
   #closing: Promise<void> | undefined;
 
   constructor(private readonly deps: LocalStoreDeps) {
-    const { log, catalog, files, openFiles } = deps;
+    const { log, catalog, files, openFiles, uses } = deps;
     this.#commits = new BlobCommits(deps);
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
       openRecord: (at, lengthHint) => log.openRecord(at, lengthHint),
       openRecordNow: (at, lengthHint) => log.openRecordNow(at, lengthHint),
-      openLarge: (name, digest) => files.acquire(name, digest),
+      openLarge: (name, expected) => files.acquire(name, expected),
       closeLarge: (file) => files.release(file),
       openFiles,
+      chunks: { open: (hash) => this.#chunks.open(hash) },
+      uses,
       damaged: (hash, row, error) => this.#quarantine(hash, row, error),
     };
+    const rewriting = {
+      ...{ ...deps, commits: this.#commits, locator: this.#locator },
+      run: <T>(change: () => Promise<T>) => {
+        this.#refuseWhenClosed();
+        return this.#tracked(change());
+      },
+    };
+    this.encodings = new LocalEncodings(rewriting);
+    this.paths = new BlobPaths({ ...rewriting, checkFreeSpace: (bytes, write) => this.#checkFreeSpace(bytes, write) });
     this.#committer = {
       durability: deps.durability,
       commit: (spooled, options) => this.#commits.commit(spooled, options),
@@ -102,6 +122,11 @@ export class LocalStore implements BlobStore {
     return this.#commits.queue;
   }
 
+  /** For a replica, whose chunked blobs may have their chunks on other nodes. */
+  readChunksFrom(source: ChunkSource): void {
+    this.#chunks = source;
+  }
+
   #refuseWhenClosed(): void {
     if (this.#closing !== undefined) throw new CairnError('unavailable', 'the store is closed');
   }
@@ -122,10 +147,12 @@ export class LocalStore implements BlobStore {
   }
 
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    this.deps.uses.touch(hash);
     return openBlob(this.#locator, hash);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
+    this.deps.uses.touch(hash);
     return readBlobNow(this.#locator, hash, () => this.#findBlob(hash), target);
   }
 
@@ -170,7 +197,7 @@ export class LocalStore implements BlobStore {
     };
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const write = async () => {
-      if (collectable) await this.deps.allow('collectable');
+      if (collectable) await this.deps.allow(recordsFor(collectable));
       return new BatchWriter(deps, blobs).run();
     };
     return this.#tracked(this.#checkFreeSpace(bytes, write));
@@ -208,7 +235,7 @@ export class LocalStore implements BlobStore {
 
   /** Deletes those of the blobs that are standalone and that the quota does not protect. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    const isExempt = ({ keyRecord, collectable }: BlobRow) => keyRecord === true || collectable === true;
+    const isExempt = ({ keyRecord, collectable }: BlobRow) => keyRecord === true || collectable !== undefined;
     return this.#delete(hashes, { isExempt, isHeld: (hash) => this.deps.quota?.isWanted(hash) === true });
   }
 
@@ -226,8 +253,8 @@ export class LocalStore implements BlobStore {
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { blobs, bytes } = this.deps.catalog.usage;
-    return { blobs, bytes };
+    const { blobs, logicalBytes } = this.deps.catalog.usage;
+    return { blobs, bytes: logicalBytes };
   }
 
   /** The number of blobs that are known to be damaged, and were neither stored again nor deleted since. */
@@ -251,10 +278,10 @@ export class LocalStore implements BlobStore {
     return verifyBlob({ ...this.#locator, openFiles: apart }, hash, onRead);
   }
 
-  /** The total size of all blobs and key records. */
+  /** The stored size of all blobs and key records. */
   get liveBytes(): number {
-    const { bytes, keyRecordBytes } = this.deps.catalog.usage;
-    return bytes + keyRecordBytes;
+    const { storedBytes, keyRecordBytes } = this.deps.catalog.usage;
+    return storedBytes + keyRecordBytes;
   }
 
   /** Whether the blob exists, damaged or not. */
@@ -290,7 +317,7 @@ export class LocalStore implements BlobStore {
 
   /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
   share(onChange: (change: SharedChange) => void): StoreShare {
-    const { catalog, directory, logDirectory, durability, reserve, files } = this.deps;
+    const { catalog, directory, logDirectory, durability, reserve, files, uses } = this.deps;
     const stopWatching = this.watch(onChange);
     const onMove = (shard: number, to: ShardBuffer) => onChange({ kind: 'moved', shard, to });
     const table = catalog.table.share(onMove);
@@ -311,7 +338,7 @@ export class LocalStore implements BlobStore {
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
     });
     return {
-      deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
+      deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix, uses: uses.shared },
       mainThread,
       async end() {
         stopWatching();

@@ -16,6 +16,7 @@ import type { BlobHash, Digest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
 import type { LogPosition } from '../../lib/log/record.js';
+import type { SharedBlobUses } from './encoding/blob-uses.js';
 import type { BlobRow, ShardBuffer, SharedTable } from './rows/blob-table.js';
 
 /** A change that the main thread broadcasts to the workers. */
@@ -34,6 +35,7 @@ export interface SharedDeps {
   readonly logDirectory: string;
   readonly durability: Durability;
   readonly table: SharedTable;
+  readonly uses: SharedBlobUses;
   /** Whether the disk was full when the store was shared. */
   readonly isFull: boolean;
   /** The prefix for the worker's temporary file names. */

@@ -13,6 +13,7 @@ import { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { DamagedStretch } from '../../lib/log/scanner.js';
 import { Compactor } from './compactor.js';
+import { BlobUses } from './encoding/blob-uses.js';
 import { LargeFiles } from './files/large-files.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
 import { LocalStore } from './local-store.js';
@@ -89,7 +90,8 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       await storeFile.release();
     };
     const allow = (records: NewerRecords) => storeFile.allow(records);
-    return assemble(options, { files, openFiles, syncFailure, reserve, watchers, recovered, allow, release });
+    const { id } = storeFile;
+    return assemble(options, { id, files, openFiles, syncFailure, reserve, watchers, recovered, allow, release });
   } catch (error) {
     await storeFile.release();
     throw error;
@@ -110,6 +112,7 @@ function logDirectory(directory: string): string {
 }
 
 interface Assembly {
+  readonly id: string;
   readonly files: LargeFiles;
   readonly openFiles: OpenLargeFiles;
   readonly syncFailure: SyncFailure;
@@ -121,7 +124,7 @@ interface Assembly {
 }
 
 function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
-  const { files, openFiles, syncFailure, reserve, watchers, recovered, allow, release } = assembly;
+  const { id, files, openFiles, syncFailure, reserve, watchers, recovered, allow, release } = assembly;
   const { index, log, catalog, lagging } = recovered;
   const { directory, fs, durability, clock, quota, report } = options;
   const stop = async () => {
@@ -174,7 +177,9 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     quota,
     report,
     allow,
-    keepUp: () => upkeep.runNow(),
+    keepUp: (isThorough) => upkeep.runNow(isThorough),
+    id,
+    uses: new BlobUses(),
     shutDown,
   });
   // Scale the threshold down for small segments, which could never reach it.

@@ -30,6 +30,8 @@ import { digestBlob } from '../../lib/blake3/hasher.js';
 import { diskIsFull } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { SegmentFiles } from '../../lib/log/segment-files.js';
+import { BlobUses } from './encoding/blob-uses.js';
+import type { ChunkSource } from './encoding/encodable-store.js';
 import { openSharedLargeFile } from './files/large-files.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
@@ -61,6 +63,8 @@ export class SharedStore implements BlobStore {
   readonly #smallCollectableCommits: BatchedWrites;
   readonly keyRecords: KeyRecordStore;
   readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #uses: BlobUses;
+  #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
   #isFull: boolean;
   #closing: Promise<void> | undefined;
 
@@ -69,6 +73,7 @@ export class SharedStore implements BlobStore {
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
     this.#openFiles = new OpenLargeFiles(clock);
+    this.#uses = new BlobUses(shared.uses);
     this.#isFull = shared.isFull;
     const refuseWhenFull = () => {
       if (this.#isFull) throw diskIsFull();
@@ -81,9 +86,11 @@ export class SharedStore implements BlobStore {
       },
       openRecord: (at, lengthHint) => this.#segments.openRecord(at, lengthHint),
       openRecordNow: (at, lengthHint) => this.#segments.openRecordNow(at, lengthHint),
-      openLarge: (name, digest) => openSharedLargeFile(fs, shared.directory, name, digest),
+      openLarge: (name, expected) => openSharedLargeFile(fs, shared.directory, name, expected),
       closeLarge: (file) => file.close(),
       openFiles: this.#openFiles,
+      chunks: { open: (hash) => this.#chunks.open(hash) },
+      uses: this.#uses,
       // The reader must get its error even if the report to the main thread fails.
       damaged: (hash, row, error) => mainThread.damaged(hash, row, String(error)).catch(() => {}),
     };
@@ -113,6 +120,11 @@ export class SharedStore implements BlobStore {
       },
       existed: (digest) => ({ digest, existed: true, durability: shared.durability }),
     };
+  }
+
+  /** See `LocalStore.readChunksFrom`. */
+  readChunksFrom(source: ChunkSource): void {
+    this.#chunks = source;
   }
 
   /** Must be called with every change that the main thread broadcasts. */
@@ -165,6 +177,7 @@ export class SharedStore implements BlobStore {
   }
 
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    this.#uses.touch(hash);
     return openBlob(this.#locator, hash);
   }
 
@@ -174,6 +187,7 @@ export class SharedStore implements BlobStore {
       const row = this.#view.find(hash);
       return row === 'unknown' ? undefined : unlessKeyRecord(row);
     };
+    this.#uses.touch(hash);
     return readBlobNow(this.#locator, hash, find, target);
   }
 

@@ -3,10 +3,11 @@
 // separate file, `LOCK`.
 //
 // Three sets of feature bits define what a version that does not know a bit may do: use the directory freely
-// (compatible), only read it (read-only), or nothing (incompatible). Two bits are in use, both incompatible: the log
-// has collectable blobs, or key records.
+// (compatible), only read it (read-only), or nothing (incompatible). Three bits are in use, all incompatible: the log
+// has collectable blobs, key records, or compressed and chunked blobs.
 
 import { join, resolve } from 'node:path';
+import type { Collectable } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { crc32Text } from '../../base/node/crc32.js';
@@ -37,9 +38,14 @@ const lockText = /^(?:(\d{1,10})\n)?$/;
 const firstLine = 'CAIRN blob store';
 const formatVersion = 1;
 const noBits = '00000000';
-const incompatibleBits = { collectable: 1, keyRecords: 2 } as const;
+const incompatibleBits = { collectable: 1, keyRecords: 2, encoded: 4 } as const;
 /** Kinds of records that the first version did not know. */
 export type NewerRecords = keyof typeof incompatibleBits;
+
+/** What must be allowed before a collectable blob is written. */
+export function recordsFor(collectable: Collectable): NewerRecords {
+  return collectable === 'chunk' ? 'encoded' : 'collectable';
+}
 
 /**
  * Locks the directory for this process, and makes it a store if it is empty. Throws
@@ -195,7 +201,7 @@ function parseStoreText(text: string, path: string): string {
     return value;
   };
   if (Number(field('format', '\\d{1,9}')) > formatVersion) throw newer();
-  const known = incompatibleBits.collectable | incompatibleBits.keyRecords;
+  const known = incompatibleBits.collectable | incompatibleBits.keyRecords | incompatibleBits.encoded;
   if ((Number.parseInt(field('incompatible', '[0-9a-f]{8}'), 16) & ~known) !== 0) throw newer();
   // A store always writes, so a directory that it may only read is of no use.
   if (field('read-only', '[0-9a-f]{8}') !== noBits) throw newer();

@@ -25,6 +25,7 @@ export class Upkeep {
   #round: Promise<void> = Promise.resolve();
   #isWaiting = false;
   #stopped = false;
+  #isThoroughDue = false;
 
   constructor(private readonly deps: UpkeepDeps) {
     deps.catalog.onLag = () => this.#hurry();
@@ -41,9 +42,10 @@ export class Upkeep {
     this.#round = this.#runRound().finally(() => this.#schedule());
   }
 
-  /** Resolves when a round that begins after the call is over. */
-  async runNow(): Promise<void> {
+  /** Resolves when a round that begins after the call is over. A thorough round compacts all segments that are worth it. */
+  async runNow(isThorough = false): Promise<void> {
     while (!this.#isWaiting && !this.#stopped) await this.#round;
+    this.#isThoroughDue = isThorough;
     this.#hurry();
     await this.#round;
   }
@@ -56,6 +58,8 @@ export class Upkeep {
 
   async #runRound(): Promise<void> {
     const { catalog, compactor, reserve, save, report } = this.deps;
+    const isThorough = this.#isThoroughDue;
+    this.#isThoroughDue = false;
     const isStopped = () => this.#stopped;
     const failed = (err: unknown) => report('error', 'store maintenance failed', { err });
     try {
@@ -66,10 +70,10 @@ export class Upkeep {
       }
       let segment: number | undefined;
       do {
-        segment = await compactor.compactOne();
+        segment = await compactor.compactOne(isThorough);
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
         // Keep compacting while space is scarce, since writes may be refused until there is more.
-      } while (segment !== undefined && (await compactor.isSpaceScarce()));
+      } while (segment !== undefined && (isThorough || (await compactor.isSpaceScarce())));
     } catch (error) {
       failed(error);
     }

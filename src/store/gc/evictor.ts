@@ -50,6 +50,8 @@ interface Stores {
   protectedBlobs?(): Promise<ProtectedBlobs>;
   /** Evicts and returns the collectable blobs that only evictable data references. These predate the cache mode. */
   evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
+  withChunks?(candidates: readonly Digest[], evict: () => Promise<readonly BlobHash[]>): Promise<boolean>;
   /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
   obstacle?(): string | undefined;
 }
@@ -192,7 +194,7 @@ export class Evictor implements Quota {
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {
       const after = toHash(random.bytes(32));
-      sample.push(...(await store.list({ after, limit: limits.evictionSampleBlobsCount })));
+      sample.push(...(await store.list({ after, limit: limits.evictionSampleBlobsCount, withoutChunks: true })));
     }
     const byEnd = sample.map(({ hash, size }) => ({ end: leases.expiryOf(hash), size })).sort((a, b) => a.end - b.end);
     const all = byEnd.reduce((sum, { size }) => sum + size, 0);
@@ -206,26 +208,35 @@ export class Evictor implements Quota {
 
   /** Evicts blobs whose leases expired by `end`. Stops at the low watermark, or after one pass over the store. */
   async #evictUntil(
-    { store, retaining, evictCollectable }: Stores,
+    { store, retaining, evictCollectable, withChunks }: Stores,
     retained: ProtectedBlobs | undefined,
     end: number,
   ): Promise<Collected> {
-    const start = this.#cursor;
+    let start = this.#cursor;
     let { blobs, bytes } = nothing;
     let hasWrapped = start === undefined;
+    let hasFreedChunks = false;
     for (;;) {
-      const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax });
+      const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax, withoutChunks: true });
       const old = page.filter(({ hash }) => this.deps.leases.expiryOf(hash) <= end && !retained?.has(hash));
       const hashes = old.map(({ hash }) => hash);
       const cause = { unusedSeconds: this.deps.leases.now - end };
-      const gone = new Set(
-        (await retaining.sweep(hashes, { remove: (unreachable) => store.evict(unreachable), cause, evicts: true })).map(
-          hashKey,
-        ),
-      );
+      const gone = new Set<string>();
+      const evict = async () => {
+        const deleted = await retaining.sweep(hashes, { remove: (some) => store.evict(some), cause, evicts: true });
+        for (const hash of deleted) gone.add(hashKey(hash));
+        return deleted;
+      };
+      if (withChunks === undefined) await evict();
+      else if (await withChunks(old, evict)) hasFreedChunks = true;
       if (evictCollectable !== undefined && gone.size < old.length) {
         const isOld = new Set(hashes.map(hashKey));
-        const collectableBlobs = await store.list({ after: this.#cursor, limit: page.length, collectableOnly: true });
+        const collectableBlobs = await store.list({
+          after: this.#cursor,
+          limit: page.length,
+          collectableOnly: true,
+          withoutChunks: true,
+        });
         const oldCollectable = collectableBlobs.map(({ hash }) => hash).filter((hash) => isOld.has(hashKey(hash)));
         for (const hash of await evictCollectable(oldCollectable)) gone.add(hashKey(hash));
       }
@@ -233,7 +244,9 @@ export class Evictor implements Quota {
       for (const { hash, size } of old) if (gone.has(hashKey(hash))) bytes += size;
       this.#cursor = page.length < limits.gcBatchCountMax ? undefined : page.at(-1)!.hash;
       const isFullPass = hasWrapped && (this.#cursor === undefined || isAtOrAfter(this.#cursor, start));
-      if (isFullPass || this.#isLow(store)) return { blobs, bytes };
+      if (this.#isLow(store) || (isFullPass && !hasFreedChunks)) return { blobs, bytes };
+      // Standalone blobs that were chunks of the evicted ones can be evicted now, so make another pass.
+      if (isFullPass) [start, hasWrapped, hasFreedChunks] = [this.#cursor, false, false];
       if (this.#cursor === undefined) hasWrapped = true;
     }
   }

@@ -83,12 +83,15 @@ export interface RetainingStoreDeps {
   /** Returns an error if the metadata may lack roots. Only forced deletes are allowed then. */
   readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
   readonly onReleased?: ((referrer: Referrer) => void) | undefined;
+  /** Called after a forced delete, which may have removed a referenced blob. */
+  readonly onForced?: (() => void) | undefined;
 }
 
 export class RetainingStore extends ForwardingStore implements Retention {
   readonly #reachability: RetainingStoreDeps['reachability'];
   readonly #findReferenced: RetainingStoreDeps['findReferenced'];
   readonly #onReleased: (referrer: Referrer) => void;
+  readonly #onForced: RetainingStoreDeps['onForced'];
   readonly #holds = new Set<Referrer>();
   readonly #isHeldByClient: DeleteOptions['isHeld'];
   readonly #epoch: DeletionEpoch;
@@ -105,6 +108,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#shared = shared;
     this.#isHeldByClient = holds && ((collectable) => holds.isHeld(collectable));
     this.#onReleased = onReleased;
+    this.#onForced = deps.onForced;
     this.#reachability = reachability;
     this.#findReferenced = deps.findReferenced;
     const find: Reachability['find'] = async (blobs) => {
@@ -252,7 +256,8 @@ export class RetainingStore extends ForwardingStore implements Retention {
     hashes: readonly BlobHash[],
     { force = false, collectableOnly }: DeleteOptions = {},
   ): Promise<boolean[]> {
-    return this.#deletions.submit({ hashes, force, collectableOnly, isDryRun: false });
+    const deleting = this.#deletions.submit({ hashes, force, collectableOnly, isDryRun: false });
+    return force ? deleting.finally(this.#onForced) : deleting;
   }
 
   /** A dry run of `delete`: fails with `failed_precondition` if `delete` would. */

@@ -28,6 +28,8 @@ export interface BlobServiceDeps extends BlobDeps {
   /** Throws the error that deleting these blobs would cause; undefined if the store deletes any blob. */
   readonly refuseDeletion?: ((hashes: readonly BlobHash[]) => Promise<void>) | undefined;
   readonly scrub?: { readonly scrubber: Pick<Scrubber, 'checkedSince'> } | undefined;
+  /** Returns the path of a blob's plain file, which then stays. Undefined if the store never replaces its files. */
+  readonly keepPath?: ((hash: BlobHash) => Promise<string | undefined>) | undefined;
 }
 
 export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobService> {
@@ -59,7 +61,7 @@ function hashesOf({ hashes }: StatRequest | DeleteRequest | CheckDeleteRequest):
 }
 
 async function statBlobs(
-  { store, scrub }: BlobServiceDeps,
+  { store, scrub, keepPath = (hash) => localPathOf(store, hash) }: BlobServiceDeps,
   request: StatRequest,
   isLocal: boolean,
   signal: AbortSignal,
@@ -73,7 +75,7 @@ async function statBlobs(
   const items = await concurrently(hashes, limits.batchConcurrencyMax, signal, async (hash, index) => {
     const stat = stats[index];
     if (stat === undefined) return { hash };
-    const localPath = request.withLocalPath && isLocal ? await localPathOf({ store }, hash) : undefined;
+    const localPath = request.withLocalPath && isLocal ? await keepPath(hash) : undefined;
     const checked = scrub?.scrubber.checkedSince(hash);
     return {
       hash,
@@ -85,7 +87,7 @@ async function statBlobs(
   return { items };
 }
 
-async function localPathOf({ store }: Pick<BlobServiceDeps, 'store'>, hash: BlobHash): Promise<string | undefined> {
+async function localPathOf(store: BlobServiceDeps['store'], hash: BlobHash): Promise<string | undefined> {
   const handle = await store.open(hash);
   await handle?.close();
   return handle?.localPath;

@@ -8,6 +8,7 @@ import { type BlobHash, type Digest, hashHex, toHash } from '../../../base/diges
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { AgentService, TakeBlobRequest } from '../../../gen/cairn/v1/agent_service_pb.js';
+import { type NodeSavings, savingSteps } from '../../../savings/savings-backend.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
 import type { NodeKeyRecords } from '../../../store/replicated/key-records/node-key-records.js';
 import type { DeleteParticipant } from '../../../store/replicated/replica/delete-participant.js';
@@ -46,12 +47,17 @@ export interface AgentDeps {
   swept(): DeleteParticipant;
   /** Throws `failed_precondition` without replication. */
   keyRecords(): NodeKeyRecords;
+  readonly savings?: NodeSavings | undefined;
 }
 
 const noRecord = new Uint8Array(0);
 
 export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeof AgentService> {
   const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, keyRecords } = deps;
+  const savings = () => {
+    if (deps.savings === undefined) throw new CairnError('unimplemented', 'this store cannot convert its blobs');
+    return deps.savings;
+  };
   return {
     async describe() {
       const { blobs, bytes } = await store.usage();
@@ -107,6 +113,21 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
       for await (const done of untilDone(taking, clock)) if (!done) yield {};
       const { digest, existed } = await taking;
       yield { digest: toDigestMessage(digest), existed };
+    },
+    async *runSavingStep(request, { signal }) {
+      const step = savingSteps.find((name) => name === request.step);
+      if (step === undefined) throw new CairnError('invalid_argument', `unknown step ${JSON.stringify(request.step)}`);
+      const running = savings().runStep(step, { forgetPaths: request.forgetPaths, signal });
+      for await (const done of untilDone(running, clock)) if (!done) yield {};
+      const { logicalBytes, storedBytes, keptPathBytes, obstacle = '' } = await running;
+      yield {
+        ...{ done: true, obstacle, keptPathBytes: BigInt(keptPathBytes) },
+        ...{ logicalBytes: BigInt(logicalBytes), storedBytes: BigInt(storedBytes) },
+      };
+    },
+    async *shareBlob({ hash, chunkSizes }, { signal }) {
+      const sharing = savings().shareBlob(toHash(hash), chunkSizes.length === 0 ? undefined : chunkSizes, signal);
+      for await (const done of untilDone(sharing, clock)) yield { done };
     },
     shareHold: (_request, { signal }) => holdBlobs(deps, signal),
     async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {

@@ -11,7 +11,8 @@ import {
 } from '../../../gen/cairn/v1/retention_service_pb.js';
 import type { UnclassifiedBlobs } from '../../../names/cache-key/unclassified-blobs.js';
 import type { Pins } from '../../../names/pin/pins.js';
-import type { Collected, Collector } from '../../../store/gc/collector.js';
+import type { CollectAndSaveOptions, SpaceReport } from '../../../savings/collect-and-save.js';
+import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
 import { authorize } from '../../auth/principal.js';
 import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
@@ -29,7 +30,7 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'> {
   /** Throws while the metadata may be missing GC roots. */
   checkMetadata(): Promise<void>;
   readonly usage: Pick<UsageMeter, 'measure'>;
-  readonly collector: Pick<Collector, 'collectAll'>;
+  collect(options: CollectAndSaveOptions): Promise<Collected & { readonly space?: SpaceReport }>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** Describes what references the blob; undefined if nothing does. */
   referrersOf(blob: BlobHash): Promise<string | undefined>;
@@ -41,7 +42,7 @@ export interface RetentionServiceDeps extends RetentionDeps, HoldBlobsDeps, Tree
 }
 
 export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof RetentionService> {
-  const { collector, usage, store, clock } = deps;
+  const { usage, store, clock } = deps;
   return {
     async *holdParts({ all }, { signal, values }) {
       // A hold on all blobs blocks garbage collection entirely.
@@ -49,16 +50,17 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       yield* holdBlobs(deps, signal, all);
     },
     extendLease: (request, { signal }) => findMissing(deps, request, signal),
-    async *collectParts({ trustMetadata, evictUnclassified }, { signal }) {
+    async *collectParts({ trustMetadata, evictUnclassified, saveSpace, forgetPaths }, { signal }) {
       if (evictUnclassified) await deps.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
       const onProgress = (collected: Collected) => {
         latest = collected;
       };
-      const collecting = collector.collectAll({ trustMetadata, signal, onProgress }).then(onProgress);
-      for await (const done of untilDone(collecting, clock)) {
-        yield { blobCount: BigInt(latest.blobs), blobBytes: BigInt(latest.bytes), done };
-      }
+      const collecting = deps.collect({ trustMetadata, saveSpace, forgetPaths, signal, onProgress });
+      const counts = ({ blobs, bytes }: Collected) => ({ blobCount: BigInt(blobs), blobBytes: BigInt(bytes) });
+      for await (const done of untilDone(collecting, clock)) if (!done) yield counts(latest);
+      const { space, ...collected } = await collecting;
+      yield { ...counts(collected), done: true, ...(space && { space: spaceMessage(space) }) };
     },
     async explainBlob(request) {
       const hash = toHash(request.hash);
@@ -98,6 +100,13 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       // A damaged record is sent with an empty value, which the client skips.
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },
+  };
+}
+
+function spaceMessage({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles }: SpaceReport) {
+  return {
+    ...{ savedBytes: BigInt(savedBytes), logicalBytes: BigInt(logicalBytes), storedBytes: BigInt(storedBytes) },
+    ...{ keptPathBytes: BigInt(keptPathBytes), obstacles: [...obstacles] },
   };
 }
 

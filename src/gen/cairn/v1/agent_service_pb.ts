@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/agent_service.proto.
  */
 export const file_cairn_v1_agent_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9hZ2VudF9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIRCg9EZXNjcmliZVJlcXVlc3QicAoQRGVzY3JpYmVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAkSEgoKYmxvYl9jb3VudBgDIAEoBBISCgpibG9iX2J5dGVzGAQgASgEEhIKCmZyZWVfYnl0ZXMYBSABKAQiQQoQTGlzdEJsb2JzUmVxdWVzdBINCgVhZnRlchgBIAEoDBIPCgd0aHJvdWdoGAIgASgMEg0KBWxpbWl0GAMgASgNIk8KEUxpc3RCbG9ic1Jlc3BvbnNlEicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSEQoJYXJlX3BhcnRzGAIgAygIIh8KDVZlcmlmeVJlcXVlc3QSDgoGaGFzaGVzGAEgAygMIjIKDlZlcmlmeVJlc3BvbnNlEg8KB2RhbWFnZWQYASADKAwSDwoHbWlzc2luZxgCIAMoDCIcCgtGaWxsUmVxdWVzdBINCgVncm91cBgBIAEoDSJiCgxGaWxsUmVzcG9uc2USFgoOZXhhbWluZWRfY291bnQYASABKAQSFQoNZmV0Y2hlZF9jb3VudBgCIAEoBBIVCg1mZXRjaGVkX2J5dGVzGAMgASgEEgwKBGRvbmUYBCABKAgiQAoSQXdhaXRXcml0ZXNSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDBIaChJwbGFjZW1lbnRfcmV2aXNpb24YAiABKAQiIwoTQXdhaXRXcml0ZXNSZXNwb25zZRIMCgRkb25lGAEgASgIInUKE0NvbmRlbW5QYXJ0c1JlcXVlc3QSDQoFc3dlZXAYASABKAkSDgoGaGFzaGVzGAIgAygMEg8KB29yZGVyZWQYAyABKAgSGwoOdW51c2VkX3NlY29uZHMYBCABKA1IAIgBAUIRCg9fdW51c2VkX3NlY29uZHMiJwoUQ29uZGVtblBhcnRzUmVzcG9uc2USDwoHc3RheWluZxgBIAMoDCISChBTaGFyZUhvbGRSZXF1ZXN0IhMKEVNoYXJlSG9sZFJlc3BvbnNlIiYKFEZpbmRIZWxkUGFydHNSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDCIlChVGaW5kSGVsZFBhcnRzUmVzcG9uc2USDAoEaGVsZBgBIAMoDCIyCg9FbmRTd2VlcFJlcXVlc3QSDQoFc3dlZXAYASABKAkSEAoIdW5uZWVkZWQYAiADKAwiMwoQRW5kU3dlZXBSZXNwb25zZRIPCgdkZWxldGVkGAEgAygMEg4KBnNwYXJlZBgCIAMoDCIkCgROb3RlEgsKA2tleRgBIAEoDBIPCgdjb250ZW50GAIgASgMIiAKEFJlYWROb3Rlc1JlcXVlc3QSDAoEa2V5cxgBIAMoDCIlChFSZWFkTm90ZXNSZXNwb25zZRIQCghjb250ZW50cxgBIAMoDCIyChFNZXJnZU5vdGVzUmVxdWVzdBIdCgVub3RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vdGUiFAoSTWVyZ2VOb3Rlc1Jlc3BvbnNlIiQKE0xpc3RPd25Ob3Rlc1JlcXVlc3QSDQoFYWZ0ZXIYASABKAwiNQoUTGlzdE93bk5vdGVzUmVzcG9uc2USHQoFbm90ZXMYASADKAsyDi5jYWlybi52MS5Ob3RlIicKFUZpbmRSZWZlcmVuY2VzUmVxdWVzdBIOCgZoYXNoZXMYASADKAwiQQoWRmluZFJlZmVyZW5jZXNSZXNwb25zZRInCgpyZWZlcmVuY2VzGAEgAygLMhMuY2Fpcm4udjEuUmVmZXJlbmNlIjkKCVJlZmVyZW5jZRIMCgRoYXNoGAEgASgMEhEKCW5hbWVzcGFjZRgCIAEoCRILCgNrZXkYAyABKAkiVQoPVGFrZUJsb2JSZXF1ZXN0EgwKBGRhdGEYASABKAwSDwoHYXNfcGFydBgCIAEoCBIMCgRsYXN0GAMgASgIEhUKDWV4cGVjdGVkX2hhc2gYBCABKAwiSwoQVGFrZUJsb2JSZXNwb25zZRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSDwoHZXhpc3RlZBgCIAEoCDKBCAoMQWdlbnRTZXJ2aWNlEkEKCERlc2NyaWJlEhkuY2Fpcm4udjEuRGVzY3JpYmVSZXF1ZXN0GhouY2Fpcm4udjEuRGVzY3JpYmVSZXNwb25zZRJECglMaXN0QmxvYnMSGi5jYWlybi52MS5MaXN0QmxvYnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdEJsb2JzUmVzcG9uc2USOwoGVmVyaWZ5EhcuY2Fpcm4udjEuVmVyaWZ5UmVxdWVzdBoYLmNhaXJuLnYxLlZlcmlmeVJlc3BvbnNlEjcKBEZpbGwSFS5jYWlybi52MS5GaWxsUmVxdWVzdBoWLmNhaXJuLnYxLkZpbGxSZXNwb25zZTABEkwKC0F3YWl0V3JpdGVzEhwuY2Fpcm4udjEuQXdhaXRXcml0ZXNSZXF1ZXN0Gh0uY2Fpcm4udjEuQXdhaXRXcml0ZXNSZXNwb25zZTABEk0KDENvbmRlbW5QYXJ0cxIdLmNhaXJuLnYxLkNvbmRlbW5QYXJ0c1JlcXVlc3QaHi5jYWlybi52MS5Db25kZW1uUGFydHNSZXNwb25zZRJGCglTaGFyZUhvbGQSGi5jYWlybi52MS5TaGFyZUhvbGRSZXF1ZXN0GhsuY2Fpcm4udjEuU2hhcmVIb2xkUmVzcG9uc2UwARJQCg1GaW5kSGVsZFBhcnRzEh4uY2Fpcm4udjEuRmluZEhlbGRQYXJ0c1JlcXVlc3QaHy5jYWlybi52MS5GaW5kSGVsZFBhcnRzUmVzcG9uc2USQQoIRW5kU3dlZXASGS5jYWlybi52MS5FbmRTd2VlcFJlcXVlc3QaGi5jYWlybi52MS5FbmRTd2VlcFJlc3BvbnNlEkQKCVJlYWROb3RlcxIaLmNhaXJuLnYxLlJlYWROb3Rlc1JlcXVlc3QaGy5jYWlybi52MS5SZWFkTm90ZXNSZXNwb25zZRJHCgpNZXJnZU5vdGVzEhsuY2Fpcm4udjEuTWVyZ2VOb3Rlc1JlcXVlc3QaHC5jYWlybi52MS5NZXJnZU5vdGVzUmVzcG9uc2USTQoMTGlzdE93bk5vdGVzEh0uY2Fpcm4udjEuTGlzdE93bk5vdGVzUmVxdWVzdBoeLmNhaXJuLnYxLkxpc3RPd25Ob3Rlc1Jlc3BvbnNlElMKDkZpbmRSZWZlcmVuY2VzEh8uY2Fpcm4udjEuRmluZFJlZmVyZW5jZXNSZXF1ZXN0GiAuY2Fpcm4udjEuRmluZFJlZmVyZW5jZXNSZXNwb25zZRJFCghUYWtlQmxvYhIZLmNhaXJuLnYxLlRha2VCbG9iUmVxdWVzdBoaLmNhaXJuLnYxLlRha2VCbG9iUmVzcG9uc2UoATABQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_zako_v1_digest_digest]);
+  fileDesc("ChxjYWlybi92MS9hZ2VudF9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIRCg9EZXNjcmliZVJlcXVlc3QicAoQRGVzY3JpYmVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAkSEgoKYmxvYl9jb3VudBgDIAEoBBISCgpibG9iX2J5dGVzGAQgASgEEhIKCmZyZWVfYnl0ZXMYBSABKAQiQQoQTGlzdEJsb2JzUmVxdWVzdBINCgVhZnRlchgBIAEoDBIPCgd0aHJvdWdoGAIgASgMEg0KBWxpbWl0GAMgASgNIk8KEUxpc3RCbG9ic1Jlc3BvbnNlEicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSEQoJYXJlX3BhcnRzGAIgAygIIh8KDVZlcmlmeVJlcXVlc3QSDgoGaGFzaGVzGAEgAygMIjIKDlZlcmlmeVJlc3BvbnNlEg8KB2RhbWFnZWQYASADKAwSDwoHbWlzc2luZxgCIAMoDCIcCgtGaWxsUmVxdWVzdBINCgVncm91cBgBIAEoDSJiCgxGaWxsUmVzcG9uc2USFgoOZXhhbWluZWRfY291bnQYASABKAQSFQoNZmV0Y2hlZF9jb3VudBgCIAEoBBIVCg1mZXRjaGVkX2J5dGVzGAMgASgEEgwKBGRvbmUYBCABKAgiQAoSQXdhaXRXcml0ZXNSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDBIaChJwbGFjZW1lbnRfcmV2aXNpb24YAiABKAQiIwoTQXdhaXRXcml0ZXNSZXNwb25zZRIMCgRkb25lGAEgASgIInUKE0NvbmRlbW5QYXJ0c1JlcXVlc3QSDQoFc3dlZXAYASABKAkSDgoGaGFzaGVzGAIgAygMEg8KB29yZGVyZWQYAyABKAgSGwoOdW51c2VkX3NlY29uZHMYBCABKA1IAIgBAUIRCg9fdW51c2VkX3NlY29uZHMiJwoUQ29uZGVtblBhcnRzUmVzcG9uc2USDwoHc3RheWluZxgBIAMoDCISChBTaGFyZUhvbGRSZXF1ZXN0IhMKEVNoYXJlSG9sZFJlc3BvbnNlIiYKFEZpbmRIZWxkUGFydHNSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDCIlChVGaW5kSGVsZFBhcnRzUmVzcG9uc2USDAoEaGVsZBgBIAMoDCIyCg9FbmRTd2VlcFJlcXVlc3QSDQoFc3dlZXAYASABKAkSEAoIdW5uZWVkZWQYAiADKAwiMwoQRW5kU3dlZXBSZXNwb25zZRIPCgdkZWxldGVkGAEgAygMEg4KBnNwYXJlZBgCIAMoDCIkCgROb3RlEgsKA2tleRgBIAEoDBIPCgdjb250ZW50GAIgASgMIiAKEFJlYWROb3Rlc1JlcXVlc3QSDAoEa2V5cxgBIAMoDCIlChFSZWFkTm90ZXNSZXNwb25zZRIQCghjb250ZW50cxgBIAMoDCIyChFNZXJnZU5vdGVzUmVxdWVzdBIdCgVub3RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vdGUiFAoSTWVyZ2VOb3Rlc1Jlc3BvbnNlIiQKE0xpc3RPd25Ob3Rlc1JlcXVlc3QSDQoFYWZ0ZXIYASABKAwiNQoUTGlzdE93bk5vdGVzUmVzcG9uc2USHQoFbm90ZXMYASADKAsyDi5jYWlybi52MS5Ob3RlIicKFUZpbmRSZWZlcmVuY2VzUmVxdWVzdBIOCgZoYXNoZXMYASADKAwiQQoWRmluZFJlZmVyZW5jZXNSZXNwb25zZRInCgpyZWZlcmVuY2VzGAEgAygLMhMuY2Fpcm4udjEuUmVmZXJlbmNlIjkKCVJlZmVyZW5jZRIMCgRoYXNoGAEgASgMEhEKCW5hbWVzcGFjZRgCIAEoCRILCgNrZXkYAyABKAkiVQoPVGFrZUJsb2JSZXF1ZXN0EgwKBGRhdGEYASABKAwSDwoHYXNfcGFydBgCIAEoCBIMCgRsYXN0GAMgASgIEhUKDWV4cGVjdGVkX2hhc2gYBCABKAwiSwoQVGFrZUJsb2JSZXNwb25zZRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSDwoHZXhpc3RlZBgCIAEoCCI6ChRSdW5TYXZpbmdTdGVwUmVxdWVzdBIMCgRzdGVwGAEgASgJEhQKDGZvcmdldF9wYXRocxgCIAEoCCJ9ChVSdW5TYXZpbmdTdGVwUmVzcG9uc2USDAoEZG9uZRgBIAEoCBIVCg1sb2dpY2FsX2J5dGVzGAIgASgEEhQKDHN0b3JlZF9ieXRlcxgDIAEoBBIXCg9rZXB0X3BhdGhfYnl0ZXMYBCABKAQSEAoIb2JzdGFjbGUYBSABKAkiNQoQU2hhcmVCbG9iUmVxdWVzdBIMCgRoYXNoGAEgASgMEhMKC2NodW5rX3NpemVzGAIgAygNIiEKEVNoYXJlQmxvYlJlc3BvbnNlEgwKBGRvbmUYASABKAgynQkKDEFnZW50U2VydmljZRJBCghEZXNjcmliZRIZLmNhaXJuLnYxLkRlc2NyaWJlUmVxdWVzdBoaLmNhaXJuLnYxLkRlc2NyaWJlUmVzcG9uc2USRAoJTGlzdEJsb2JzEhouY2Fpcm4udjEuTGlzdEJsb2JzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3RCbG9ic1Jlc3BvbnNlEjsKBlZlcmlmeRIXLmNhaXJuLnYxLlZlcmlmeVJlcXVlc3QaGC5jYWlybi52MS5WZXJpZnlSZXNwb25zZRI3CgRGaWxsEhUuY2Fpcm4udjEuRmlsbFJlcXVlc3QaFi5jYWlybi52MS5GaWxsUmVzcG9uc2UwARJMCgtBd2FpdFdyaXRlcxIcLmNhaXJuLnYxLkF3YWl0V3JpdGVzUmVxdWVzdBodLmNhaXJuLnYxLkF3YWl0V3JpdGVzUmVzcG9uc2UwARJNCgxDb25kZW1uUGFydHMSHS5jYWlybi52MS5Db25kZW1uUGFydHNSZXF1ZXN0Gh4uY2Fpcm4udjEuQ29uZGVtblBhcnRzUmVzcG9uc2USRgoJU2hhcmVIb2xkEhouY2Fpcm4udjEuU2hhcmVIb2xkUmVxdWVzdBobLmNhaXJuLnYxLlNoYXJlSG9sZFJlc3BvbnNlMAESUAoNRmluZEhlbGRQYXJ0cxIeLmNhaXJuLnYxLkZpbmRIZWxkUGFydHNSZXF1ZXN0Gh8uY2Fpcm4udjEuRmluZEhlbGRQYXJ0c1Jlc3BvbnNlEkEKCEVuZFN3ZWVwEhkuY2Fpcm4udjEuRW5kU3dlZXBSZXF1ZXN0GhouY2Fpcm4udjEuRW5kU3dlZXBSZXNwb25zZRJECglSZWFkTm90ZXMSGi5jYWlybi52MS5SZWFkTm90ZXNSZXF1ZXN0GhsuY2Fpcm4udjEuUmVhZE5vdGVzUmVzcG9uc2USRwoKTWVyZ2VOb3RlcxIbLmNhaXJuLnYxLk1lcmdlTm90ZXNSZXF1ZXN0GhwuY2Fpcm4udjEuTWVyZ2VOb3Rlc1Jlc3BvbnNlEk0KDExpc3RPd25Ob3RlcxIdLmNhaXJuLnYxLkxpc3RPd25Ob3Rlc1JlcXVlc3QaHi5jYWlybi52MS5MaXN0T3duTm90ZXNSZXNwb25zZRJTCg5GaW5kUmVmZXJlbmNlcxIfLmNhaXJuLnYxLkZpbmRSZWZlcmVuY2VzUmVxdWVzdBogLmNhaXJuLnYxLkZpbmRSZWZlcmVuY2VzUmVzcG9uc2USRQoIVGFrZUJsb2ISGS5jYWlybi52MS5UYWtlQmxvYlJlcXVlc3QaGi5jYWlybi52MS5UYWtlQmxvYlJlc3BvbnNlKAEwARJSCg1SdW5TYXZpbmdTdGVwEh4uY2Fpcm4udjEuUnVuU2F2aW5nU3RlcFJlcXVlc3QaHy5jYWlybi52MS5SdW5TYXZpbmdTdGVwUmVzcG9uc2UwARJGCglTaGFyZUJsb2ISGi5jYWlybi52MS5TaGFyZUJsb2JSZXF1ZXN0GhsuY2Fpcm4udjEuU2hhcmVCbG9iUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
 
 /**
  * @generated from message cairn.v1.DescribeRequest
@@ -703,6 +703,122 @@ export const TakeBlobResponseSchema: GenMessage<TakeBlobResponse> = /*@__PURE__*
   messageDesc(file_cairn_v1_agent_service, 29);
 
 /**
+ * @generated from message cairn.v1.RunSavingStepRequest
+ */
+export type RunSavingStepRequest = Message<"cairn.v1.RunSavingStepRequest"> & {
+  /**
+   * `check-claims`, `release-claims`, `share` or `compress`.
+   *
+   * @generated from field: string step = 1;
+   */
+  step: string;
+
+  /**
+   * See CollectPartsRequest.
+   *
+   * @generated from field: bool forget_paths = 2;
+   */
+  forgetPaths: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.RunSavingStepRequest.
+ * Use `create(RunSavingStepRequestSchema)` to create a new message.
+ */
+export const RunSavingStepRequestSchema: GenMessage<RunSavingStepRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_agent_service, 30);
+
+/**
+ * @generated from message cairn.v1.RunSavingStepResponse
+ */
+export type RunSavingStepResponse = Message<"cairn.v1.RunSavingStepResponse"> & {
+  /**
+   * Marks the last message, the only one with the other fields.
+   *
+   * @generated from field: bool done = 1;
+   */
+  done: boolean;
+
+  /**
+   * The size of the node's blobs, before and after compression and chunk sharing.
+   *
+   * @generated from field: uint64 logical_bytes = 2;
+   */
+  logicalBytes: bigint;
+
+  /**
+   * @generated from field: uint64 stored_bytes = 3;
+   */
+  storedBytes: bigint;
+
+  /**
+   * The size of the blobs that stay plain because programs may know their paths.
+   *
+   * @generated from field: uint64 kept_path_bytes = 4;
+   */
+  keptPathBytes: bigint;
+
+  /**
+   * Why the step left work undone. Empty if it did not.
+   *
+   * @generated from field: string obstacle = 5;
+   */
+  obstacle: string;
+};
+
+/**
+ * Describes the message cairn.v1.RunSavingStepResponse.
+ * Use `create(RunSavingStepResponseSchema)` to create a new message.
+ */
+export const RunSavingStepResponseSchema: GenMessage<RunSavingStepResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_agent_service, 31);
+
+/**
+ * @generated from message cairn.v1.ShareBlobRequest
+ */
+export type ShareBlobRequest = Message<"cairn.v1.ShareBlobRequest"> & {
+  /**
+   * BLAKE3 hash, 32 bytes.
+   *
+   * @generated from field: bytes hash = 1;
+   */
+  hash: Uint8Array;
+
+  /**
+   * The sizes of the chunks, in order. If empty, the node cuts the blob itself.
+   *
+   * @generated from field: repeated uint32 chunk_sizes = 2;
+   */
+  chunkSizes: number[];
+};
+
+/**
+ * Describes the message cairn.v1.ShareBlobRequest.
+ * Use `create(ShareBlobRequestSchema)` to create a new message.
+ */
+export const ShareBlobRequestSchema: GenMessage<ShareBlobRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_agent_service, 32);
+
+/**
+ * @generated from message cairn.v1.ShareBlobResponse
+ */
+export type ShareBlobResponse = Message<"cairn.v1.ShareBlobResponse"> & {
+  /**
+   * Marks the last message.
+   *
+   * @generated from field: bool done = 1;
+   */
+  done: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.ShareBlobResponse.
+ * Use `create(ShareBlobResponseSchema)` to create a new message.
+ */
+export const ShareBlobResponseSchema: GenMessage<ShareBlobResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_agent_service, 33);
+
+/**
  * The node-to-node API of a cluster. Each call acts on the receiving node's local replica. Other callers get
  * UNAUTHENTICATED, whatever their permissions.
  *
@@ -855,6 +971,26 @@ export const AgentService: GenService<{
     methodKind: "bidi_streaming";
     input: typeof TakeBlobRequestSchema;
     output: typeof TakeBlobResponseSchema;
+  },
+  /**
+   * Runs one step of `cairn gc` on this node's store. Sends a keepalive every second.
+   *
+   * @generated from rpc cairn.v1.AgentService.RunSavingStep
+   */
+  runSavingStep: {
+    methodKind: "server_streaming";
+    input: typeof RunSavingStepRequestSchema;
+    output: typeof RunSavingStepResponseSchema;
+  },
+  /**
+   * Stores this node's replica of a blob as chunks now, if it can. Sends a keepalive every second.
+   *
+   * @generated from rpc cairn.v1.AgentService.ShareBlob
+   */
+  shareBlob: {
+    methodKind: "server_streaming";
+    input: typeof ShareBlobRequestSchema;
+    output: typeof ShareBlobResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_cairn_v1_agent_service, 0);

@@ -82,7 +82,7 @@ export class Deletions {
 
   #isPresent(hash: BlobHash, collectableOnly: boolean): boolean {
     const row = unlessKeyRecord(this.deps.rows.catalog.find(hash));
-    return row !== undefined && (!collectableOnly || row.collectable === true);
+    return row !== undefined && (!collectableOnly || row.collectable !== undefined);
   }
 
   /** Prepares a delete: until `commit`, no client may rely on the blobs. Skips those that the cause does not cover. */
@@ -93,7 +93,7 @@ export class Deletions {
     const isEligible = (hash: BlobHash) => {
       const row = unlessKeyRecord(rows.catalog.find(hash));
       // GC deletes only collectable blobs; eviction only standalone ones.
-      return row !== undefined && (isExplicit || (row.collectable === true) === (cause === 'unneeded'));
+      return row !== undefined && (isExplicit || (row.collectable !== undefined) === (cause === 'unneeded'));
     };
     const present = blobs.filter(isEligible);
     if (present.length === 0) return { blobs: [], commit: async () => ({ deleted: [], aborted: [] }) };

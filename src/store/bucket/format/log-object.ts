@@ -3,6 +3,7 @@
 // lists all other records and the entries that have none, such as deletions, so a node that follows the log reads only
 // that record.
 
+import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { verifyBlocks } from '../../../lib/log/block-checksums.js';
@@ -24,7 +25,7 @@ export type Entry =
       readonly kind: 'packed' | 'large' | 'keyRecord';
       readonly hash: BlobHash;
       readonly size: number;
-      readonly collectable: true | undefined;
+      readonly collectable: Collectable | undefined;
       /** The record's offset in the object. */
       readonly offset: number;
     }
@@ -40,7 +41,7 @@ export type Entry =
   | {
       readonly kind: 'elsewhere';
       readonly hash: BlobHash;
-      readonly collectable: true | undefined;
+      readonly collectable: Collectable | undefined;
       readonly damaged: true | undefined;
     };
 

@@ -2,6 +2,7 @@
 // object. Catalog rows refer to objects by node-local numbers. Nodes that have applied the same objects have the same
 // rows, even a node that has seen only the packs that replaced them: a pack records each blob's state.
 
+import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { Catalog } from '../../cas/rows/catalog.js';
@@ -91,7 +92,7 @@ export class ObjectRows {
       case 'packed':
       case 'large': {
         const isStandalone = row !== undefined && !row.damaged && !row.collectable;
-        const isPresent = isStandalone || (row !== undefined && !row.damaged && entry.collectable === true);
+        const isPresent = isStandalone || (row !== undefined && !row.damaged && entry.collectable !== undefined);
         // Another node may have just stored it as standalone, and it must stay so.
         const collectable = isStandalone ? undefined : entry.collectable;
         catalog.place(hash, rowOf(number, entry, collectable));
@@ -214,7 +215,7 @@ export class ObjectRows {
    */
   staysCollectable(hash: BlobHash): true | undefined {
     const row = this.catalog.find(hash);
-    return row?.damaged !== true || row.collectable === true || undefined;
+    return row?.damaged !== true || row.collectable !== undefined || undefined;
   }
 
   /** Whether the blob is still at this row's location. */
@@ -224,7 +225,7 @@ export class ObjectRows {
   }
 }
 
-function rowOf(number: number, { size, offset, kind }: PlacedEntry, collectable: true | undefined): BlobRow {
+function rowOf(number: number, { size, offset, kind }: PlacedEntry, collectable: Collectable | undefined): BlobRow {
   return {
     size,
     segment: number,

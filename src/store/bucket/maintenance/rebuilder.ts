@@ -221,8 +221,8 @@ export class Rebuilder {
   }
 
   async #isStored({ hash, collectable }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
-    const isCollectable = this.deps.rows.catalog.find(hash)?.collectable === true;
-    return (collectable === true || !isCollectable) && (await hasCopy(this.deps, hash, isMissing));
+    const isCollectable = this.deps.rows.catalog.find(hash)?.collectable !== undefined;
+    return (collectable !== undefined || !isCollectable) && (await hasCopy(this.deps, hash, isMissing));
   }
 
   /** Undefined if the entry's bytes are damaged or gone. */

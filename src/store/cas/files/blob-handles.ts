@@ -7,13 +7,6 @@ import type { Digest } from '../../../base/digest.js';
 import { assert, type CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
-import type { RecordReader } from '../../../lib/log/log.js';
-import type { LargeFile } from './large-file.js';
-
-function checkRange({ start, end }: ByteRange, digest: Digest): void {
-  assert(start >= 0 && start <= end && end <= digest.size, 'the range is inside the blob');
-  assert(end - start <= limits.readBytesMax, 'a read is within readBytesMax');
-}
 
 export function emptyHandle(digest: Digest): BlobHandle {
   return { digest, localPath: undefined, read: async () => new Uint8Array(0), close: async () => {} };
@@ -36,65 +29,63 @@ async function readAgain(
   }
 }
 
-/** A blob stored in the log. Its record's head was verified on opening. */
-export class PackedHandle implements BlobHandle {
-  readonly localPath = undefined;
-
-  constructor(
-    readonly digest: Digest,
-    readonly record: RecordReader,
-    readonly damaged: DamageReporter,
-  ) {}
-
-  /** A packed blob is smaller than `readBytesMax`, so only the record's own check of the range is needed. */
-  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    try {
-      return await this.record.read(range, scratch);
-    } catch (error) {
-      return readAgain(error, () => this.record.read(range, scratch), this.damaged);
-    }
-  }
-
-  close(): Promise<void> {
-    return this.record.close();
-  }
+/** An open blob in one of its stored forms. Its reads verify what they return, and throw `corrupt` otherwise. */
+export interface BlobContent {
+  read(range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array>;
+  readCompressed?(range: ByteRange): Promise<Uint8Array>;
+  /** The file that holds exactly the blob's bytes, if there is one. */
+  readonly path?: string | undefined;
+  close(): Promise<void>;
 }
 
-/** Owns the file that a handle reads, and may share it among several handles. */
-export interface LargeFileOwner {
-  /** Called once, when the handle is closed. */
-  release(): Promise<void>;
+/** Owns what a handle reads, and may share it among several handles. */
+export interface ContentOwner {
+  /** Called once, when the handle is closed. The default closes the content. */
+  readonly release?: (() => Promise<void>) | undefined;
   readonly damaged: DamageReporter;
 }
 
-/** A blob in a file of its own, which other handles may read at the same time. */
-export class LargeHandle implements BlobHandle {
-  readonly digest: Digest;
-  readonly localPath: string;
-  readonly #file: LargeFile;
-  readonly #owner: LargeFileOwner;
+export class LocalHandle implements BlobHandle {
+  readonly localPath: string | undefined;
+  declare readonly readCompressed?: (range: ByteRange) => Promise<Uint8Array>;
+  readonly #content: BlobContent;
+  readonly #owner: ContentOwner;
   #closing: Promise<void> | undefined;
 
-  constructor(file: LargeFile, owner: LargeFileOwner) {
-    this.digest = file.digest;
-    this.localPath = file.path;
-    this.#file = file;
+  constructor(
+    readonly digest: Digest,
+    content: BlobContent,
+    owner: ContentOwner,
+  ) {
+    this.localPath = content.path;
+    this.#content = content;
     this.#owner = owner;
+    if (content.readCompressed === undefined) return;
+    this.readCompressed = async (range) => {
+      this.#check(range);
+      const read = () => content.readCompressed!(range);
+      return read().catch((error: unknown) => readAgain(error, read, owner.damaged));
+    };
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    assert(this.#closing === undefined, 'a closed blob is not read');
-    checkRange(range, this.digest);
+    this.#check(range);
     if (range.start === range.end) return new Uint8Array(0);
     try {
-      return await this.#file.read(range, scratch);
+      return await this.#content.read(range, scratch);
     } catch (error) {
-      return readAgain(error, () => this.#file.read(range, scratch), this.#owner.damaged);
+      return readAgain(error, () => this.#content.read(range, scratch), this.#owner.damaged);
     }
   }
 
+  #check({ start, end }: ByteRange): void {
+    assert(this.#closing === undefined, 'a closed blob is not read');
+    assert(start >= 0 && start <= end && end <= this.digest.size, 'the range is inside the blob');
+    assert(end - start <= limits.readBytesMax, 'a read is within readBytesMax');
+  }
+
   close(): Promise<void> {
-    this.#closing ??= this.#owner.release();
+    this.#closing ??= this.#owner.release?.() ?? this.#content.close();
     return this.#closing;
   }
 }

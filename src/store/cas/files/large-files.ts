@@ -1,10 +1,10 @@
 // Large blobs, one per file. A file is written under `temp/`, synced, and renamed to `large/<2 hex>/<64 hex>-<8 hex>`.
 // The suffix distinguishes copies of one hash, since a deleted blob can be stored again while a reader still has the
-// old file. A file holds only the blob's bytes, and is live only if a log record refers to it. Recovery removes the
+// old file. A file holds only the blob's bytes or their zstd frames, and is live only if a log record refers to it. Recovery removes the
 // orphans that a crash leaves.
 
 import { dirname, join } from 'node:path';
-import { type BlobHash, type Digest, hashHex, parseHash } from '../../../base/digest.js';
+import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
@@ -19,6 +19,10 @@ export interface LargeFileName {
   readonly file: number;
 }
 
+export interface FileSize {
+  readonly size: number;
+}
+
 function directoryOf(root: string, hex: string): string {
   return join(root, hex.slice(0, 2));
 }
@@ -28,12 +32,13 @@ function pathOf(root: string, { hash, file }: LargeFileName): string {
   return join(directoryOf(root, hex), `${hex}-${file.toString(16).padStart(8, '0')}`);
 }
 
-async function openForReading(fs: FileSystem, path: string, digest: Digest): Promise<OpenFile> {
+async function openForReading(fs: FileSystem, path: string, expected: FileSize): Promise<OpenFile> {
   const file = await fs.open(path, 'read');
   if (file === undefined) throw new CairnError('corrupt', `${path} is missing`);
   try {
     const size = await file.size();
-    if (size !== digest.size) throw new CairnError('corrupt', `${path} has ${size} bytes instead of ${digest.size}`);
+    if (size !== expected.size)
+      throw new CairnError('corrupt', `${path} has ${size} bytes instead of ${expected.size}`);
     return file;
   } catch (error) {
     await file.close();
@@ -46,9 +51,9 @@ export function openSharedLargeFile(
   fs: FileSystem,
   storeDirectory: string,
   name: LargeFileName,
-  digest: Digest,
+  expected: FileSize,
 ): Promise<OpenFile> {
-  return openForReading(fs, pathOf(join(storeDirectory, 'large'), name), digest);
+  return openForReading(fs, pathOf(join(storeDirectory, 'large'), name), expected);
 }
 
 export class LargeFiles {
@@ -122,11 +127,11 @@ export class LargeFiles {
   }
 
   /** Opens a file for reading; it is not unlinked before `release`. `corrupt` when it is gone or has another size. */
-  async acquire(name: LargeFileName, digest: Digest): Promise<OpenFile> {
+  async acquire(name: LargeFileName, expected: FileSize): Promise<OpenFile> {
     const path = this.pathOf(name);
     this.#readers.set(path, (this.#readers.get(path) ?? 0) + 1);
     try {
-      return await openForReading(this.#fs, path, digest);
+      return await openForReading(this.#fs, path, expected);
     } catch (error) {
       await this.#forgetReader(path);
       throw error;

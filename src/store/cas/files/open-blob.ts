@@ -3,19 +3,25 @@
 // error stands, except that damage must be seen twice.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
-import { type BlobHash, type Digest, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
+import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import type { RecordReader } from '../../../lib/log/record-reader.js';
-import { type BlobRecord, blobRecordBytes, decodeBlobRecord } from '../rows/blob-records.js';
+import type { BlobUses } from '../encoding/blob-uses.js';
+import { ChunkedBlob } from '../encoding/chunked-blob.js';
+import { CompressedBlob } from '../encoding/compressed-blob.js';
+import { decodeFrameCached } from '../encoding/decode-frame.js';
+import type { ChunkSource } from '../encoding/encodable-store.js';
+import { FileFrames, packedFrames } from '../encoding/stored-frames.js';
+import { type BlobRecord, blobRecordBytes, decodeBlobRecord, type PlacedBlob } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
-import { type DamageReporter, emptyHandle, PackedHandle } from './blob-handles.js';
+import { type DamageReporter, emptyHandle, LocalHandle } from './blob-handles.js';
 import { LargeFile } from './large-file.js';
-import type { LargeFileName } from './large-files.js';
-import type { OpenLargeFiles } from './open-large-files.js';
+import type { FileSize, LargeFileName } from './large-files.js';
+import type { BlobFile, OpenLargeFiles } from './open-large-files.js';
 
 export interface BlobLocator {
   /** `unavailable` when the store is closed. */
@@ -24,9 +30,11 @@ export interface BlobLocator {
   openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined;
   openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader>;
   /** Throws `corrupt` if the file is gone or has another size. */
-  openLarge(name: LargeFileName, digest: Digest): Promise<OpenFile>;
+  openLarge(name: LargeFileName, expected: FileSize): Promise<OpenFile>;
   closeLarge(file: OpenFile): Promise<void>;
   readonly openFiles: Pick<OpenLargeFiles, 'find' | 'add'>;
+  readonly chunks: ChunkSource;
+  readonly uses: Pick<BlobUses, 'addReader'>;
   /** Reports this row's copy as damaged. Resolves when it is quarantined, or the report has failed. */
   damaged(hash: BlobHash, row: BlobRow, error: unknown): Promise<void>;
 }
@@ -74,10 +82,14 @@ export function readBlobNow(
   let record: RecordReader | undefined;
   try {
     const row = find();
-    if (row === undefined || row.large || row.size > target.length) return undefined;
+    if (row === undefined || row.large || row.encoding === 'chunked' || row.size > target.length) return undefined;
     record = openRecordNow(row, blobRecordBytes(row));
     const blob = record && decodeBlobRecord(record);
-    return blob?.kind === 'packed' && hashesEqual(blob.digest.hash, hash) ? record?.copyNow(target) : undefined;
+    if (blob?.kind !== 'packed' || !hashesEqual(blob.digest.hash, hash)) return undefined;
+    const length = record?.copyNow(target);
+    if (length === undefined || blob.frameStarts === undefined) return length;
+    target.set(decodeFrameCached(blob.digest, 0, target.subarray(0, length)));
+    return row.size;
   } catch {
     // The caller falls back to `open`, which reports the error.
     return undefined;
@@ -102,9 +114,19 @@ async function openAt(
       throw new CairnError('corrupt', `segment ${row.segment} holds another record at ${row.offset}`);
     }
     const { digest } = blob;
-    if (blob.kind === 'packed') return new PackedHandle(digest, record, damaged);
-    const file = await locator.openLarge({ hash, file: blob.file }, digest);
-    const large = new LargeFile({ digest, file, record, closeFile: () => locator.closeLarge(file) });
+    if (blob.kind === 'packed') {
+      const content = blob.frameStarts ? new CompressedBlob(digest, packedFrames(record, blob.frameStarts)) : record;
+      return new LocalHandle(digest, content, { damaged });
+    }
+    if (blob.kind === 'chunked') {
+      await record.close();
+      const content = new ChunkedBlob({ ...blob, chunks: locator.chunks, onClose: locator.uses.addReader(hash) });
+      opened = content;
+      // The chunks stay while the blob has readers, but only if they were counted before the blob was deleted.
+      if (!isSameRow(await locator.find(hash), row)) throw new CairnError('unavailable', 'the blob has changed');
+      return new LocalHandle(digest, content, { damaged });
+    }
+    const large = await openFile(locator, blob, record);
     opened = large;
     // Share the file with other readers only if the row is still current. A later delete evicts it from `openFiles`,
     // but an earlier one would not. So the lookup must be synchronous; if it needs another thread, the file is not
@@ -117,6 +139,16 @@ async function openAt(
     await opened.close();
     throw error;
   }
+}
+
+async function openFile(
+  locator: BlobLocator,
+  { digest, file: number, storedSize }: PlacedBlob & { kind: 'large' },
+  record: RecordReader,
+): Promise<BlobFile> {
+  const file = await locator.openLarge({ hash: digest.hash, file: number }, { size: storedSize ?? digest.size });
+  const deps = { digest, file, record, closeFile: () => locator.closeLarge(file) };
+  return storedSize === undefined ? new LargeFile(deps) : new CompressedBlob(digest, new FileFrames(deps));
 }
 
 /** The record that a row points to; undefined if this version does not know its kind. Throws `corrupt` if it is damaged. */

@@ -6,15 +6,22 @@
 import { ByteBudget } from '../../../base/async/byte-budget.js';
 import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
-import { type BlobHash, hashKey } from '../../../base/digest.js';
+import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { BlobRow } from '../rows/blob-table.js';
-import { type DamageReporter, LargeHandle } from './blob-handles.js';
-import { cachedChecksumBytes, type LargeFile } from './large-file.js';
+import { type BlobContent, type DamageReporter, LocalHandle } from './blob-handles.js';
+import { cachedChecksumBytes } from './large-file.js';
+
+/** The open file of a large blob, plain or compressed. */
+export interface BlobFile extends BlobContent {
+  readonly digest: Digest;
+  /** See `LargeFile`. */
+  remember?(): void;
+}
 
 interface Entry {
   readonly key: string;
-  readonly file: LargeFile;
+  readonly file: BlobFile;
   readonly row: BlobRow;
   /** The bytes taken from the budget for it. */
   readonly bytes: number;
@@ -48,14 +55,14 @@ export class OpenLargeFiles {
   }
 
   /** A handle for a newly opened file, which is cached only if the row `isCurrent`. */
-  add(file: LargeFile, row: BlobRow, isCurrent: boolean, damaged: DamageReporter): BlobHandle {
+  add(file: BlobFile, row: BlobRow, isCurrent: boolean, damaged: DamageReporter): BlobHandle {
     const key = hashKey(file.digest.hash);
     const bytes = isCurrent && !this.#closed && !this.#isCached(key, row) ? this.#takeSpace(file.digest.size) : 0;
     const entry = { key, file, row, bytes, readers: 0, idleSince: 0 };
     if (bytes > 0) {
       const former = this.#cached.get(key);
       if (former !== undefined) this.#evict(former);
-      file.remember();
+      file.remember?.();
       this.#cached.set(key, entry);
     }
     return this.#handle(entry, damaged);
@@ -89,7 +96,7 @@ export class OpenLargeFiles {
 
   #handle(entry: Entry, damaged: DamageReporter): BlobHandle {
     entry.readers++;
-    return new LargeHandle(entry.file, {
+    return new LocalHandle(entry.file.digest, entry.file, {
       release: () => this.#release(entry),
       damaged: (error) => {
         if (this.#cached.get(entry.key) === entry) this.#evict(entry);

@@ -1,7 +1,8 @@
 // Verifies all blobs of a closed store without changing it. A full scan of the log yields the rows that the store
-// should have and verifies the small blobs. Then each large blob's file is read.
+// should have and verifies the small blobs. Then each large blob's file is read. A chunked blob is only a record: the
+// check of the GC roots finds its missing or damaged chunks.
 
-import type { BlobHandle, BlobStore, StoreUsage } from '../../../base/blob-store.js';
+import type { BlobStore, StoreUsage } from '../../../base/blob-store.js';
 import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
@@ -10,12 +11,14 @@ import { checkLog, type LogFlaw } from '../../../lib/log/check-log.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import { isBefore, type LogPosition, type RecordPlace, type ScannedRecord } from '../../../lib/log/record.js';
 import { SegmentFiles } from '../../../lib/log/segment-files.js';
-import { LargeHandle } from '../files/blob-handles.js';
+import { decompress } from '../../../lib/zstd/zstd.js';
+import { LocalHandle } from '../files/blob-handles.js';
 import { openSharedLargeFile } from '../files/large-files.js';
 import { type BlobLocator, isSameRow, openBlob } from '../files/open-blob.js';
 import { KeyRecordReader } from '../key-records/key-record-reader.js';
 import { type BlobRecord, decodeBlobRecord, rowOf } from '../rows/blob-records.js';
 import { type BlobRow, BlobTable } from '../rows/blob-table.js';
+import { storedSizeOf } from '../rows/table-slot.js';
 import { type OnRead, verifyBlob } from '../verify-blob.js';
 
 export interface BlobCheck {
@@ -87,7 +90,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
   table.forEach((hash, row) => {
     if (row.keyRecord) return;
     usage.blobs += 1;
-    usage.bytes += row.size;
+    if (row.collectable !== 'chunk') usage.bytes += row.size;
     if (row.damaged) damaged.set(hashKey(hash), { hash, what: 'it was already marked as damaged' });
     else if (row.large) large.push(hash);
   });
@@ -138,8 +141,12 @@ export function applyRecord(table: BlobTable, place: LogPosition, blob: BlobReco
 function flawOf(blob: BlobRecord, payload: Uint8Array | undefined): string | undefined {
   if (payload === undefined) return blob.kind === 'large' ? 'its checksums are damaged' : 'its bytes are damaged';
   if (blob.kind !== 'packed' || blob.keyRecord) return undefined;
-  const actual = hashBytes(payload);
-  return hashesEqual(actual, blob.digest.hash) ? undefined : `its bytes hash to ${formatHash(actual)}`;
+  try {
+    const actual = hashBytes(blob.frameStarts ? decompress(payload, blob.digest.size) : payload);
+    return hashesEqual(actual, blob.digest.hash) ? undefined : `its bytes hash to ${formatHash(actual)}`;
+  } catch {
+    return 'its bytes cannot be decompressed';
+  }
 }
 
 export function locatorOf(
@@ -148,19 +155,21 @@ export function locatorOf(
   segments: SegmentFiles,
   onDamaged: (hash: BlobHash, error: unknown) => void,
 ): BlobLocator {
-  return {
+  const locator: BlobLocator = {
     find: (hash): BlobRow | undefined => table.get(hash),
     openRecordNow: () => undefined,
     openRecord: (at, lengthHint) => segments.openRecord(at, lengthHint),
-    openLarge: (name, digest) => openSharedLargeFile(fs, directory, name, digest),
+    openLarge: (name, expected) => openSharedLargeFile(fs, directory, name, expected),
     closeLarge: (file) => file.close(),
     openFiles: {
       find: () => undefined,
-      add: (file, _row, _isCurrent, damaged): BlobHandle =>
-        new LargeHandle(file, { release: () => file.close(), damaged }),
+      add: (file, _row, _isCurrent, damaged) => new LocalHandle(file.digest, file, { damaged }),
     },
+    chunks: { open: (hash) => openBlob(locator, hash) },
+    uses: { addReader: () => () => {} },
     damaged: async (hash, _row, error) => onDamaged(hash, error),
   };
+  return locator;
 }
 
 /** Compares an index row with the log. `late`: the blob changed after the index was last written. */
@@ -172,7 +181,7 @@ export function compareRow(
   if (late.has(hashKey(hash))) return 'late';
   const known = table.get(hash);
   if (known === undefined || !isSameRow(known, row)) return 'other';
-  const flags = ({ size, large, damaged, collectable, keyRecord }: BlobRow) =>
-    [size, large, damaged === true, collectable === true, keyRecord === true].join();
+  const flags = (row: BlobRow) =>
+    [row.size, storedSizeOf(row), row.large, row.damaged, row.collectable, row.keyRecord].join();
   return flags(known) === flags(row) ? 'same' : 'other';
 }

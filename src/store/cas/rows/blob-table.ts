@@ -16,32 +16,26 @@ import { assert } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import {
   type BlobRow,
-  collectableFlag,
   copySlot,
-  damagedFlag,
   findSlot,
-  flagsWord,
   hasFlags,
   hashWords,
   homeOf,
   isUsed,
-  keyRecordFlag,
-  largeFlag,
   lowWord,
   mixHash,
   nextSlot,
-  offsetWord,
   readHash,
   readRow,
   readSize,
   segmentWord,
   shardCount,
   shardOfMix,
-  sizeWord,
+  sizeEnd,
   slotBytes,
   uint32End,
-  usedFlag,
   wordsPerSlot,
+  writeRow,
 } from './table-slot.js';
 
 export type { BlobRow } from './table-slot.js';
@@ -52,7 +46,6 @@ export type ShardWords = Uint32Array<SharedArrayBuffer>;
 /** Two odd 32-bit numbers. */
 export type TableSecret = readonly [number, number];
 
-const sizeEnd = 2 ** 48;
 const loadMax = 0.85;
 const growthFactor = 1.125;
 /** Address space reserved for a shard, as a multiple of its initial size. Memory is committed as it grows. */
@@ -196,7 +189,7 @@ export class BlobTable {
   set(hash: BlobHash, row: BlobRow): void {
     assert(
       Number.isInteger(row.size) && row.size >= 0 && row.size < sizeEnd,
-      `size ${row.size} does not fit in 48 bits`,
+      `size ${row.size} does not fit in 41 bits`,
     );
     assert(
       isUint32(row.segment) && isUint32(row.offset),
@@ -225,12 +218,7 @@ export class BlobTable {
       this.#count += 1;
       this.#bytes += row.size;
     }
-    words[at + sizeWord] = row.size;
-    const kind =
-      (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.keyRecord ? keyRecordFlag : 0);
-    words[at + flagsWord] = Math.floor(row.size / uint32End) | usedFlag | kind | (row.damaged ? damagedFlag : 0);
-    words[at + segmentWord] = row.segment;
-    words[at + offsetWord] = row.offset;
+    writeRow(words, at, row);
   }
 
   /** Returns whether the hash had a row. */

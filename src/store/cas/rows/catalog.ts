@@ -27,6 +27,8 @@ export interface CatalogListOptions extends ListOptions {
   readonly keyRecordsOnly?: true | undefined;
   /** Lists the blobs that are known to be damaged, instead of all others. */
   readonly damagedOnly?: true | undefined;
+  /** Lists the chunked blobs, damaged or not, instead of all others. */
+  readonly chunkedOnly?: true | undefined;
 }
 
 /** What the catalog needs of the log it follows. */
@@ -53,6 +55,9 @@ export class Catalog {
   readonly usage: SegmentUsage;
   /** Called when the index lags so far behind that `keepUp` should not wait any longer. */
   onLag: () => void = () => {};
+  /** Called once a chunked blob's record has been replaced, or its tombstone is written. */
+  onUnchunked: (hash: BlobHash) => void = () => {};
+  onDamaged: () => void = () => {};
   readonly #memory: MemoryRows;
   readonly #index: IndexDb;
   readonly #log: CatalogLog;
@@ -194,6 +199,12 @@ export class Catalog {
     this.usage.addBlob(row);
     this.#unsaved.logBytes += blobRecordBytes(row);
     this.#markChanged(hashKey(hash));
+    if (old?.encoding === 'chunked' && !isSamePosition(old, row)) this.onUnchunked(hash);
+  }
+
+  /** Like `find`, but also returns the row of a blob whose delete is in flight, and may still fail. */
+  findEvenIfHidden(hash: BlobHash): BlobRow | undefined {
+    return this.#hidden.get(hashKey(hash)) ?? this.find(hash);
   }
 
   #markChanged(key: string): void {
@@ -208,6 +219,7 @@ export class Catalog {
     if (row === undefined || row.damaged || !isSamePosition(row, copy)) return false;
     this.#deletedCount++;
     this.place(hash, { ...row, damaged: true });
+    this.onDamaged();
     return true;
   }
 
@@ -239,8 +251,10 @@ export class Catalog {
   /** Completes the delete of a hidden blob, once its tombstone is durable. */
   forget(hash: BlobHash): void {
     const key = hashKey(hash);
+    const wasChunked = this.#hidden.get(key)?.encoding === 'chunked';
     this.#hidden.delete(key);
     this.#markChanged(key);
+    if (wasChunked) this.onUnchunked(hash);
   }
 
   /** Unhides a blob whose tombstone could not be written, unless it was stored again meanwhile. */
@@ -437,12 +451,14 @@ export class Catalog {
   }
 
   async #listIndexed(options: CatalogListOptions): Promise<Digest[]> {
-    const { after, limit, end, collectableOnly, damagedOnly, keyRecordsOnly } = options;
+    const { after, limit, end, collectableOnly, damagedOnly, keyRecordsOnly, chunkedOnly, withoutChunks } = options;
     const found: Digest[] = [];
     let from = after;
     while (found.length < limit) {
       // Matches may be sparse, so read rows in large batches.
-      const wanted = collectableOnly || damagedOnly || keyRecordsOnly ? limits.indexStepRowsMax : limit - found.length;
+      const isSparse =
+        collectableOnly || damagedOnly || keyRecordsOnly || chunkedOnly || (withoutChunks && this.usage.chunkBytes > 0);
+      const wanted = isSparse ? limits.indexStepRowsMax : limit - found.length;
       const entries = await this.#index.list(from, wanted);
       for (const { hash, row } of entries) {
         if (isListed(row, options) && this.#isStillPresent(hash)) found.push(toDigest(hash, row.size));
@@ -459,9 +475,11 @@ export class Catalog {
   }
 }
 
-function isListed(row: BlobRow, { collectableOnly, damagedOnly, keyRecordsOnly }: CatalogListOptions): boolean {
-  if (row.keyRecord !== keyRecordsOnly) return false;
-  return damagedOnly ? row.damaged === true : !row.damaged && (!collectableOnly || row.collectable === true);
+function isListed(row: BlobRow, options: CatalogListOptions): boolean {
+  const { collectableOnly, damagedOnly, keyRecordsOnly, chunkedOnly, withoutChunks } = options;
+  if (chunkedOnly) return row.encoding === 'chunked';
+  if (row.keyRecord !== keyRecordsOnly || chunkedOnly || (withoutChunks && row.collectable === 'chunk')) return false;
+  return damagedOnly ? row.damaged === true : !row.damaged && (!collectableOnly || row.collectable !== undefined);
 }
 
 function toEntry([key, row]: readonly [string, BlobRow]): IndexEntry {

@@ -10,6 +10,7 @@ import { readUint64, writeUint64 } from '../../../base/node/uint64.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import type { BlobRow } from './blob-table.js';
 import { SegmentUsage } from './segment-usage.js';
+import { encodings } from './table-slot.js';
 
 const metaPrefix = 0x6d; // m
 const rowPrefix = 0x72; // r
@@ -18,17 +19,22 @@ const rowKeyBytes = 1 + hashLength;
 const valueBytes = 36;
 const checksumOffset = 32;
 const usageHeadBytes = 24;
-/** Follows the head if there are key records. */
-const keyRecordTotalsBytes = 16;
+/** The totals that follow the head, 8 bytes each, for each version of a usage value. */
+const usageTotals = [
+  [],
+  ['keyRecords', 'keyRecordBytes'],
+  ['keyRecords', 'keyRecordBytes', 'savedBytes', 'chunkBytes', 'chunked'],
+] as const;
 const usageEntryBytes = 12;
 
 const version = 1;
-/** The version of a usage value that includes key records. */
-const withKeyRecordsVersion = 2;
 const largeFlag = 1;
 const damagedFlag = 2;
 const collectableFlag = 4;
 const keyRecordFlag = 8;
+const movableFlag = 16;
+const chunkFlag = 32;
+const encodingShift = 6;
 const positionFlag = 1;
 
 export interface IndexState {
@@ -72,26 +78,34 @@ export function encodeRow(key: Uint8Array, row: BlobRow): Uint8Array {
   value[0] = version;
   const kind =
     (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.keyRecord ? keyRecordFlag : 0);
-  value[1] = kind | (row.damaged ? damagedFlag : 0);
+  const form =
+    (row.isMovable ? movableFlag : 0) |
+    (row.collectable === 'chunk' ? chunkFlag : 0) |
+    (encodings.indexOf(row.encoding) << encodingShift);
+  value[1] = kind | form | (row.damaged ? damagedFlag : 0);
   value.writeUInt32LE(row.segment, 4);
   value.writeUInt32LE(row.offset, 8);
   // 12: u32, reserved for the time of last use
   writeUint64(value, 16, row.size);
-  // 24: u64, reserved for a lease expiry
+  writeUint64(value, 24, row.storedSize ?? 0);
   return seal(key, value);
 }
 
 /** `corrupt` unless the value is one that `encodeRow` made for this key. */
 export function decodeRow(key: Uint8Array, value: Uint8Array): BlobRow {
   const bytes = unseal(key, value);
+  const flags = bytes[1]!;
   return {
     size: readUint64(bytes, 16),
     segment: bytes.readUInt32LE(4),
     offset: bytes.readUInt32LE(8),
-    large: (bytes[1]! & largeFlag) !== 0,
-    damaged: (bytes[1]! & damagedFlag) !== 0 || undefined,
-    collectable: (bytes[1]! & collectableFlag) !== 0 || undefined,
-    keyRecord: (bytes[1]! & keyRecordFlag) !== 0 || undefined,
+    large: (flags & largeFlag) !== 0,
+    damaged: (flags & damagedFlag) !== 0 || undefined,
+    collectable: (flags & chunkFlag) !== 0 ? 'chunk' : (flags & collectableFlag) !== 0 || undefined,
+    keyRecord: (flags & keyRecordFlag) !== 0 || undefined,
+    encoding: encodings[flags >>> encodingShift],
+    storedSize: readUint64(bytes, 24) || undefined,
+    isMovable: (flags & movableFlag) !== 0 || undefined,
   };
 }
 
@@ -124,20 +138,18 @@ export function decodeState(value: Uint8Array): IndexState {
   };
 }
 
-/** Tombstones are not counted. */
+/** Uses the oldest version that holds the totals, which older releases can read. Tombstones are not counted. */
 export function encodeUsage(usage: SegmentUsage): Uint8Array {
   const segments = usage.segmentIds().filter((id) => usage.blobBytes(id) > 0);
-  const hasKeyRecords = usage.keyRecords > 0;
-  const headBytes = usageHeadBytes + (hasKeyRecords ? keyRecordTotalsBytes : 0);
+  const usageVersion = usage.savedBytes + usage.chunkBytes > 0 ? 3 : usage.keyRecords > 0 ? 2 : 1;
+  const totals = usageTotals[usageVersion - 1]!;
+  const headBytes = usageHeadBytes + 8 * totals.length;
   const value = Buffer.alloc(headBytes + usageEntryBytes * segments.length + 4);
-  value[0] = hasKeyRecords ? withKeyRecordsVersion : version;
+  value[0] = usageVersion;
   value.writeUInt32LE(usage.damaged, 4);
   writeUint64(value, 8, usage.blobs);
   writeUint64(value, 16, usage.bytes);
-  if (hasKeyRecords) {
-    writeUint64(value, usageHeadBytes, usage.keyRecords);
-    writeUint64(value, usageHeadBytes + 8, usage.keyRecordBytes);
-  }
+  for (const [index, name] of totals.entries()) writeUint64(value, usageHeadBytes + 8 * index, usage[name]);
   for (const [index, id] of segments.entries()) {
     const at = headBytes + usageEntryBytes * index;
     value.writeUInt32LE(id, at);
@@ -147,18 +159,16 @@ export function encodeUsage(usage: SegmentUsage): Uint8Array {
 }
 
 export function decodeUsage(value: Uint8Array): SegmentUsage {
-  const hasKeyRecords = value[0] === withKeyRecordsVersion;
-  const headBytes = usageHeadBytes + (hasKeyRecords ? keyRecordTotalsBytes : 0);
+  const usageVersion = usageTotals[value[0]! - 1] === undefined ? version : value[0]!;
+  const totals = usageTotals[usageVersion - 1]!;
+  const headBytes = usageHeadBytes + 8 * totals.length;
   if (value.length < headBytes + 4 || (value.length - headBytes - 4) % usageEntryBytes !== 0) throw damaged('sum');
-  const bytes = unseal(usageKey, value, value.length, hasKeyRecords ? withKeyRecordsVersion : version);
+  const bytes = unseal(usageKey, value, value.length, usageVersion);
   const usage = new SegmentUsage();
   usage.damaged = bytes.readUInt32LE(4);
   usage.blobs = readUint64(bytes, 8);
   usage.bytes = readUint64(bytes, 16);
-  if (hasKeyRecords) {
-    usage.keyRecords = readUint64(bytes, usageHeadBytes);
-    usage.keyRecordBytes = readUint64(bytes, usageHeadBytes + 8);
-  }
+  for (const [index, name] of totals.entries()) usage[name] = readUint64(bytes, usageHeadBytes + 8 * index);
   for (let at = headBytes; at + 4 < bytes.length; at += usageEntryBytes) {
     usage.addBlobBytes(bytes.readUInt32LE(at), readUint64(bytes, at + 4));
   }

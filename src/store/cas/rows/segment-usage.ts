@@ -2,7 +2,7 @@
 // row change updates them, so choosing a segment to compact needs no scan.
 
 import { blobRecordBytes } from './blob-records.js';
-import type { BlobRow } from './blob-table.js';
+import { type BlobRow, storedSizeOf } from './table-slot.js';
 
 interface Usage {
   /** Bytes of records that rows point to. */
@@ -15,7 +15,12 @@ export class SegmentUsage {
   /** Number of blobs, and sum of their sizes. */
   blobs = 0;
   bytes = 0;
-  /** The same for key records. */
+  /** The part of `bytes` that compressed and chunked blobs do not take, and the part that is chunks cut from blobs. */
+  savedBytes = 0;
+  chunkBytes = 0;
+  /** Number of chunked blobs. */
+  chunked = 0;
+  /** Number of key records, and sum of their sizes. */
   keyRecords = 0;
   keyRecordBytes = 0;
   /** Rows of blobs that are known to be damaged. */
@@ -35,6 +40,15 @@ export class SegmentUsage {
     return this.blobs + this.keyRecords;
   }
 
+  /** See `StoredSpace`. */
+  get logicalBytes(): number {
+    return this.bytes - this.chunkBytes;
+  }
+
+  get storedBytes(): number {
+    return this.bytes - this.savedBytes;
+  }
+
   /** Also counts the rows of key records. */
   addBlob(row: BlobRow): void {
     this.#count(row, 1);
@@ -51,6 +65,9 @@ export class SegmentUsage {
     } else {
       this.blobs += by;
       this.bytes += by * row.size;
+      this.savedBytes += by * (row.size - storedSizeOf(row));
+      if (row.collectable === 'chunk') this.chunkBytes += by * row.size;
+      if (row.encoding === 'chunked') this.chunked += by;
       if (row.damaged) this.damaged += by;
     }
     this.#of(row.segment).blobBytes += by * blobRecordBytes(row);

@@ -1,12 +1,15 @@
 // The layout of a row in the twelve words of a table slot, and the probing. Shared by the table and its readers in
 // other threads.
 
-import type { StatOptions } from '../../../base/blob-store.js';
+import type { Collectable, StatOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
+
+/** How a blob is stored, if not plain. `incompressible` is plain too: it is a hint, which the log does not record. */
+export type Encoding = 'incompressible' | 'compressed' | 'chunked';
 
 /** A blob's entry in the index: its size, its flags and the location of its log record. */
 export interface BlobRow {
-  /** Length of the blob in bytes, below 2⁴⁸. */
+  /** Length of the blob in bytes, below 2⁴¹. */
   readonly size: number;
   /** Segment of the log, below 2³². */
   readonly segment: number;
@@ -17,9 +20,14 @@ export interface BlobRow {
   /** The blob counts as missing, but its intact blocks can be read. */
   readonly damaged?: true | undefined;
   /** GC deletes the blob once it is unreachable. */
-  readonly collectable?: true | undefined;
+  readonly collectable?: Collectable | undefined;
   /** The row belongs to a key record, and its hash is the key. */
   readonly keyRecord?: true | undefined;
+  readonly encoding?: Encoding | undefined;
+  /** The length of a compressed blob's frames, as `roundStoredSize` returns it. */
+  readonly storedSize?: number | undefined;
+  /** No program knows the path of the blob's plain file, so the store may replace that file. */
+  readonly isMovable?: true | undefined;
 }
 
 const shardBits = 10;
@@ -33,17 +41,27 @@ export const slotBytes = 48;
 export const wordsPerSlot = slotBytes / 4;
 export const hashWords = hashLength / 4;
 
-// Words of a slot after the 8 of the hash: size (low 32 bits); size (high 16 bits) and flags above them; segment; offset.
+// Words of a slot after the 8 of the hash: size (low 32 bits); size (high 9 bits) and flags above them; segment; offset.
 export const sizeWord = 8;
 export const flagsWord = 9;
 export const segmentWord = 10;
 export const offsetWord = 11;
-// The 11 flag bits above these five are reserved for a coarse time of last use.
-export const largeFlag = 1 << 16;
-export const usedFlag = 1 << 17;
-export const damagedFlag = 1 << 18;
-export const collectableFlag = 1 << 19;
-export const keyRecordFlag = 1 << 20;
+export const sizeEnd = 2 ** 41;
+const sizeHighMask = 0x1ff;
+const largeFlag = 1 << 16;
+const usedFlag = 1 << 17;
+const damagedFlag = 1 << 18;
+const collectableFlag = 1 << 19;
+const keyRecordFlag = 1 << 20;
+const movableFlag = 1 << 21;
+const chunkFlag = 1 << 22;
+const encodingShift = 23;
+/** The stored size, in units, has 14 bits: the lower seven from bit 9, and the others from bit 25. */
+const [storedLowShift, storedHighShift, storedHalfBits] = [9, 25, 7];
+const storedHalfMask = 2 ** storedHalfBits - 1;
+
+/** By their number in a slot and in the index. */
+export const encodings: readonly (Encoding | undefined)[] = [undefined, 'incompressible', 'compressed', 'chunked'];
 
 export const uint32End = 2 ** 32;
 
@@ -114,7 +132,7 @@ export function unlessKeyRecord(row: BlobRow | undefined): BlobRow | undefined {
 
 /** Whether `stat` must report the row as absent. */
 export function isHidden(row: BlobRow, { intent }: StatOptions): boolean {
-  return row.damaged === true || row.keyRecord === true || (intent === 'keep' && row.collectable === true);
+  return row.damaged === true || row.keyRecord === true || (intent === 'keep' && row.collectable !== undefined);
 }
 
 export function copySlot(source: Uint32Array, from: number, target: Uint32Array, to: number): void {
@@ -122,19 +140,65 @@ export function copySlot(source: Uint32Array, from: number, target: Uint32Array,
 }
 
 export function readSize(words: Uint32Array, at: number): number {
-  return words[at + sizeWord]! + (words[at + flagsWord]! & 0xffff) * uint32End;
+  return words[at + sizeWord]! + (words[at + flagsWord]! & sizeHighMask) * uint32End;
 }
 
 export function readRow(words: Uint32Array, at: number): BlobRow {
+  const flags = words[at + flagsWord]!;
+  const size = readSize(words, at);
+  const units = ((flags >>> storedLowShift) & storedHalfMask) | ((flags >>> storedHighShift) << storedHalfBits);
   return {
-    size: readSize(words, at),
+    size,
     segment: words[at + segmentWord]!,
     offset: words[at + offsetWord]!,
-    large: (words[at + flagsWord]! & largeFlag) !== 0,
-    damaged: hasFlags(words, at, damagedFlag) || undefined,
-    collectable: hasFlags(words, at, collectableFlag) || undefined,
-    keyRecord: hasFlags(words, at, keyRecordFlag) || undefined,
+    large: (flags & largeFlag) !== 0,
+    damaged: (flags & damagedFlag) !== 0 || undefined,
+    collectable: (flags & chunkFlag) !== 0 ? 'chunk' : (flags & collectableFlag) !== 0 || undefined,
+    keyRecord: (flags & keyRecordFlag) !== 0 || undefined,
+    encoding: encodings[(flags >>> encodingShift) & 3],
+    storedSize: units === 0 ? undefined : units * storedUnit(size),
+    isMovable: (flags & movableFlag) !== 0 || undefined,
   };
+}
+
+/** Writes everything but the hash, and marks the slot as used. */
+export function writeRow(words: Uint32Array, at: number, row: BlobRow): void {
+  const units = row.storedSize === undefined ? 0 : row.storedSize / storedUnit(row.size);
+  words[at + sizeWord] = row.size;
+  words[at + flagsWord] =
+    Math.floor(row.size / uint32End) |
+    usedFlag |
+    (row.large ? largeFlag : 0) |
+    (row.damaged ? damagedFlag : 0) |
+    (row.collectable ? collectableFlag : 0) |
+    (row.collectable === 'chunk' ? chunkFlag : 0) |
+    (row.keyRecord ? keyRecordFlag : 0) |
+    (row.isMovable ? movableFlag : 0) |
+    (encodings.indexOf(row.encoding) << encodingShift) |
+    ((units & storedHalfMask) << storedLowShift) |
+    ((units >>> storedHalfBits) << storedHighShift);
+  words[at + segmentWord] = row.segment;
+  words[at + offsetWord] = row.offset;
+}
+
+/**
+ * Rounds the stored size of a compressed blob up to what a slot can hold: a multiple of 4 bytes for a blob of up to
+ * 64 KiB, which does not change the length of its padded record, and of about a ten-thousandth of a larger blob.
+ */
+export function roundStoredSize(size: number, storedSize: number): number {
+  const unit = storedUnit(size);
+  return unit * Math.ceil(storedSize / unit);
+}
+
+function storedUnit(size: number): number {
+  let unit = 4;
+  while (unit * 2 ** (2 * storedHalfBits) < size) unit *= 2;
+  return unit;
+}
+
+/** The bytes that the blob itself takes: none if it consists of chunks. */
+export function storedSizeOf(row: BlobRow): number {
+  return row.encoding === 'chunked' ? 0 : (row.storedSize ?? row.size);
 }
 
 export function readHash(words: Uint32Array, at: number): BlobHash {

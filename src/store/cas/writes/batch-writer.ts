@@ -3,7 +3,7 @@
 // nothing comes between a blob's lookup and its commit. One blob's failure does not affect the others.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { Durability, NamedBlob, WriteResult } from '../../../base/blob-store.js';
+import type { Collectable, Durability, NamedBlob, WriteResult } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
@@ -30,7 +30,7 @@ export interface BatchWriterDeps {
   readonly turns: TurnBudget;
   readonly durability: Durability;
   readonly signal: AbortSignal | undefined;
-  readonly collectable: true | undefined;
+  readonly collectable: Collectable | undefined;
   /** The bytes have already been checked against the digests. */
   readonly areVerified: boolean;
   /** Called in log order, when a small blob's record is durable. */

@@ -2,19 +2,28 @@
 // becomes visible when its record is durable. A damaged copy is removed only after its replacement is durable, so a
 // false damage report costs an upload, never a blob.
 
-import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
-import type { RecordPlace } from '../../../lib/log/record.js';
+import type { OpenFile } from '../../../lib/log/file-system.js';
+import type { NewRecord, RecordPlace } from '../../../lib/log/record.js';
+import type { BlobUses } from '../encoding/blob-uses.js';
 import type { LargeFileName } from '../files/large-files.js';
 import { closeForAll, dropFile, fileOf, type OldFilesDeps } from '../files/old-files.js';
-import { largeBlobRecord, packedBlobRecord } from '../rows/blob-records.js';
+import {
+  decodeBlobRecord,
+  type LargeFileRecord,
+  largeBlobRecord,
+  type PlacedBlob,
+  packedBlobRecord,
+  rowOf,
+} from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { Catalog } from '../rows/catalog.js';
-import type { NewerRecords } from '../store-file.js';
+import { type NewerRecords, recordsFor } from '../store-file.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from './commit-queue.js';
 import { dropSpooled, type Spooled } from './spool.js';
@@ -24,8 +33,24 @@ export interface BlobCommitsDeps extends OldFilesDeps {
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly quota: Quota | undefined;
+  readonly uses: BlobUses;
   /** Sets the feature bit that makes older versions, which would lose such records, refuse the directory. */
   readonly allow: (records: NewerRecords) => Promise<void>;
+}
+
+/** A new record for a blob whose content the caller has verified. */
+export interface Rewrite {
+  /** Decides by the blob's current row, if it has one. No other commit or delete of the blob comes between. */
+  appliesTo(row: BlobRow | undefined): boolean;
+  commit(row: BlobRow | undefined): Promise<void>;
+}
+
+/** A finished temporary file, and what its record says about it. */
+export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
+  readonly temporary: OpenFile;
+  readonly table: Uint8Array;
+  /** Syncs the file even in `memory` durability, because it replaces a copy that is already on the disk. */
+  readonly isRewrite?: true | undefined;
 }
 
 export class BlobCommits {
@@ -40,12 +65,12 @@ export class BlobCommits {
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
-      if (collectable) await this.deps.allow('collectable');
+      if (collectable) await this.deps.allow(recordsFor(collectable));
       await this.deps.log.waitForSpace();
       const existed = await this.queue.run(
         digest.hash,
         () => (collectable ? catalog.hasIntact(digest.hash) : this.#hasStandalone(digest.hash)),
-        () => this.#commitNew(spooled, collectable && this.#staysCollectable(digest.hash)),
+        () => this.#commitNew(spooled, this.#staysCollectable(digest.hash) ? collectable : undefined),
       );
       if (existed) await dropSpooled(files.temporary, spooled);
       return this.result(digest, existed);
@@ -65,12 +90,12 @@ export class BlobCommits {
   }
 
   /** A collectable write that repairs a damaged standalone blob must leave it standalone, safe from GC. */
-  #staysCollectable(hash: BlobHash): true | undefined {
+  #staysCollectable(hash: BlobHash): boolean {
     const replaced = this.deps.catalog.find(hash);
-    return replaced === undefined || replaced.collectable === true || undefined;
+    return replaced === undefined || replaced.collectable !== undefined;
   }
 
-  async #commitNew(spooled: Spooled, collectable: true | undefined): Promise<void> {
+  async #commitNew(spooled: Spooled, collectable: Collectable | undefined): Promise<void> {
     const { syncFailure, reserve, quota } = this.deps;
     const { size } = spooled.digest;
     syncFailure.refuseWrites();
@@ -79,39 +104,58 @@ export class BlobCommits {
     try {
       await (spooled.kind === 'packed'
         ? this.#commitPacked(spooled, collectable)
-        : this.#commitLarge(spooled, collectable));
+        : this.commitFile(spooled.digest, {
+            temporary: spooled.file,
+            table: spooled.checksums,
+            collectable,
+            isMovable: true,
+          }));
     } finally {
       quota?.settle(size);
     }
   }
 
-  #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, collectable: true | undefined): Promise<void> {
+  #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, collectable: Collectable | undefined): Promise<void> {
     const record = packedBlobRecord(digest.hash, bytes, collectable);
     return this.deps.log.append(record, (place) => this.appear(digest, place, { large: false, collectable }));
   }
 
   /** Runs in log order, when the blob's record is durable. */
-  appear(digest: Digest, { segment, offset }: RecordPlace, kind: Pick<BlobRow, 'large' | 'collectable'>): void {
+  appear(digest: Digest, { segment, offset }: RecordPlace, kind: Omit<BlobRow, 'size' | 'segment' | 'offset'>): void {
     if (!kind.collectable) this.deps.quota?.want(digest.hash);
+    if (kind.collectable !== 'chunk') this.deps.uses.touch(digest.hash);
     this.deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
     if (!kind.collectable) this.queue.announce(digest);
   }
 
-  async #commitLarge(
-    { digest, file, checksums }: Spooled & { kind: 'large' },
-    collectable: true | undefined,
-  ): Promise<void> {
-    const { log, files, durability, lagging, syncFailure } = this.deps;
-    const lazily = durability === 'memory';
-    if (!lazily) await syncFailure.guard(() => file.sync());
+  /** Returns whether the rewrite applied. */
+  async rewrite(hash: BlobHash, { appliesTo, commit }: Rewrite): Promise<boolean> {
+    const { log, catalog, syncFailure } = this.deps;
+    await log.waitForSpace();
+    syncFailure.refuseWrites();
+    const isSkipped = () => !appliesTo(catalog.find(hash));
+    return !(await this.queue.run(hash, isSkipped, () => commit(catalog.find(hash))));
+  }
+
+  /** Within a commit: appends a record that refers to no file, and removes the file of the blob's old record. */
+  async commitRecord(hash: BlobHash, record: NewRecord, isRewrite: true | undefined): Promise<void> {
+    const replaced = await this.#replacedFile(hash);
+    await this.append(record, isRewrite);
+    await this.#retire(hash, replaced);
+  }
+
+  /** Within a commit: takes over the temporary file, appends its record, and removes the file of the blob's old record. */
+  async commitFile(digest: Digest, { temporary, table, isRewrite, ...about }: NewFile): Promise<void> {
+    const { files, durability, lagging, syncFailure } = this.deps;
+    const lazily = durability === 'memory' && !isRewrite;
+    if (!lazily) await syncFailure.guard(() => temporary.sync());
     const replaced = await this.#replacedFile(digest.hash);
-    const name = await files.adopt(file, digest.hash);
+    const name = await files.adopt(temporary, digest.hash);
     try {
       if (!lazily) await syncFailure.guard(() => files.syncDirectory(digest.hash));
       syncFailure.refuseWrites();
       if (lazily) lagging.addUnsynced(name);
-      const record = largeBlobRecord(digest, { file: name.file, unsynced: lazily, collectable }, checksums);
-      await log.append(record, (place) => this.appear(digest, place, { large: true, collectable }));
+      await this.append(largeBlobRecord(digest, { ...about, file: name.file, unsynced: lazily }, table), isRewrite);
     } catch (error) {
       lagging.forgetUnsynced(name);
       // After a failed sync the record may or may not be in the log, so keep the file. Recovery removes it if it is an
@@ -120,15 +164,32 @@ export class BlobCommits {
       else await files.removeWhenUnused(name);
       throw error;
     }
-    if (replaced === undefined) return;
-    await closeForAll(this.deps, digest.hash);
-    // If this fails, the next recovery removes the old file.
-    await dropFile(this.deps, replaced.name).catch(() => {});
+    await this.#retire(digest.hash, replaced);
   }
 
-  /** The file of the damaged or collectable copy that a commit replaces. No `name` if its record is unreadable. */
-  async #replacedFile(hash: BlobHash): Promise<{ readonly name: LargeFileName | undefined } | undefined> {
+  /** Within a commit: appends a blob's record. A rewrite is no use of the blob, and grants no lease. */
+  append(record: NewRecord, isRewrite: true | undefined): Promise<void> {
+    const blob = decodeBlobRecord({ ...record, payloadBytes: record.payload.length }) as PlacedBlob;
+    return this.deps.log.append(record, (place) => {
+      if (isRewrite) this.deps.catalog.place(blob.digest.hash, rowOf(blob, place));
+      else this.appear(blob.digest, place, rowOf(blob, place));
+    });
+  }
+
+  /** The file of the copy that a commit replaces. No `name` if its record is unreadable. */
+  async #replacedFile(hash: BlobHash): Promise<ReplacedFile | undefined> {
     const row = this.deps.catalog.find(hash);
     return row?.large ? { name: await fileOf(this.deps, hash, row).catch(() => undefined) } : undefined;
   }
+
+  async #retire(hash: BlobHash, replaced: ReplacedFile | undefined): Promise<void> {
+    if (replaced === undefined) return;
+    await closeForAll(this.deps, hash);
+    // If this fails, the next recovery removes the old file.
+    await dropFile(this.deps, replaced.name).catch(() => {});
+  }
+}
+
+interface ReplacedFile {
+  readonly name: LargeFileName | undefined;
 }

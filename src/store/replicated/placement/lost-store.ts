@@ -2,7 +2,8 @@
 // store. Such a node must not count in any quorum. So the placement replaces its id with a placeholder that matches no
 // node, as if the machine were lost, and the node is backfilled like a new one.
 
-import { prefixRange, textKey, unchanged } from '../../../meta/keys.js';
+import type { FollowedRows } from '../../../meta/followed-rows.js';
+import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 import { TxnWriter } from '../../../meta/txn-writer.js';
 import { movedPrefix } from './move-reports.js';
@@ -10,6 +11,11 @@ import { decodePlacement, encodePlacement, type Placement, placementKey } from '
 import { staleMarkKey, staleMarksPrefix, unclaimedMark } from './stale-marks.js';
 
 const storesPrefix = 'cluster/stores/';
+
+/** The ids of the stores that the cluster's nodes use. */
+export function storeIdsIn(rows: Pick<FollowedRows, 'under'>): string[] {
+  return Array.from(rows.under(storesPrefix), ({ value }) => keyText(value));
+}
 
 /** Records the node's store id, and returns whether it changed. Call before reading the placement or serving peers. */
 export function recordStoreId(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {

@@ -4,7 +4,7 @@
 
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { BatchedWrites } from '../../../base/batched-writes.js';
-import type { NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
+import type { Collectable, NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
 import { nextTurn } from '../../../base/clock.js';
 import type { CairnError } from '../../../base/errors.js';
 import type { NodeStores } from '../peers/node-stores.js';
@@ -49,7 +49,7 @@ export class NodeWrites {
     return results;
   }
 
-  #batch(nodeId: string, collectable: true | undefined): BatchedWrites {
+  #batch(nodeId: string, collectable: Collectable | undefined): BatchedWrites {
     const byNode = collectable ? this.#collectable : this.#standalone;
     let batch = byNode.get(nodeId);
     if (batch === undefined) {

@@ -1,0 +1,64 @@
+// Limits of compression at rest and chunk sharing.
+
+const kib = 1024;
+const mib = 1024 * kib;
+const gib = 1024 * mib;
+
+export const savingsLimits = {
+  /** The zstd level of stored frames. Higher levels save little more in blocks of 64 KiB. */
+  storedCompressionLevel: 3,
+  /** The zstd level for a partial block that is compressed during a read. */
+  transientCompressionLevel: 1,
+  /** The sizes of blobs that may be compressed. The upper limit bounds the frame table, at 12 MiB. */
+  compressedBlobBytesMin: kib,
+  compressedBlobBytesMax: 64 * gib,
+  /** A block or a blob stays plain unless compression saves this fraction of it. */
+  compressionGainMin: 1 / 8,
+  /** A large blob is sampled first. The samples are shorter than blocks, and therefore need to shrink less. */
+  compressionSampleBytes: 16 * kib,
+  compressionSampleSpacingBytes: 256 * kib,
+  compressionSamplesCountMax: 32,
+  compressionSampleGainMin: 1 / 10,
+  /** Entries of a frame table that an open blob keeps in memory. They cover 256 MiB, and take 48 KiB. */
+  framePageBlocks: 4096,
+  /** Memory per thread for recently decompressed blocks. */
+  decodedBlocksBytesMax: 16 * mib,
+  /** Cells that record when blobs were last used, 4 bytes each, and cells that count the readers of chunked blobs. */
+  lastUseCellsCount: 2 ** 21,
+  chunkedReaderCellsCount: 2 ** 14,
+  /** How far ahead a reader of a chunked blob resolves the manifest. */
+  chunkWindowBytes: 32 * mib,
+  /** Smallest average chunk size for sharing. Smaller chunks cost too much index memory. */
+  sharedChunkAverageBytesMin: 128 * kib,
+  /** Smallest chunk, other than the last, in a client's splice. With smaller ones the server cuts the blob itself. */
+  splicedChunkBytesMin: 16 * kib,
+  /** Chunk claims in the metadata. Beyond this number, large blobs are only compressed. */
+  chunkClaimsCountMax: 1_000_000,
+  /** Blobs that wait for a check of their claims. Beyond this number, the server checks all claims. */
+  pendingClaimsCountMax: 10_000,
+  /** How long the evictor waits for other nodes to release the claims of the blobs that it has evicted. */
+  claimReleaseMillisecondsMax: 3000,
+  claimReleasePollMilliseconds: 50,
+  /** The delay before a claim that a reader still needs is checked again. */
+  claimRetryMilliseconds: 2000,
+  /** The delay before the first full check of the claims, the interval between checks, and the delay after a failure. */
+  firstClaimCheckMilliseconds: 2000,
+  claimCheckMilliseconds: 24 * 60 * 60_000,
+  claimCheckRetryMilliseconds: 10_000,
+  /** Blobs per page of a pass over the store, and blobs that are compressed concurrently. */
+  savingsListCountMax: 1000,
+  compressionsConcurrencyMax: 4,
+  /** Small blobs that are compressed concurrently. They share a group commit. */
+  smallCompressionsConcurrencyMax: 16,
+  /** Background passes per `--cold-after` period. */
+  savingsPassesPerColdPeriod: 6,
+  /** The rest after a pass is at least this multiple of the time that it spent listing blobs. */
+  savingsListRestFactor: 10,
+  /** Space is short above this fraction of a cache's size, or below this fraction of free disk space. */
+  shortSpaceCacheFraction: 0.6,
+  shortSpaceDiskFraction: 0.1,
+  /** While space is short, a blob is cold after this time, and the passes take up to half of the main thread. */
+  shortSpaceColdMilliseconds: 10_000,
+  /** After a pass, a log segment is compacted if this fraction of it is dead. */
+  thoroughCompactionDeadFraction: 0.25,
+} as const;

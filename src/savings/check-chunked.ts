@@ -1,0 +1,86 @@
+// Checks one chunked blob of this store against its chunks and its claim, and repairs what does not match:
+//   - a blob that lacks a chunk is marked as damaged, so that clients store it again;
+//   - a damaged blob whose chunks are all back is verified, and loses the mark;
+//   - a claim that the metadata has lost, as after a restore, is written again.
+
+import { blobPieces } from '../base/blob-pieces.js';
+import type { BlobStore } from '../base/blob-store.js';
+import { type BlobHash, type Digest, formatHash, hashesEqual } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
+import type { Manifest } from '../format/chunk/manifest-builder.js';
+import { manifestNodes } from '../format/chunk/manifest-nodes.js';
+import { createHasher } from '../lib/blake3/hasher.js';
+import { ChunkedBlob } from '../store/cas/encoding/chunked-blob.js';
+import type { ChunkSource, Pause } from '../store/cas/encoding/encodable-store.js';
+import type { ChunkClaims } from './chunk-claims.js';
+import type { SavingsBackend } from './savings-backend.js';
+
+export interface CheckChunkedDeps {
+  readonly backend: SavingsBackend;
+  /** All blobs of the deployment. */
+  readonly blobs: Pick<BlobStore, 'stat'>;
+  readonly claims: ChunkClaims;
+  /** False while the metadata may have lost rows. */
+  isMetadataTrusted(): boolean;
+}
+
+/** Returns false if the blob is left damaged. */
+export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Pause): Promise<boolean> {
+  const { backend, claims } = deps;
+  const { store } = backend;
+  return claims.whileLocked(hash, async () => {
+    const manifest = await store.manifestOf(hash);
+    const blob = store.findStored(hash);
+    if (manifest === undefined || blob === undefined) return true;
+    const claimed = await claims.of(hash);
+    const isClaimed = claimed.some((claim) => claims.covers(claim, manifest.root));
+    const check = () => refuseMissing(deps, manifest, pause);
+    try {
+      if (blob.isDamaged) {
+        await check();
+        await verifyChunks(backend.chunks, blob, manifest, pause);
+        await store.storeChunked(blob, manifest, { writer: await claims.add(hash, manifest, check) });
+      } else if (isClaimed) await check();
+      else await claims.add(hash, manifest, check);
+      return true;
+    } catch (error) {
+      if (errorCode(error) !== 'corrupt') throw error;
+      await store.markChunksLost(hash, manifest.root, error);
+    }
+    // An old copy of a node's directory has records of blobs that were collected since, together with their chunks.
+    const replicas = backend.replicas();
+    if (replicas === undefined || claimed.length > 0 || !deps.isMetadataTrusted()) return false;
+    const [elsewhere] = await deps.blobs.stat([hash]);
+    if (elsewhere === undefined) await replicas.drop(hash);
+    return elsewhere === undefined;
+  });
+}
+
+/** Throws `corrupt` if a chunk or a manifest node is missing or known to be damaged. */
+async function refuseMissing({ backend, blobs }: CheckChunkedDeps, { root }: Manifest, pause: Pause): Promise<void> {
+  const missing = (hash: BlobHash) => new CairnError('corrupt', `its chunk ${formatHash(hash)} is missing or damaged`);
+  for await (const { hash, node } of manifestNodes(backend.chunks, root)) {
+    if (node === undefined) throw missing(hash);
+    await pause();
+    const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
+    const notHere = chunks.filter((chunk) => backend.store.findStored(chunk)?.isDamaged !== false);
+    const absent = notHere.length === 0 ? -1 : (await blobs.stat(notHere)).indexOf(undefined);
+    if (absent >= 0) throw missing(notHere[absent]!);
+  }
+}
+
+/** Reads all chunks, and throws `corrupt` unless they form the blob. */
+export async function verifyChunks(chunks: ChunkSource, digest: Digest, manifest: Manifest, pause: Pause) {
+  const hasher = createHasher();
+  try {
+    for await (const piece of blobPieces(new ChunkedBlob({ digest, manifest, chunks }))) {
+      hasher.update(piece);
+      await pause();
+    }
+  } catch (error) {
+    hasher.discard();
+    throw error;
+  }
+  if (hashesEqual(hasher.digest().hash, digest.hash)) return;
+  throw new CairnError('corrupt', `the chunks of ${formatHash(digest.hash)} have another hash`);
+}

@@ -1,0 +1,102 @@
+// Adds and releases chunk claims.
+//
+// Invariant: while a store has a chunked record, or a reader of one, a claim protects its chunks. The writer commits its
+// claim before the record, and releases it only after the record is durably gone. Both happen under the blob's lock in
+// this process, and no other running process touches this writer's claims, so the protocol needs no agreement between
+// servers. The garbage collector then deletes the chunks that nothing else references.
+
+import { NameLocks } from '../base/async/name-locks.js';
+import type { BlobStore } from '../base/blob-store.js';
+import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
+import { errorCode } from '../base/errors.js';
+import type { Manifest } from '../format/chunk/manifest-builder.js';
+import { unchanged } from '../meta/keys.js';
+import type { KvStore } from '../meta/kv.js';
+import { manifestsReferrer } from '../names/file/file-roots.js';
+import type { Retention } from '../store/gc/retaining-store.js';
+import { claimsOf, putClaim, type StoredClaim } from './claim-rows.js';
+import type { SavingsBackend } from './savings-backend.js';
+
+export interface ChunkClaimsDeps {
+  readonly backend: Pick<SavingsBackend, 'store' | 'chunks' | 'writerStatus'>;
+  /** All blobs of the deployment. */
+  readonly blobs: Pick<BlobStore, 'open'>;
+  readonly kv: Pick<KvStore, 'range' | 'txn'>;
+  readonly retention: Pick<Retention, 'commitRoot' | 'release'>;
+}
+
+export class ChunkClaims {
+  /** An estimate of all servers' claims: the last full count, with this server's changes since. */
+  count = 0;
+  readonly #locks = new NameLocks();
+
+  constructor(private readonly deps: ChunkClaimsDeps) {}
+
+  of(blob: BlobHash): Promise<StoredClaim[]> {
+    return claimsOf(this.deps.kv, blob);
+  }
+
+  /** Runs `work` while no other task of this process claims or releases the blob's chunks. */
+  whileLocked<T>(blob: BlobHash, work: () => Promise<T>): Promise<T> {
+    return this.#locks.hold(hashKey(blob), work);
+  }
+
+  /** Call this under the blob's lock. `check` must fail unless all chunks are present. Returns the claim's writer. */
+  async add(blob: BlobHash, manifest: Manifest, check: () => Promise<void>): Promise<string> {
+    const { writer } = this.deps.backend.store;
+    await this.deps.retention.commitRoot(check, (kv) => kv.txn({ success: [putClaim({ blob, manifest, writer })] }));
+    this.count++;
+    return writer;
+  }
+
+  /** Whether a claim protects this store's record with that manifest. */
+  covers({ manifest, writer }: StoredClaim, root: BlobHash): boolean {
+    return hashesEqual(manifest.root, root) && ['own', 'peer'].includes(this.deps.backend.writerStatus(writer));
+  }
+
+  /** Releases the blob's claims that are no longer needed. Returns false if one must wait, as for a reader. */
+  release(blob: BlobHash): Promise<boolean> {
+    const { store, writerStatus } = this.deps.backend;
+    return this.whileLocked(blob, async () => {
+      const claims = await this.of(blob);
+      let isSettled = true;
+      for (const claim of claims) {
+        const { root } = claim.manifest;
+        const status = writerStatus(claim.writer);
+        if (status === 'departed' && (await this.#isReplaced(claim, claims))) await this.#remove(claim);
+        if (status !== 'own') continue;
+        const current = await store.manifestOf(blob);
+        if (current !== undefined && hashesEqual(current.root, root)) continue;
+        if (await store.needsChunks(blob, root)) isSettled = false;
+        else await this.#remove(claim);
+      }
+      return isSettled;
+    });
+  }
+
+  /** A departed store may come back, so its claim stays until the blob is gone or a current store has the same claim. */
+  async #isReplaced({ blob, manifest }: StoredClaim, claims: readonly StoredClaim[]): Promise<boolean> {
+    const { backend, blobs } = this.deps;
+    const isSame = (other: StoredClaim) => hashesEqual(other.manifest.root, manifest.root);
+    if (claims.some((other) => isSame(other) && backend.writerStatus(other.writer) !== 'departed')) return true;
+    try {
+      const handle = await blobs.open(blob);
+      await handle?.close();
+      return handle === undefined;
+    } catch (error) {
+      if (errorCode(error) === 'corrupt') return false;
+      throw error;
+    }
+  }
+
+  async #remove({ row, manifest }: StoredClaim): Promise<void> {
+    const { kv, retention, backend } = this.deps;
+    const { succeeded } = await kv.txn({
+      compares: [unchanged(row.key, row)],
+      success: [{ kind: 'delete', range: { start: row.key } }],
+    });
+    if (!succeeded) return;
+    this.count = Math.max(0, this.count - 1);
+    retention.release(manifestsReferrer(backend.chunks, [manifest.root]));
+  }
+}

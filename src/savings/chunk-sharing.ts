@@ -1,0 +1,207 @@
+// Stores large blobs as chunks, which they share with each other, with files and with the chunks that build tools upload.
+// The steps are: store the chunks that are missing and their manifest, claim them, and write the blob's chunked record.
+// A crash before the last step leaves the blob as it was, and chunks that the collector deletes.
+
+import { createHash } from 'node:crypto';
+import { TaskGroup } from '../base/async/task-group.js';
+import { blobPieces } from '../base/blob-pieces.js';
+import type { BlobStore, WriteOptions } from '../base/blob-store.js';
+import { concatBytes } from '../base/bytes.js';
+import type { BlobHash, Digest } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
+import { checkExpected } from '../base/expected-blob.js';
+import { limits } from '../base/limits.js';
+import { type Chunking, createCutter, defaultChunking } from '../format/chunk/chunking.js';
+import { type Cutter, StreamCutter } from '../format/chunk/cutter.js';
+import { fastCdcSizes } from '../format/chunk/fastcdc.js';
+import { type Manifest, ManifestBuilder } from '../format/chunk/manifest-builder.js';
+import { createHasher, digestBlob } from '../lib/blake3/hasher.js';
+import { builderReferrer, manifestsReferrer } from '../names/file/file-roots.js';
+import { refuseMissingChunks } from '../names/file/missing-chunks.js';
+import type { Pause } from '../store/cas/encoding/encodable-store.js';
+import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
+import type { Retention } from '../store/gc/retaining-store.js';
+import { verifyChunks } from './check-chunked.js';
+import type { ChunkClaims } from './chunk-claims.js';
+import type { SavingsBackend } from './savings-backend.js';
+
+export interface ChunkSharingDeps {
+  readonly backend: SavingsBackend;
+  /** The delete guard of the store stack. */
+  readonly store: Pick<BlobStore, 'stat' | 'open' | 'write'> & Pick<Retention, 'hold' | 'release'>;
+  readonly claims: ChunkClaims;
+  /** How the server cuts files. */
+  readonly chunking: Chunking;
+  /** Called when a claim may have been left without a record. */
+  onUnused(blob: BlobHash): void;
+}
+
+/** The stream of a blob, and where to cut it. */
+interface Source {
+  readonly pieces: AsyncIterable<Uint8Array>;
+  readonly lengths: readonly number[] | undefined;
+  readonly expect: WriteOptions['expect'];
+}
+
+export class ChunkSharing {
+  /** The FastCDC average. It is that of files, so that the two share chunks, unless that would be too costly. */
+  readonly averageBytes: number;
+
+  constructor(private readonly deps: ChunkSharingDeps) {
+    const { chunking } = deps;
+    const isUsable = chunking.kind === 'fastcdc' && chunking.averageBytes >= limits.sharedChunkAverageBytesMin;
+    this.averageBytes = (isUsable ? chunking : defaultChunking).averageBytes;
+  }
+
+  /** The largest chunk. Only larger blobs are cut, so no blob is its own chunk. */
+  get chunkBytesMax(): number {
+    return fastCdcSizes(this.averageBytes).max;
+  }
+
+  isCandidate({ size, encoding, isChunk, isDamaged }: StoredBlob): boolean {
+    return size > this.chunkBytesMax && encoding !== 'chunked' && !isChunk && !isDamaged;
+  }
+
+  /** Whether a blob can be stored as chunks of these sizes, which a client has chosen. */
+  accepts(lengths: readonly number[]): boolean {
+    const isFit = (length: number, index: number) =>
+      length <= this.chunkBytesMax && length >= (index < lengths.length - 1 ? limits.splicedChunkBytesMin : 1);
+    return lengths.length > 1 && lengths[0]! + lengths[1]! > limits.packedBlobBytesMax && lengths.every(isFit);
+  }
+
+  /** Converts a blob of this node's store. `lengths`, if given, must be accepted. Does nothing if the blob is gone. */
+  async convert(hash: BlobHash, lengths: readonly number[] | undefined, pause: Pause): Promise<void> {
+    const { backend, claims } = this.deps;
+    await claims.whileLocked(hash, async () => {
+      const blob = backend.store.findStored(hash);
+      if (blob === undefined || blob.encoding === 'chunked' || blob.isPathKnown) return;
+      const handle = await backend.store.openStored(hash);
+      if (handle === undefined) return;
+      const source = { pieces: blobPieces(handle), lengths, expect: handle.digest };
+      await this.#withChunks(source, pause, async (digest, manifest) => {
+        // An existing chunk may have damage that nothing has noticed yet. It must not replace good bytes.
+        await verifyChunks(backend.chunks, digest, manifest, pause);
+        await this.#commit(digest, manifest, undefined);
+      }).finally(() => handle.close());
+    });
+  }
+
+  /** Stores a new standalone blob as chunks, without a plain copy. Only for a store without replicas. */
+  create(source: Source, pause: Pause): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
+    return this.#withChunks(source, pause, async (digest, manifest) => {
+      const isNew = await this.deps.claims.whileLocked(digest.hash, () => this.#commit(digest, manifest, true));
+      return { digest, existed: !isNew };
+    });
+  }
+
+  async #commit(digest: Digest, manifest: Manifest, creates: true | undefined): Promise<boolean> {
+    const { backend, store, claims, onUnused } = this.deps;
+    let isStored = false;
+    try {
+      const writer = await claims.add(digest.hash, manifest, () => refuseMissingChunks(store, manifest));
+      isStored = await backend.store.storeChunked(digest, manifest, { writer, creates });
+      return isStored;
+    } finally {
+      if (!isStored) onUnused(digest.hash);
+    }
+  }
+
+  /** Stores the chunks and their manifest, and protects them from GC while `use` runs. */
+  async #withChunks<T>(
+    source: Source,
+    pause: Pause,
+    use: (digest: Digest, manifest: Manifest) => Promise<T>,
+  ): Promise<T> {
+    const { store, backend } = this.deps;
+    const replicas = backend.replicas();
+    // Each chunk goes to all its replicas, so a conversion never lowers the redundancy of a blob.
+    const copiesMin = replicas?.required;
+    if (replicas !== undefined && copiesMin === undefined) throw new CairnError('unavailable', 'a replica is missing');
+    const write: BlobStore['write'] = (bytes, options) =>
+      store.write(bytes, { ...options, collectable: 'chunk', copiesMin });
+    const builder = new ManifestBuilder({ write });
+    const written = builderReferrer(backend.chunks, builder);
+    const holds = [store.hold(written)];
+    try {
+      const digest = await this.#storeChunks(source, builder, pause, async (chunk, bytes) => {
+        const [held] = await store.stat([chunk.hash], { intent: 'hold', copiesMin });
+        if (held === undefined) await write(bytes, { expect: chunk });
+      });
+      const manifest = await builder.finish();
+      holds.push(store.hold(manifestsReferrer(backend.chunks, [manifest.root])));
+      return await use(digest, manifest);
+    } catch (error) {
+      store.release(written);
+      throw error;
+    } finally {
+      for (const end of holds) end();
+    }
+  }
+
+  /** Returns the digest of the whole blob, or throws `digest_mismatch`. */
+  async #storeChunks(
+    { pieces, lengths, expect }: Source,
+    builder: ManifestBuilder,
+    pause: Pause,
+    storeChunk: (digest: Digest, bytes: Uint8Array) => Promise<void>,
+  ): Promise<Digest> {
+    const cutter = lengths
+      ? new ListedCutter(lengths)
+      : createCutter({ kind: 'fastcdc', averageBytes: this.averageBytes });
+    const writes = new TaskGroup(limits.chunkWritesInFlightCountMax);
+    const hasher = createHasher();
+    try {
+      for await (const bytes of chunksOf(pieces, cutter)) {
+        hasher.update(bytes);
+        const digest = digestBlob(bytes);
+        // The builder holds the chunk from here on, before the store is asked for it.
+        await builder.add({ digest, sha256: new Uint8Array(createHash('sha256').update(bytes).digest()) });
+        await writes.start(() => storeChunk(digest, bytes));
+        await pause();
+      }
+      await writes.drain();
+    } catch (error) {
+      hasher.discard();
+      await writes.drain().catch(() => {});
+      throw error;
+    }
+    const digest = hasher.digest();
+    checkExpected(expect, digest);
+    return digest;
+  }
+}
+
+/** Yields whole chunks. The pieces must not be reused by their source. */
+async function* chunksOf(pieces: AsyncIterable<Uint8Array>, cutter: Cutter): AsyncGenerator<Uint8Array> {
+  const stream = new StreamCutter(cutter);
+  let open: Uint8Array[] = [];
+  for await (const piece of pieces) {
+    for (const { bytes, ends } of stream.push(piece)) {
+      open.push(bytes);
+      if (!ends) continue;
+      yield concatBytes(open);
+      open = [];
+    }
+  }
+  const last = concatBytes([...open, stream.rest()]);
+  if (last.length > 0) yield last;
+}
+
+/** Cuts at given lengths. */
+class ListedCutter implements Cutter {
+  ended = false;
+  #index = 0;
+  #length = 0;
+
+  constructor(private readonly lengths: readonly number[]) {}
+
+  advance(bytes: Uint8Array): number {
+    const wanted = this.lengths[this.#index];
+    if (wanted === undefined) throw new CairnError('digest_mismatch', 'the blob is longer than its chunks');
+    const taken = Math.min(bytes.length, wanted - this.#length);
+    this.#length += taken;
+    this.ended = this.#length === wanted;
+    if (this.ended) [this.#index, this.#length] = [this.#index + 1, 0];
+    return taken;
+  }
+}

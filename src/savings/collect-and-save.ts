@@ -1,0 +1,90 @@
+// `cairn gc` across all nodes: collects garbage, and then finishes compression and chunk sharing.
+
+import { errorCode } from '../base/errors.js';
+import type { Collected, CollectOptions, Collector } from '../store/gc/collector.js';
+import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
+import { savedBytes } from './space-saver.js';
+
+export interface CollectAndSaveDeps {
+  readonly collector: Pick<Collector, 'collectAll'>;
+  readonly self: NodeSavings;
+  readonly backend: Pick<SavingsBackend, 'replicas'>;
+  hasClaims(): boolean;
+}
+
+export interface CollectAndSaveOptions extends CollectOptions, StepOptions {
+  readonly saveSpace?: boolean | undefined;
+}
+
+/** Sums over the nodes that responded, so each replica counts. */
+export interface SpaceReport extends Omit<StepResult, 'obstacle'> {
+  readonly savedBytes: number;
+  /** Why work was left undone. */
+  readonly obstacles: readonly string[];
+}
+
+export async function collectAndSave(
+  deps: CollectAndSaveDeps,
+  options: CollectAndSaveOptions,
+): Promise<Collected & { readonly space?: SpaceReport }> {
+  const { collector, hasClaims } = deps;
+  const { trustMetadata, saveSpace, signal } = options;
+  const steps = new Steps(deps, options);
+  // Restored metadata lacks claims. Every store must write its own again before any chunk counts as garbage.
+  await steps.run('check-claims', trustMetadata);
+  const hadClaims = hasClaims();
+  const collected = await collector.collectAll(options);
+  const before = await steps.run('release-claims');
+  // The chunks of a collected blob become garbage only now. Their bytes were counted with the blob.
+  if (hadClaims && collected.blobs > 0) await collector.collectAll({ signal });
+  if (!saveSpace) return collected;
+  const shared = await steps.run('share');
+  const after = await steps.run('compress');
+  const sum = (of: (result: StepResult, node: NodeSavings) => number) =>
+    [...after].reduce((total, [node, result]) => total + of(result, node), 0);
+  const space: SpaceReport = {
+    logicalBytes: sum(({ logicalBytes }) => logicalBytes),
+    storedBytes: sum(({ storedBytes }) => storedBytes),
+    savedBytes: Math.max(
+      0,
+      sum((result, node) => savedBytes(result) - savedBytes(before.get(node) ?? result)),
+    ),
+    keptPathBytes: sum(({ keptPathBytes }, node) => Math.max(keptPathBytes, shared.get(node)?.keptPathBytes ?? 0)),
+    obstacles: [...steps.obstacles],
+  };
+  return { ...collected, space };
+}
+
+/** Runs each step on all nodes concurrently. */
+class Steps {
+  readonly obstacles = new Set<string>();
+  readonly #others;
+
+  constructor(
+    private readonly deps: CollectAndSaveDeps,
+    private readonly options: StepOptions,
+  ) {
+    const others = deps.backend.replicas()?.others ?? [];
+    this.#others = others.filter(({ isOnline }) => isOnline);
+    for (const { nodeId, isOnline } of others) if (!isOnline) this.obstacles.add(`${nodeId} is offline`);
+  }
+
+  /** Unless `isVital`, a node's failure becomes an obstacle, because collecting garbage does not depend on it. */
+  async run(step: SavingStep, isVital = false): Promise<Map<NodeSavings, StepResult>> {
+    const results = new Map<NodeSavings, StepResult>();
+    const runOn = async (node: NodeSavings, label: string) => {
+      try {
+        const result = await node.runStep(step, this.options);
+        results.set(node, result);
+        if (result.obstacle !== undefined) this.obstacles.add(result.obstacle);
+      } catch (error) {
+        // A node of an older release has nothing to convert, and the other nodes report it.
+        if (errorCode(error) === 'unimplemented') return;
+        if (isVital || this.options.signal?.aborted) throw error;
+        this.obstacles.add(label + (error as Error).message);
+      }
+    };
+    await Promise.all([runOn(this.deps.self, ''), ...this.#others.map((node) => runOn(node, `${node.nodeId}: `))]);
+    return results;
+  }
+}

@@ -1,0 +1,68 @@
+// What compression at rest and chunk sharing need from a backend.
+
+import type { BlobHash } from '../base/digest.js';
+import type { ChunkSource, EncodableStore, StoredSpace } from '../store/cas/encoding/encodable-store.js';
+
+/** How the writer of a claim relates to this process. */
+export type WriterStatus =
+  /** The writer is this process, or an earlier one that used the same store. */
+  | 'own'
+  /** Another running server, which writes to the same store. */
+  | 'peer'
+  /** Another store of the cluster. */
+  | 'replica'
+  /** A store that is no longer in the cluster. */
+  | 'departed';
+
+export interface SavingsBackend {
+  /** The blobs that this server can convert: those on its disk, or all in a bucket. */
+  readonly store: EncodableStore;
+  /** The source from which `store` reads chunks. */
+  readonly chunks: ChunkSource;
+  /** Allows the conversion of a blob whose path a program may know. Undefined if blobs have no paths. */
+  readonly forgetPath?: ((hash: BlobHash) => Promise<void>) | undefined;
+  writerStatus(writer: string): WriterStatus;
+  /** Whether this server does the background work. Of the servers that share a bucket, only one does. */
+  worksInBackground(): boolean;
+  /** Undefined while the blobs have no replicas on other nodes. */
+  replicas(): Replicas | undefined;
+}
+
+export interface Replicas {
+  /** The number of replicas that a new chunk must reach. Undefined while some of them are down or stale. */
+  readonly required: number | undefined;
+  /** The other nodes of the cluster. */
+  readonly others: readonly OtherNode[];
+  holdersOf(hash: BlobHash): readonly string[];
+  /** Deletes this node's replica only. */
+  drop(hash: BlobHash): Promise<void>;
+}
+
+export interface OtherNode extends NodeSavings {
+  readonly nodeId: string;
+  readonly isOnline: boolean;
+}
+
+/** The steps of `cairn gc`. In a cluster every node finishes one before any begins the next. */
+export const savingSteps = ['check-claims', 'release-claims', 'share', 'compress'] as const;
+export type SavingStep = (typeof savingSteps)[number];
+
+export interface StepOptions {
+  /** Also converts the blobs whose paths programs may know. */
+  readonly forgetPaths?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface StepResult extends StoredSpace {
+  /** The total size of the blobs that stay plain because programs may know their paths. */
+  readonly keptPathBytes: number;
+  /** Why the step left work undone, if it did. */
+  readonly obstacle: string | undefined;
+}
+
+/** The calls that act on one node's store. */
+export interface NodeSavings {
+  runStep(step: SavingStep, options: StepOptions): Promise<StepResult>;
+  /** Stores a blob as chunks now, if the node has it and may. `lengths` are the chunks' sizes, if a client chose them. */
+  shareBlob(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void>;
+}

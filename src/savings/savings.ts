@@ -1,0 +1,163 @@
+// The entry point of compression at rest and chunk sharing on one server. It owns the background tasks, runs this node's
+// steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
+
+import type { BackgroundTime } from '../base/async/background-time.js';
+import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
+import type { Clock } from '../base/clock.js';
+import type { BlobHash } from '../base/digest.js';
+import { limits } from '../base/limits.js';
+import type { Chunking } from '../format/chunk/chunking.js';
+import type { Manifest } from '../format/chunk/manifest-builder.js';
+import type { KvStore } from '../meta/kv.js';
+import type { RetainingStore } from '../store/gc/retaining-store.js';
+import { ChunkClaims } from './chunk-claims.js';
+import { ChunkSharing } from './chunk-sharing.js';
+import { ClaimKeeper } from './claim-keeper.js';
+import { Pacer } from './pacer.js';
+import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
+import { type Conversion, SpaceSaver, type SpaceSaverDeps } from './space-saver.js';
+
+export interface SavingsSettings {
+  readonly compressionAtRest: boolean;
+  readonly chunkSharing: boolean;
+  readonly coldAfterSeconds: number;
+  readonly chunking: Chunking;
+  readonly durability: Durability;
+  readonly nodeId: string;
+}
+
+export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 'onFailed'> {
+  readonly config: SavingsSettings;
+  readonly backend: SavingsBackend;
+  /** The bottom of the store stack, its delete guard, and its top. */
+  readonly blobs: BlobStore;
+  readonly retaining: RetainingStore;
+  readonly store: Pick<BlobStore, 'write'>;
+  readonly kv: KvStore;
+  readonly clock: Clock;
+  readonly background: BackgroundTime;
+  /** Why the store must not get compressed or chunked records now, such as a server of an older release. */
+  obstacle(): Promise<string | undefined>;
+  isMetadataTrusted(): boolean;
+}
+
+export class Savings implements NodeSavings {
+  readonly claims: ChunkClaims;
+  readonly keeper: ClaimKeeper;
+  readonly #pacer: Pacer;
+  readonly #sharing: ChunkSharing;
+  readonly #saver: SpaceSaver;
+
+  constructor(private readonly deps: SavingsDeps) {
+    const { config, retaining, clock, background } = deps;
+    const pacer = new Pacer(clock, background);
+    const claims = new ChunkClaims({ ...deps, retention: retaining });
+    this.#pacer = pacer;
+    this.claims = claims;
+    this.keeper = new ClaimKeeper({ ...deps, claims, pacer });
+    this.#sharing = new ChunkSharing({
+      ...{ ...deps, store: retaining, claims, chunking: config.chunking },
+      onUnused: (blob) => this.keeper.scheduleRelease(blob),
+    });
+    this.#saver = new SpaceSaver({
+      ...{ ...deps, sharing: this.#sharing, pacer, coldAfterSeconds: config.coldAfterSeconds },
+      isEnabled: (conversion) => (conversion === 'share' ? config.chunkSharing : config.compressionAtRest),
+      obstacleTo: (conversion) => this.#obstacleTo(conversion),
+    });
+  }
+
+  start(): void {
+    this.keeper.start();
+    this.#saver.start();
+  }
+
+  /** The average chunk size of the FastCDC parameters with which the server cuts blobs. */
+  get averageChunkBytes(): number {
+    return this.#sharing.averageBytes;
+  }
+
+  async #obstacleTo(conversion: Conversion): Promise<string | undefined> {
+    const { backend, obstacle, isMetadataTrusted } = this.deps;
+    const general = await obstacle();
+    if (general !== undefined || conversion === 'compress') return general;
+    if (!isMetadataTrusted()) return 'chunk sharing is suspended until the metadata is trusted';
+    const replicas = backend.replicas();
+    if (replicas !== undefined && replicas.required === undefined) return 'chunk sharing waits for a missing replica';
+    const isFull = this.claims.count >= limits.chunkClaimsCountMax;
+    return isFull ? `the metadata has its limit of ${limits.chunkClaimsCountMax} chunk claims` : undefined;
+  }
+
+  async #mayShare(): Promise<boolean> {
+    return this.deps.config.chunkSharing && (await this.#obstacleTo('share')) === undefined;
+  }
+
+  runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
+    return this.#pacer.hurry(signal, async (pause) => {
+      if (step === 'check-claims') await this.keeper.checkAll(pause);
+      if (step === 'release-claims') await this.keeper.releasePending();
+      const converts = step === 'share' || step === 'compress';
+      const pass = converts ? await this.#saver.run(step, { idleSecondsMin: 0, forgetPaths, pause }) : undefined;
+      return { ...this.deps.backend.store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: pass?.obstacle };
+    });
+  }
+
+  async shareBlob(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void> {
+    const blob = this.deps.backend.store.findStored(hash);
+    const chosen = lengths !== undefined && this.#sharing.accepts(lengths) ? lengths : undefined;
+    if (blob === undefined || (chosen === undefined && !this.#sharing.isCandidate(blob))) return;
+    if (!(await this.#mayShare()) || blob.size > (await this.deps.space()).workingBytes) return;
+    await this.#pacer.hurry(signal, (pause) => this.#sharing.convert(hash, chosen, pause));
+  }
+
+  /** Asks every replica of the blob to store it as chunks. A failure only leaves that to the background pass. */
+  async #shareEverywhere(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void> {
+    const { backend, config, onFailed } = this.deps;
+    const replicas = backend.replicas();
+    const holders = replicas?.holdersOf(hash) ?? [config.nodeId];
+    const others = replicas?.others.filter(({ nodeId, isOnline }) => isOnline && holders.includes(nodeId)) ?? [];
+    const nodes: NodeSavings[] = holders.includes(config.nodeId) ? [this, ...others] : others;
+    const failed = (error: unknown) => signal?.aborted || onFailed(error);
+    await Promise.all(nodes.map((node) => node.shareBlob(hash, lengths, signal).catch(failed)));
+  }
+
+  /**
+   * Returns a manifest of the blob whose chunks exist. That is a lookup if the blob is stored as chunks; otherwise the
+   * blob is converted now. Undefined if it is missing or small, or cannot be converted.
+   */
+  async split(hash: BlobHash, signal?: AbortSignal): Promise<Manifest | undefined> {
+    const find = async () => (await this.claims.of(hash))[0]?.manifest;
+    const known = await find();
+    if (known !== undefined || !(await this.#mayShare())) return known;
+    await this.#shareEverywhere(hash, undefined, signal);
+    return find();
+  }
+
+  /**
+   * Like `BlobStore.write`, for a standalone blob that consists of existing chunks of these sizes. The blob shares those
+   * chunks if it can. With replicas, it is written whole first, and converted before the call returns. The source must
+   * not reuse its pieces.
+   */
+  async splice(
+    pieces: AsyncIterable<Uint8Array>,
+    lengths: readonly number[],
+    options: Pick<WriteOptions, 'expect' | 'size' | 'signal'>,
+  ): Promise<WriteResult> {
+    const { backend, store, config } = this.deps;
+    const { expect, signal } = options;
+    const isShared = this.#sharing.accepts(lengths) && (await this.#mayShare());
+    if (isShared && backend.replicas() === undefined) {
+      const created = await this.#pacer.hurry(signal, (pause) =>
+        this.#sharing.create({ pieces, lengths, expect }, pause),
+      );
+      return { ...created, durability: config.durability };
+    }
+    const written = await store.write(pieces, options);
+    if (isShared) await this.#shareEverywhere(written.digest.hash, lengths, signal);
+    return written;
+  }
+
+  async close(): Promise<void> {
+    this.#pacer.stop();
+    await Promise.all([this.keeper.close(), this.#saver.close()]);
+  }
+}

@@ -1,0 +1,178 @@
+// Converts cold blobs: it stores large ones as shared chunks, and then compresses what is left, including those chunks.
+// Blobs are written plain, so writes and hot reads cost nothing extra. A background pass runs several times in each
+// `--cold-after` period, unless the store has not changed. While space is short, blobs turn cold sooner and the passes
+// get more time. `cairn gc` converts all blobs, however recently they were used.
+
+import { Semaphore } from '../base/async/semaphore.js';
+import { TaskGroup } from '../base/async/task-group.js';
+import type { Clock } from '../base/clock.js';
+import type { BlobHash } from '../base/digest.js';
+import { errorCode } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import { isCompressibleSize } from '../store/cas/encoding/compress-blob.js';
+import type { Pause } from '../store/cas/encoding/encodable-store.js';
+import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
+import type { ChunkSharing } from './chunk-sharing.js';
+import type { Pacer } from './pacer.js';
+import type { SavingsBackend, StepResult } from './savings-backend.js';
+
+export type Conversion = 'share' | 'compress';
+
+export interface SpaceSaverDeps {
+  readonly backend: SavingsBackend;
+  readonly sharing: ChunkSharing;
+  readonly pacer: Pacer;
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  readonly coldAfterSeconds: number;
+  isEnabled(conversion: Conversion): boolean;
+  /** Why the conversion must not run now, if there is a reason. */
+  obstacleTo(conversion: Conversion): Promise<string | undefined>;
+  /** `workingBytes` is the space that a conversion may take before it frees the old copy. */
+  space(): Promise<{ readonly isShort: boolean; readonly workingBytes: number }>;
+  onSaved(savedBytes: number): void;
+  onFailed(error: unknown): void;
+}
+
+export interface PassOptions {
+  /** Blobs that were used more recently are left for a later pass. */
+  readonly idleSecondsMin: number;
+  readonly forgetPaths?: boolean | undefined;
+  readonly pause: Pause;
+}
+
+export interface Pass extends Pick<StepResult, 'keptPathBytes' | 'obstacle'> {
+  /** Whether a later pass has work even if the store does not change. */
+  readonly isUnfinished: boolean;
+  readonly listingMilliseconds: number;
+}
+
+type Tally = { -readonly [Name in keyof Pass]: Pass[Name] };
+
+export class SpaceSaver {
+  readonly #lock = new Semaphore(1);
+  #cancelTick = () => {};
+  #background: Promise<void> | undefined;
+  /** When the last background pass ended, how long the next one waits at least, and what the store held if it is done. */
+  #last: { readonly endedAt: number; readonly restMin: number; readonly finishedAt: string | undefined };
+
+  constructor(private readonly deps: SpaceSaverDeps) {
+    this.#last = { endedAt: deps.clock.monotonic(), restMin: 0, finishedAt: undefined };
+  }
+
+  start(): void {
+    this.#cancelTick = this.deps.clock.after(1000, () => {
+      this.deps.backend.store.uses.tick();
+      this.#background ??= this.#runIfDue().finally(() => {
+        this.#background = undefined;
+      });
+      this.start();
+    });
+  }
+
+  /** Never rejects. */
+  async #runIfDue(): Promise<void> {
+    const { backend, clock, pacer, coldAfterSeconds, space, onSaved, onFailed } = this.deps;
+    const before = backend.store.space;
+    const contents = `${before.logicalBytes} ${before.storedBytes}`;
+    const rested = clock.monotonic() - this.#last.endedAt;
+    if (contents === this.#last.finishedAt || rested < this.#last.restMin || !backend.worksInBackground()) return;
+    const passes: Pass[] = [];
+    try {
+      const { isShort } = await space();
+      const coldMilliseconds = Math.min(
+        1000 * coldAfterSeconds,
+        isShort ? limits.shortSpaceColdMilliseconds : Infinity,
+      );
+      if (rested < coldMilliseconds / limits.savingsPassesPerColdPeriod) return;
+      const options = { idleSecondsMin: coldMilliseconds / 1000, pause: pacer.pauser(isShort ? 'soon' : 'idle') };
+      passes.push(await this.run('share', options));
+      passes.push(await this.run('compress', options));
+      const saved = savedBytes(backend.store.space) - savedBytes(before);
+      if (saved > 0) onSaved(saved);
+    } catch (error) {
+      if (!pacer.isStopped) onFailed(error);
+    }
+    const hasFailed = passes.length < 2;
+    const listing = passes.reduce((sum, pass) => sum + pass.listingMilliseconds, 0);
+    this.#last = {
+      endedAt: clock.monotonic(),
+      restMin: hasFailed ? limits.claimCheckRetryMilliseconds : limits.savingsListRestFactor * listing,
+      finishedAt: hasFailed || passes.some(({ isUnfinished }) => isUnfinished) ? undefined : contents,
+    };
+  }
+
+  /** Runs one pass over the store. Passes run one at a time. */
+  run(conversion: Conversion, options: PassOptions): Promise<Pass> {
+    return this.#lock.run(async () => {
+      const { backend, clock, isEnabled, obstacleTo } = this.deps;
+      const tally: Tally = { keptPathBytes: 0, obstacle: undefined, isUnfinished: false, listingMilliseconds: 0 };
+      if (!isEnabled(conversion)) return tally;
+      const { storedBytes } = backend.store.space;
+      let after: BlobHash | undefined;
+      do {
+        const obstacle = await obstacleTo(conversion);
+        if (obstacle !== undefined) return { ...tally, obstacle, isUnfinished: true };
+        const began = clock.monotonic();
+        const { blobs, next } = await backend.store.listStored({ after });
+        tally.listingMilliseconds += clock.monotonic() - began;
+        await this.#convertAll(conversion, blobs, options, tally);
+        await options.pause();
+        after = next;
+      } while (after !== undefined);
+      if (backend.store.space.storedBytes !== storedBytes) await backend.store.reclaim();
+      return tally;
+    });
+  }
+
+  async #convertAll(conversion: Conversion, blobs: readonly StoredBlob[], options: PassOptions, tally: Tally) {
+    const { backend, sharing } = this.deps;
+    const large = new TaskGroup(conversion === 'share' ? 1 : limits.compressionsConcurrencyMax);
+    const small = new TaskGroup(limits.smallCompressionsConcurrencyMax);
+    const isCandidate = (blob: StoredBlob) =>
+      conversion === 'share' ? sharing.isCandidate(blob) : blob.encoding === undefined && isCompressibleSize(blob.size);
+    try {
+      for (const blob of blobs.filter(isCandidate)) {
+        if (blob.isPathKnown && !options.forgetPaths) tally.keptPathBytes += blob.size;
+        // A chunk is as cold as the blob that it was cut from.
+        else if (!blob.isChunk && backend.store.uses.idleSeconds(blob.hash) < options.idleSecondsMin) {
+          tally.isUnfinished = true;
+        } else {
+          const group = blob.size > limits.packedBlobBytesMax ? large : small;
+          await group.start(() => this.#convert(conversion, blob, options.pause, tally));
+        }
+      }
+    } finally {
+      await small.drain().finally(() => large.drain());
+    }
+  }
+
+  async #convert(conversion: Conversion, blob: StoredBlob, pause: Pause, tally: Tally): Promise<void> {
+    const { backend, sharing, space } = this.deps;
+    const { hash, size } = blob;
+    const skip = (obstacle: string) => Object.assign(tally, { obstacle, isUnfinished: true });
+    try {
+      if (size > limits.packedBlobBytesMax && size > (await space()).workingBytes) {
+        skip('there is too little free space to convert the largest blobs');
+        return;
+      }
+      if (blob.isPathKnown) await backend.forgetPath?.(hash);
+      if (conversion === 'share') await sharing.convert(hash, undefined, pause);
+      else await backend.store.compress(hash, pause);
+    } catch (error) {
+      // These concern one blob. Damage was marked when it was found, so the next pass does not meet it again.
+      if (!['corrupt', 'digest_mismatch', 'conflict', 'no_space'].includes(errorCode(error))) throw error;
+      skip(`some blobs were not converted: ${(error as Error).message}`);
+    }
+  }
+
+  /** The caller must stop the pacer first. */
+  async close(): Promise<void> {
+    this.#cancelTick();
+    await this.#background;
+    await this.#lock.settled();
+  }
+}
+
+export function savedBytes({ logicalBytes, storedBytes }: Pick<StepResult, 'logicalBytes' | 'storedBytes'>): number {
+  return logicalBytes - storedBytes;
+}

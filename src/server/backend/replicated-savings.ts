@@ -1,0 +1,46 @@
+// Compression at rest and chunk sharing on a node of a cluster. Each node converts its own replicas, and claims their
+// chunks under its store id. The chunks are ordinary blobs of the cluster, and may be on any nodes.
+
+import type { SavingsBackend } from '../../savings/savings-backend.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
+import { storeIdsIn } from '../../store/replicated/placement/lost-store.js';
+import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
+import { localChunksFirst } from '../../store/replicated/read/local-chunks-first.js';
+import type { NodeView } from '../open/follow-nodes.js';
+import type { Replication } from './replication.js';
+
+export function replicatedSavings(
+  base: SavingsBackend,
+  disk: LocalStore,
+  replication: Replication,
+  { rows, nodes }: NodeView,
+): SavingsBackend {
+  const { map, local, replicaInfo } = replication;
+  const chunks = localChunksFirst(
+    { stat: (hashes) => disk.stat(hashes), open: base.chunks.open },
+    () => replication.store,
+  );
+  disk.readChunksFrom(chunks);
+  return {
+    ...{ ...base, chunks },
+    writerStatus(writer) {
+      if (writer === disk.encodings.writer) return 'own';
+      return storeIdsIn(rows).includes(writer) || !rows.isCurrent ? 'replica' : 'departed';
+    },
+    replicas() {
+      if (!replication.isReplicated) return undefined;
+      const placed = map.placement.partitions.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
+      const others = nodes.list().filter(({ nodeId }) => nodeId !== map.self);
+      return {
+        required: placed > 0 && currentReplicasMin(map) >= placed ? placed : undefined,
+        others: others.map(({ nodeId, isOnline }) => ({
+          ...{ nodeId, isOnline },
+          runStep: (...step) => replication.agentOf(nodeId).runStep(...step),
+          shareBlob: (...blob) => replication.agentOf(nodeId).shareBlob(...blob),
+        })),
+        holdersOf: replicaInfo.replicasOf,
+        drop: async (hash) => void (await local.delete([hash])),
+      };
+    },
+  };
+}

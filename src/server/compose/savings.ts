@@ -1,0 +1,74 @@
+// Builds compression at rest and chunk sharing over the backend, and decides when the server may use them.
+
+import type { BackgroundTime } from '../../base/async/background-time.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { Savings } from '../../savings/savings.js';
+import type { SavingsBackend } from '../../savings/savings-backend.js';
+import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import type { Foundation } from './foundation.js';
+
+/** The capability of a node that reads compressed and chunked blobs, and whose collector knows chunk claims. */
+export const encodesBlobs = 'encodes-blobs';
+
+export interface SavingsComposeDeps extends Foundation {
+  readonly background: BackgroundTime;
+  readonly store: BlobStore;
+  readonly retaining: RetainingStore;
+  isMetadataTrusted(): boolean;
+}
+
+export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend): Savings {
+  const { logger } = deps;
+  let lastFailure: string | undefined;
+  return new Savings({
+    ...{ ...deps, backend, blobs: deps.backend.blobs },
+    obstacle: obstacleFinder(deps),
+    space: () => spaceOf(deps, backend.store.space.storedBytes),
+    onSaved: (savedBytes) => logger.info({ savedBytes }, 'compressed and chunked cold blobs'),
+    onFailed(err) {
+      const { message } = err as Error;
+      if (message !== lastFailure) logger.warn({ err }, 'converting blobs or checking their chunks failed; retrying');
+      lastFailure = message;
+    },
+  });
+}
+
+/** The registered nodes that run an older release. */
+export function olderNodes({ nodeView }: Pick<Foundation, 'nodeView'>): string[] {
+  const nodes = nodeView.nodes.list();
+  return nodes.filter(({ capabilities }) => !capabilities.includes(encodesBlobs)).map(({ nodeId }) => nodeId);
+}
+
+function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
+  const { config, serving, metadata, nodeView, refuseWrites } = deps;
+  /** Members of release 0.1.0 do not register as nodes. Once there is none, none can join. */
+  let hasOldMembers = metadata.members !== undefined;
+  return async () => {
+    if (serving.reason !== undefined) return `${config.nodeId} accepts no writes`;
+    try {
+      refuseWrites();
+    } catch (error) {
+      return (error as Error).message;
+    }
+    if (config.meta === 'level') return undefined;
+    const members = hasOldMembers ? (await metadata.members!.list()).map(({ name }) => name) : [];
+    const unregistered = [...members, config.nodeId].filter((name) => nodeView.nodes.find(name) === undefined);
+    hasOldMembers &&= unregistered.length > 0;
+    const older = [...new Set([...olderNodes(deps), ...unregistered])].join(', ');
+    return older === '' ? undefined : `blobs stay plain until all servers run this release: upgrade ${older}`;
+  };
+}
+
+/** A conversion may take half of the free space, so that it never makes the server refuse a client's write. */
+async function spaceOf({ config }: Foundation, storedBytes: number) {
+  const { freeBytes, totalBytes } = await diskSpaceOf(config.data);
+  const cacheBytes = config.cache?.bytesMax ?? Number.POSITIVE_INFINITY;
+  const isDiskShort =
+    config.bucket === undefined && freeBytes < Math.min(storedBytes, limits.shortSpaceDiskFraction * totalBytes);
+  return {
+    isShort: isDiskShort || storedBytes > limits.shortSpaceCacheFraction * cacheBytes,
+    workingBytes: Math.min(freeBytes, cacheBytes - storedBytes) / 2,
+  };
+}

@@ -1,0 +1,116 @@
+// Hands out the paths of large blobs, for programs that read them in place (`cairn path`). A new file is movable: the
+// store may replace it by a compressed or chunked copy. Before its path is handed out, the file loses that flag durably.
+// A blob that has no plain file is expanded first.
+
+import { NameLocks } from '../../base/async/name-locks.js';
+import { blobPieces } from '../../base/blob-pieces.js';
+import type { BlobHandle } from '../../base/blob-store.js';
+import { type BlobHash, hashKey } from '../../base/digest.js';
+import { assert } from '../../base/errors.js';
+import { checkExpected } from '../../base/expected-blob.js';
+import { limits } from '../../base/limits.js';
+import { type BlobLocator, openBlob } from './files/open-blob.js';
+import { blobRecordBytes, decodeBlobRecord, largeBlobRecord } from './rows/blob-records.js';
+import type { BlobRow } from './rows/table-slot.js';
+import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
+import { dropSpooled, Spool, type Spooled } from './writes/spool.js';
+
+export interface BlobPathsDeps extends BlobCommitsDeps {
+  readonly commits: BlobCommits;
+  readonly locator: BlobLocator;
+  /** Runs a change that `close` must wait for. Throws `unavailable` if the store is closed. */
+  run<T>(change: () => Promise<T>): Promise<T>;
+  /** Runs the write after a cache has tried to free that much space. */
+  checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T>;
+}
+
+/** Whether a program may rely on the blob's file. That includes every file that an older release wrote. */
+export function isPathKnown(row: BlobRow): boolean {
+  return isPlainFile(row) && !row.isMovable;
+}
+
+function isPlainFile({ large, encoding }: BlobRow): boolean {
+  return large && encoding !== 'compressed';
+}
+
+export class BlobPaths {
+  readonly #locks = new NameLocks();
+
+  constructor(private readonly deps: BlobPathsDeps) {}
+
+  /**
+   * Returns the path of a file with exactly the blob's bytes, which stays valid until the blob is deleted or `forget` is
+   * called. Undefined for a small, damaged or missing blob.
+   */
+  keep(hash: BlobHash): Promise<string | undefined> {
+    return this.deps.run(() => this.#locks.hold(hashKey(hash), () => this.#keep(hash)));
+  }
+
+  async #keep(hash: BlobHash): Promise<string | undefined> {
+    const { catalog, locator } = this.deps;
+    for (;;) {
+      const row = catalog.find(hash);
+      if (row === undefined || row.damaged || row.size <= limits.packedBlobBytesMax) return undefined;
+      if (isPlainFile(row) && row.isMovable) {
+        await this.#setMovable(hash, undefined);
+        // In `memory` durability, a crash must not make the file movable again.
+        await catalog.makeDurable();
+        continue;
+      }
+      const handle = await openBlob(locator, hash);
+      try {
+        if (handle === undefined || isPathKnown(row)) return handle?.localPath;
+        await this.#expand(handle);
+      } finally {
+        await handle?.close();
+      }
+    }
+  }
+
+  /** Allows the store to replace the blob's file, although a program may know its path. */
+  forget(hash: BlobHash): Promise<void> {
+    return this.deps.run(() => this.#locks.hold(hashKey(hash), () => this.#setMovable(hash, true)));
+  }
+
+  /** Appends a new record for the same file. */
+  async #setMovable(hash: BlobHash, isMovable: true | undefined): Promise<void> {
+    const { commits, log, reserve } = this.deps;
+    await commits.rewrite(hash, {
+      appliesTo: (row) => row !== undefined && !row.damaged && isPlainFile(row) && row.isMovable !== isMovable,
+      async commit(row) {
+        const record = await log.openRecord(row!, blobRecordBytes(row!));
+        const blob = decodeBlobRecord(record);
+        const table = await record.read({ start: 0, end: record.payloadBytes }).finally(() => record.close());
+        assert(blob?.kind === 'large', 'the row of a file points to its record');
+        await reserve.spend(() => commits.append(largeBlobRecord(blob.digest, { ...blob, isMovable }, table), true));
+      },
+    });
+  }
+
+  /** Replaces a compressed or chunked copy by a plain file. */
+  async #expand(handle: BlobHandle): Promise<void> {
+    const { commits, files, quota, checkFreeSpace } = this.deps;
+    const { digest } = handle;
+    await checkFreeSpace(digest.size, async () => {
+      quota?.take(digest.size);
+      const spool = new Spool(files.temporary, digest, 'disk');
+      let spooled: Spooled | undefined;
+      try {
+        for await (const piece of blobPieces(handle)) await spool.take(piece);
+        spooled = await spool.finish();
+        assert(spooled.kind === 'large', 'an expanded blob is large');
+        checkExpected(digest, spooled.digest);
+        const expanded = { temporary: spooled.file, table: spooled.checksums, isRewrite: true } as const;
+        const isCommitted = await commits.rewrite(digest.hash, {
+          appliesTo: (row) => row !== undefined && !isPlainFile(row),
+          commit: (row) => commits.commitFile(digest, { ...expanded, collectable: row!.collectable }),
+        });
+        if (isCommitted) spooled = undefined;
+      } finally {
+        quota?.settle(digest.size);
+        await spool.discard();
+        if (spooled !== undefined) await dropSpooled(files.temporary, spooled);
+      }
+    });
+  }
+}

@@ -1,0 +1,58 @@
+// Records, in memory that all threads share, when blobs were last read or written, and which chunked blobs are open.
+// Blobs share cells by hash, so a blob may seem more in use than it is, but never less. Nothing here is persistent:
+// after a start, every blob counts as just used.
+
+import type { BlobHash } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import { lowWord } from '../rows/table-slot.js';
+
+export interface SharedBlobUses {
+  /** Seconds since the start, as counted by `tick`. */
+  readonly now: Uint32Array<SharedArrayBuffer>;
+  readonly lastUse: Uint32Array<SharedArrayBuffer>;
+  readonly readers: Int32Array<SharedArrayBuffer>;
+}
+
+export class BlobUses {
+  constructor(
+    readonly shared: SharedBlobUses = {
+      now: new Uint32Array(new SharedArrayBuffer(4)),
+      lastUse: new Uint32Array(new SharedArrayBuffer(4 * limits.lastUseCellsCount)),
+      readers: new Int32Array(new SharedArrayBuffer(4 * limits.chunkedReaderCellsCount)),
+    },
+  ) {}
+
+  /** The main thread calls this once a second. */
+  tick(): void {
+    Atomics.add(this.shared.now, 0, 1);
+  }
+
+  /** Not atomic: a lost update only makes a blob seem a second colder. */
+  touch(hash: BlobHash): void {
+    const { now, lastUse } = this.shared;
+    lastUse[cellOf(hash, lastUse)] = now[0]!;
+  }
+
+  idleSeconds(hash: BlobHash): number {
+    const { now, lastUse } = this.shared;
+    return now[0]! - lastUse[cellOf(hash, lastUse)]!;
+  }
+
+  /** Counts a reader of a chunked blob. The returned function must be called once, when the reader is done. */
+  addReader(hash: BlobHash): () => void {
+    const { readers } = this.shared;
+    const cell = cellOf(hash, readers);
+    Atomics.add(readers, cell, 1);
+    return () => void Atomics.sub(readers, cell, 1);
+  }
+
+  hasReaders(hash: BlobHash): boolean {
+    const { readers } = this.shared;
+    return Atomics.load(readers, cellOf(hash, readers)) > 0;
+  }
+}
+
+/** The number of cells is a power of two. */
+function cellOf(hash: BlobHash, cells: { readonly length: number }): number {
+  return lowWord(hash, 4) & (cells.length - 1);
+}

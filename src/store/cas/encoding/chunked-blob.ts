@@ -1,0 +1,108 @@
+// Reads ranges of a blob that is stored as a manifest of chunks. Chunks are ordinary blobs, so their own checksums verify
+// them. A chunk or manifest node that is missing or damaged makes the read fail with `corrupt`.
+
+import { allDone } from '../../../base/async/all-done.js';
+import type { BlobHandle } from '../../../base/blob-store.js';
+import { concatBytes } from '../../../base/bytes.js';
+import { type Digest, formatHash } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { ByteRange } from '../../../base/range.js';
+import type { Manifest } from '../../../format/chunk/manifest-builder.js';
+import { ManifestReader, type PlacedChunk } from '../../../format/chunk/manifest-reader.js';
+import { compress, rawFrame } from '../../../lib/zstd/zstd.js';
+import { frameOf } from './compress-blob.js';
+import type { ChunkSource } from './encodable-store.js';
+
+export interface ChunkedBlobDeps {
+  readonly digest: Digest;
+  readonly manifest: Manifest;
+  readonly chunks: ChunkSource;
+  /** Called once, on `close`. */
+  readonly onClose?: (() => void) | undefined;
+}
+
+export class ChunkedBlob {
+  readonly digest: Digest;
+  /** The chunks that overlap `range`, so that a sequential reader rarely reads the manifest. */
+  #window: { readonly range: ByteRange; readonly chunks: readonly PlacedChunk[] } | undefined;
+  #isClosed = false;
+
+  constructor(private readonly deps: ChunkedBlobDeps) {
+    this.digest = deps.digest;
+  }
+
+  /** Like `BlobHandle.read`. */
+  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+    const parts = await this.#readParts(range, (chunk, part) => chunk.read(part));
+    if (parts.length === 1) return parts[0]!;
+    const length = range.end - range.start;
+    if (scratch === undefined || scratch.length < length) return concatBytes(parts);
+    let at = 0;
+    for (const part of parts) {
+      scratch.set(part, at);
+      at += part.length;
+    }
+    return scratch.subarray(0, length);
+  }
+
+  /** Like `BlobHandle.readCompressed`. Chunks that are stored plain are compressed now. */
+  async readCompressed(range: ByteRange): Promise<Uint8Array> {
+    const read = async (chunk: BlobHandle, part: ByteRange) =>
+      chunk.readCompressed?.(part) ?? transientFrame(await chunk.read(part));
+    return concatBytes(await this.#readParts(range, read));
+  }
+
+  /** Reads the part of each chunk that is in the range, concurrently. */
+  async #readParts(
+    range: ByteRange,
+    read: (chunk: BlobHandle, part: ByteRange) => Promise<Uint8Array>,
+  ): Promise<Uint8Array[]> {
+    const readPart = async ({ digest: { hash, size }, offset }: PlacedChunk) => {
+      const chunk = await this.deps.chunks.open(hash);
+      try {
+        if (chunk?.digest.size !== size) throw new CairnError('corrupt', `the chunk ${formatHash(hash)} is missing`);
+        return await read(chunk, { start: Math.max(0, range.start - offset), end: Math.min(size, range.end - offset) });
+      } finally {
+        await chunk?.close();
+      }
+    };
+    try {
+      return await allDone<Uint8Array[]>((await this.#chunksIn(range)).map(readPart));
+    } catch (cause) {
+      // A replica reports this if it has lost the chunk since it was opened.
+      if (errorCode(cause) !== 'not_found') throw cause;
+      throw new CairnError('corrupt', `a chunk of ${formatHash(this.digest.hash)} is missing`, { cause });
+    }
+  }
+
+  async #chunksIn({ start, end }: ByteRange): Promise<readonly PlacedChunk[]> {
+    if (start === end) return [];
+    let window = this.#window;
+    if (window === undefined || start < window.range.start || end > window.range.end) {
+      // The first read may be the only one, so it resolves no more than it needs.
+      const range = { start, end: window === undefined ? end : Math.max(end, start + limits.chunkWindowBytes) };
+      const chunks: PlacedChunk[] = [];
+      for await (const chunk of new ManifestReader(this.deps.chunks, this.deps.manifest).chunksIn(range)) {
+        chunks.push(chunk);
+      }
+      window = { range, chunks };
+      this.#window = window;
+    }
+    return window.chunks.filter(({ offset, digest }) => offset < end && offset + digest.size > start);
+  }
+
+  /** Idempotent. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.deps.onClose?.();
+  }
+}
+
+/** Most plain chunks are incompressible, so this tries a sample first. */
+function transientFrame(bytes: Uint8Array): Uint8Array {
+  const sample = bytes.subarray(0, limits.compressionSampleBytes);
+  const gain = 1 - compress(sample, limits.transientCompressionLevel).length / sample.length;
+  return gain < limits.compressionSampleGainMin ? rawFrame(bytes) : frameOf(bytes, limits.transientCompressionLevel);
+}

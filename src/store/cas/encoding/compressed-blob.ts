@@ -1,0 +1,79 @@
+// Reads ranges of a blob that is stored as one zstd frame per block, for any number of concurrent readers.
+
+import { concatBytes } from '../../../base/bytes.js';
+import type { Digest } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import type { ByteRange } from '../../../base/range.js';
+import { frameOf } from './compress-blob.js';
+import { decodeFrame, decodeFrameCached } from './decode-frame.js';
+import type { StoredFrames } from './stored-frames.js';
+
+const { blockBytes } = limits;
+
+/** A block that a range touches. */
+interface TouchedBlock {
+  readonly block: number;
+  readonly frame: Uint8Array;
+  /** The bytes of the block that are in the range, relative to the block. */
+  readonly from: number;
+  readonly to: number;
+  readonly isWhole: boolean;
+}
+
+export class CompressedBlob {
+  #closing: Promise<void> | undefined;
+
+  constructor(
+    readonly digest: Digest,
+    private readonly frames: StoredFrames,
+  ) {}
+
+  /** Like `BlobHandle.read`. */
+  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+    const blocks = await this.#touchedBy(range);
+    const length = range.end - range.start;
+    const bytes =
+      scratch !== undefined && scratch.length >= length
+        ? scratch.subarray(0, length)
+        : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
+    let at = 0;
+    for (const { block, frame, from, to, isWhole } of blocks) {
+      // The whole blocks of a download would only flush the cache.
+      if (isWhole && this.digest.size > blockBytes) decodeFrame(this.digest, block, frame, bytes.subarray(at));
+      else bytes.set(decodeFrameCached(this.digest, block, frame).subarray(from, to), at);
+      at += to - from;
+    }
+    return bytes;
+  }
+
+  /** Like `BlobHandle.readCompressed`. */
+  async readCompressed(range: ByteRange): Promise<Uint8Array> {
+    const blocks = await this.#touchedBy(range);
+    return concatBytes(
+      blocks.map(({ block, frame, from, to, isWhole }) =>
+        isWhole
+          ? frame
+          : frameOf(decodeFrameCached(this.digest, block, frame).subarray(from, to), limits.transientCompressionLevel),
+      ),
+    );
+  }
+
+  async #touchedBy({ start, end }: ByteRange): Promise<TouchedBlock[]> {
+    if (start === end) return [];
+    const firstBlock = Math.floor(start / blockBytes);
+    const frames = await this.frames.read(firstBlock, Math.ceil(end / blockBytes));
+    return frames.map((frame, index) => {
+      const block = firstBlock + index;
+      const offset = block * blockBytes;
+      const length = Math.min(blockBytes, this.digest.size - offset);
+      const [from, to] = [Math.max(0, start - offset), Math.min(length, end - offset)];
+      return { block, frame, from, to, isWhole: to - from === length };
+    });
+  }
+
+  /** Idempotent. */
+  close(): Promise<void> {
+    this.#closing ??= this.frames.close();
+    return this.#closing;
+  }
+}

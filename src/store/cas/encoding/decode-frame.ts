@@ -1,0 +1,45 @@
+// Decompresses stored frames. Each thread keeps an LRU cache of the blocks that small reads have decompressed, so a cold
+// blob that becomes hot again is fast. The cache is keyed by content and is never stale. Callers still read and verify
+// the frame each time, so that damage on the disk does not go unnoticed.
+
+import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { decompress } from '../../../lib/zstd/zstd.js';
+
+const { blockBytes } = limits;
+
+/** Least recently used first. */
+const recent = new Map<string, Uint8Array>();
+let recentBytes = 0;
+
+/** Decompresses the frame of a block, into `target` if it is given. Throws `corrupt` if the frame is invalid. */
+export function decodeFrame({ hash, size }: Digest, block: number, frame: Uint8Array, target?: Uint8Array): Uint8Array {
+  try {
+    return decompress(frame, Math.min(blockBytes, size - block * blockBytes), target);
+  } catch (cause) {
+    throw new CairnError('corrupt', `frame ${block} of ${formatHash(hash)} cannot be decompressed`, { cause });
+  }
+}
+
+/** Like `decodeFrame`, through the cache. The caller must not change the result. */
+export function decodeFrameCached(digest: Digest, block: number, frame: Uint8Array): Uint8Array {
+  const key = hashKey(digest.hash) + block;
+  let bytes = recent.get(key);
+  if (bytes === undefined) {
+    bytes = decodeFrame(digest, block, frame);
+    recentBytes += bytes.length;
+  } else recent.delete(key);
+  recent.set(key, bytes);
+  if (recentBytes > limits.decodedBlocksBytesMax) evictHalf();
+  return bytes;
+}
+
+/** Evicts in bulk, because iterating a `Map` from its start gets slower with every entry deleted there. */
+function evictHalf(): void {
+  for (const [key, bytes] of recent) {
+    if (recentBytes <= limits.decodedBlocksBytesMax / 2) return;
+    recent.delete(key);
+    recentBytes -= bytes.length;
+  }
+}

@@ -1,0 +1,81 @@
+// Reads and verifies the frames of a compressed blob: from the payload of its record, or from a file whose frame table
+// is that payload.
+
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { OpenFile } from '../../../lib/log/file-system.js';
+import type { RecordReader } from '../../../lib/log/record-reader.js';
+import { frameEntryBytes } from '../rows/blob-records.js';
+import { FrameTable } from './frame-table.js';
+
+export interface StoredFrames {
+  /** One frame for each block in [firstBlock, blockEnd). Throws `corrupt` if one is damaged. */
+  read(firstBlock: number, blockEnd: number): Promise<Uint8Array[]>;
+  close(): Promise<void>;
+}
+
+/** `starts` has the offset of each frame in the payload. The record's own checksums cover the frames. */
+export function packedFrames(record: RecordReader, starts: readonly number[]): StoredFrames {
+  const startOf = (block: number) => starts[block] ?? record.payloadBytes;
+  return {
+    async read(firstBlock, blockEnd) {
+      const bytes = await record.read({ start: startOf(firstBlock), end: startOf(blockEnd) });
+      return splitAt(bytes, firstBlock, blockEnd, startOf);
+    },
+    close: () => record.close(),
+  };
+}
+
+export interface FileFramesDeps {
+  readonly file: Pick<OpenFile, 'path' | 'read'>;
+  /** Owned and closed by the `FileFrames`. */
+  readonly record: RecordReader;
+  readonly closeFile: () => Promise<void>;
+}
+
+export class FileFrames implements StoredFrames {
+  #page: FrameTable | undefined;
+
+  constructor(private readonly deps: FileFramesDeps) {}
+
+  async read(firstBlock: number, blockEnd: number): Promise<Uint8Array[]> {
+    const { file } = this.deps;
+    const page = this.#page?.covers(firstBlock, blockEnd) ? this.#page : await this.#loadPage(firstBlock);
+    const start = page.startOf(firstBlock);
+    const bytes = Buffer.allocUnsafeSlow(page.startOf(blockEnd) - start);
+    const got = await file.read(bytes, start);
+    if (got < bytes.length) throw new CairnError('corrupt', `${file.path} ends ${bytes.length - got} bytes too early`);
+    const frames = splitAt(bytes, firstBlock, blockEnd, (block) => page.startOf(block));
+    const wrong = frames.findIndex((frame, index) => !page.matches(firstBlock + index, frame));
+    if (wrong < 0) return frames;
+    throw new CairnError('corrupt', `${file.path} is damaged: frame ${firstBlock + wrong} has a wrong checksum`);
+  }
+
+  /** Loads the whole table if it fits in a page. */
+  async #loadPage(firstBlock: number): Promise<FrameTable> {
+    const { record } = this.deps;
+    const blocks = record.payloadBytes / frameEntryBytes;
+    const from = Math.max(0, Math.min(firstBlock - 1, blocks - limits.framePageBlocks));
+    const to = Math.min(from + limits.framePageBlocks, blocks);
+    const entries = await record.read({ start: frameEntryBytes * from, end: frameEntryBytes * to });
+    const page = new FrameTable(entries, from);
+    this.#page = page;
+    return page;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.deps.record.close(), this.deps.closeFile()]);
+  }
+}
+
+function splitAt(
+  bytes: Uint8Array,
+  firstBlock: number,
+  blockEnd: number,
+  startOf: (block: number) => number,
+): Uint8Array[] {
+  const origin = startOf(firstBlock);
+  return Array.from({ length: blockEnd - firstBlock }, (_, index) =>
+    bytes.subarray(startOf(firstBlock + index) - origin, startOf(firstBlock + index + 1) - origin),
+  );
+}

@@ -1,0 +1,210 @@
+// Changes how the local store keeps its blobs: compresses them, or replaces them by references to chunks. A new copy is
+// written and verified first. Its record then replaces the old one in the log, and only after that is the old file
+// removed, exactly as when an upload replaces a damaged blob.
+
+import { Listeners } from '../../base/async/listeners.js';
+import type { BlobHandle } from '../../base/blob-store.js';
+import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
+import { assert, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import type { OpenFile } from '../../lib/log/file-system.js';
+import { isPathKnown } from './blob-paths.js';
+import { compressBlob, isCompressibleSize } from './encoding/compress-blob.js';
+import type { ChunkedWrite, EncodableStore, EncodingListener, Pause, StoredSpace } from './encoding/encodable-store.js';
+import {
+  listStored,
+  type StoredBlob,
+  type StoredListOptions,
+  type StoredPage,
+  storedBlobOf,
+} from './encoding/stored-blobs.js';
+import { type BlobLocator, isSameRow, openBlob, recordAt } from './files/open-blob.js';
+import { chunkedBlobRecord, compressedPackedRecord } from './rows/blob-records.js';
+import { type BlobRow, isHidden } from './rows/table-slot.js';
+import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
+
+export interface LocalEncodingsDeps extends BlobCommitsDeps {
+  readonly id: string;
+  readonly commits: BlobCommits;
+  readonly locator: BlobLocator;
+  readonly keepUp: (isThorough: boolean) => Promise<void>;
+  /** Runs a change that `close` must wait for. Throws `unavailable` if the store is closed. */
+  run<T>(change: () => Promise<T>): Promise<T>;
+}
+
+export class LocalEncodings implements EncodableStore {
+  readonly #unchunked = new Listeners<[BlobHash]>();
+  readonly #damaged = new Listeners();
+
+  constructor(private readonly deps: LocalEncodingsDeps) {
+    deps.catalog.onUnchunked = (hash) => this.#unchunked.emit(hash);
+    deps.catalog.onDamaged = () => this.#damaged.emit();
+  }
+
+  get space(): StoredSpace {
+    const { logicalBytes, storedBytes } = this.deps.catalog.usage;
+    return { logicalBytes, storedBytes };
+  }
+
+  get chunkedCount(): number {
+    return this.deps.catalog.usage.chunked;
+  }
+
+  get uses(): EncodableStore['uses'] {
+    return this.deps.uses;
+  }
+
+  get writer(): string {
+    return this.deps.id;
+  }
+
+  subscribe(listener: EncodingListener): () => void {
+    const stops = [
+      this.#unchunked.add((hash) => listener.onUnchunked(hash)),
+      this.#damaged.add(() => listener.onDamaged()),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
+  }
+
+  listStored(options: StoredListOptions): Promise<StoredPage> {
+    return this.deps.run(() => listStored(this.deps.catalog, options, isPathKnown));
+  }
+
+  findStored(hash: BlobHash): StoredBlob | undefined {
+    return storedBlobOf(hash, this.deps.catalog.find(hash), isPathKnown);
+  }
+
+  openStored(hash: BlobHash): Promise<BlobHandle | undefined> {
+    return openBlob(this.deps.locator, hash);
+  }
+
+  compress(hash: BlobHash, pause: Pause): Promise<void> {
+    const { catalog, reserve, run } = this.deps;
+    return run(async () => {
+      if (!isCompressible(catalog.find(hash))) return;
+      reserve.refuseWhenFull();
+      const handle = await this.openStored(hash);
+      if (handle === undefined) return;
+      const isSmall = handle.digest.size <= limits.packedBlobBytesMax;
+      const compressing = isSmall ? this.#compressPacked(handle, pause) : this.#compressFile(handle, pause);
+      const shrinks = await compressing.finally(() => handle.close());
+      const row = catalog.find(hash);
+      if (!shrinks && isCompressible(row)) catalog.place(hash, { ...row, encoding: 'incompressible' });
+    });
+  }
+
+  /** Returns false if compression does not pay. */
+  async #compressPacked(handle: BlobHandle, pause: Pause): Promise<boolean> {
+    const { commits, allow } = this.deps;
+    const { digest } = handle;
+    const frames: Uint8Array[] = [];
+    if ((await compressBlob(handle, (some) => void frames.push(...some), pause)) === undefined) return false;
+    await allow('encoded');
+    await commits.rewrite(digest.hash, {
+      appliesTo: isCompressible,
+      commit: (row) => commits.append(compressedPackedRecord(digest, frames, row!.collectable), true),
+    });
+    return true;
+  }
+
+  async #compressFile(handle: BlobHandle, pause: Pause): Promise<boolean> {
+    const { commits, files, allow } = this.deps;
+    const { digest } = handle;
+    let file: OpenFile | undefined;
+    let position = 0;
+    let isCommitted = false;
+    const write = async (frames: readonly Uint8Array[]) => {
+      files.temporary.refuseWhenFull();
+      file ??= await files.temporary.create();
+      await file.write(frames, position);
+      for (const { length } of frames) position += length;
+    };
+    try {
+      const table = await compressBlob(handle, write, pause);
+      if (table === undefined) return false;
+      await allow('encoded');
+      const compressed = { temporary: file!, table: table.bytes, storedSize: table.storedSize };
+      isCommitted = await commits.rewrite(digest.hash, {
+        appliesTo: isCompressible,
+        commit: (row) => commits.commitFile(digest, { ...compressed, collectable: row!.collectable, isRewrite: true }),
+      });
+      return true;
+    } finally {
+      if (file !== undefined && !isCommitted) await files.temporary.remove(file);
+    }
+  }
+
+  storeChunked(digest: Digest, manifest: Manifest, { creates }: ChunkedWrite): Promise<boolean> {
+    const { commits, catalog, quota, allow, run } = this.deps;
+    assert(digest.size > limits.packedBlobBytesMax, 'a chunked blob is large');
+    return run(async () => {
+      await allow('encoded');
+      // In `memory` durability, a crash must not take the chunks and leave the record.
+      await catalog.makeDurable();
+      if (creates) quota?.want(digest.hash);
+      return commits.rewrite(digest.hash, {
+        appliesTo: (row) =>
+          creates
+            ? row === undefined || isHidden(row, { intent: 'keep' })
+            : row !== undefined && !row.keyRecord && !isPathKnown(row),
+        commit(row) {
+          const record = chunkedBlobRecord(digest, manifest, creates ? undefined : row!.collectable);
+          return commits.commitRecord(digest.hash, record, creates ? undefined : true);
+        },
+      });
+    });
+  }
+
+  async manifestOf(hash: BlobHash): Promise<Manifest | undefined> {
+    const manifest = await this.#manifestIn(() => this.deps.catalog.find(hash));
+    return manifest === 'unreadable' ? undefined : manifest;
+  }
+
+  /** Reads the record of the row that `find` returns, also if compaction moves it meanwhile. */
+  async #manifestIn(find: () => BlobRow | undefined): Promise<Manifest | 'unreadable' | undefined> {
+    for (let row = find(); row?.encoding === 'chunked'; row = find()) {
+      try {
+        const blob = await recordAt(this.deps.log, row);
+        if (isSameRow(find(), row)) return blob?.kind === 'chunked' ? blob.manifest : 'unreadable';
+      } catch (error) {
+        if (!isSameRow(find(), row)) continue;
+        if (errorCode(error) === 'corrupt') return 'unreadable';
+        throw error;
+      }
+    }
+    return undefined;
+  }
+
+  needsChunks(hash: BlobHash, root: BlobHash): Promise<boolean> {
+    const { catalog, uses, syncFailure, run } = this.deps;
+    return run(async () => {
+      // After a failed sync, the log may have records that the catalog does not know.
+      syncFailure.refuseWrites();
+      const manifest = await this.#manifestIn(() => catalog.findEvenIfHidden(hash));
+      if (manifest === 'unreadable' || (manifest !== undefined && hashesEqual(manifest.root, root))) return true;
+      await catalog.makeDurable();
+      return uses.hasReaders(hash);
+    });
+  }
+
+  async markChunksLost(hash: BlobHash, root: BlobHash, cause: unknown): Promise<void> {
+    const { catalog, locator } = this.deps;
+    const manifest = await this.manifestOf(hash);
+    const row = catalog.find(hash);
+    if (row?.encoding === 'chunked' && manifest !== undefined && hashesEqual(manifest.root, root)) {
+      await locator.damaged(hash, row, cause);
+    }
+  }
+
+  reclaim(): Promise<void> {
+    return this.deps.keepUp(true);
+  }
+}
+
+function isCompressible(row: BlobRow | undefined): row is BlobRow {
+  if (row === undefined || row.damaged || row.keyRecord || row.encoding !== undefined) return false;
+  return isCompressibleSize(row.size) && !isPathKnown(row);
+}
