@@ -93,7 +93,7 @@ export class ClaimKeeper {
     return this.#checks.run(async () => {
       const failures: unknown[] = [];
       const attempt = async (work: Promise<void>) => {
-        await work.catch((error: unknown) => void (failures[0] ??= error));
+        await work.catch((error: unknown) => failures.length > 0 || failures.push(error));
         await pause();
       };
       const { store } = this.deps.backend;

@@ -106,7 +106,7 @@ export class Savings implements NodeSavings {
     const chosen = lengths !== undefined && this.#sharing.accepts(lengths) ? lengths : undefined;
     if (blob === undefined || (chosen === undefined && !this.#sharing.isCandidate(blob))) return;
     if (!(await this.#mayShare()) || blob.size > (await this.deps.space()).workingBytes) return;
-    await this.#pacer.hurry(signal, (pause) => this.#sharing.convert(hash, chosen, pause));
+    await this.#sharing.convert(hash, chosen, this.#pacer.pauser('now', signal));
   }
 
   /** Asks every replica of the blob to store it as chunks. A failure only leaves that to the background pass. */
@@ -146,9 +146,7 @@ export class Savings implements NodeSavings {
     const { expect, signal } = options;
     const isShared = this.#sharing.accepts(lengths) && (await this.#mayShare());
     if (isShared && backend.replicas() === undefined) {
-      const created = await this.#pacer.hurry(signal, (pause) =>
-        this.#sharing.create({ pieces, lengths, expect }, pause),
-      );
+      const created = await this.#sharing.create({ pieces, lengths, expect }, this.#pacer.pauser('now', signal));
       return { ...created, durability: config.durability };
     }
     const written = await store.write(pieces, options);
