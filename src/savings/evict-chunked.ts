@@ -8,13 +8,13 @@ import { limits } from '../base/limits.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
 import type { ChunkClaims } from './chunk-claims.js';
-import type { ClaimKeeper } from './claim-keeper.js';
+import type { ClaimTracker } from './claim-tracker.js';
 import type { SavingsBackend } from './savings-backend.js';
 
 export interface EvictChunkedDeps {
   readonly backend: Pick<SavingsBackend, 'store' | 'chunks'>;
   readonly claims: Pick<ChunkClaims, 'of'>;
-  readonly keeper: Pick<ClaimKeeper, 'releasePending'>;
+  readonly tracker: Pick<ClaimTracker, 'releasePending'>;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
 }
@@ -40,13 +40,13 @@ export async function evictWithChunks(
 }
 
 /** Waits for a short time, since other nodes release their own claims. The collector frees what is released later. */
-async function untilReleased({ claims, keeper, clock }: EvictChunkedDeps, blobs: readonly BlobHash[]): Promise<void> {
+async function untilReleased({ claims, tracker, clock }: EvictChunkedDeps, blobs: readonly BlobHash[]): Promise<void> {
   const deadline = clock.monotonic() + limits.claimReleaseMillisecondsMax;
   for (const blob of blobs) {
-    await keeper.releasePending();
+    await tracker.releasePending();
     while (clock.monotonic() < deadline && (await claims.of(blob)).length > 0) {
       await sleep(clock, limits.claimReleasePollMilliseconds);
-      await keeper.releasePending();
+      await tracker.releasePending();
     }
   }
 }

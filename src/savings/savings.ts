@@ -12,7 +12,7 @@ import type { KvStore } from '../meta/kv.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
 import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
-import { ClaimKeeper } from './claim-keeper.js';
+import { ClaimTracker } from './claim-tracker.js';
 import { Pacer } from './pacer.js';
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { type Conversion, SpaceSaver, type SpaceSaverDeps } from './space-saver.js';
@@ -43,7 +43,7 @@ export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 
 
 export class Savings implements NodeSavings {
   readonly claims: ChunkClaims;
-  readonly keeper: ClaimKeeper;
+  readonly tracker: ClaimTracker;
   readonly #pacer: Pacer;
   readonly #sharing: ChunkSharing;
   readonly #saver: SpaceSaver;
@@ -54,10 +54,10 @@ export class Savings implements NodeSavings {
     const claims = new ChunkClaims({ ...deps, retention: retaining });
     this.#pacer = pacer;
     this.claims = claims;
-    this.keeper = new ClaimKeeper({ ...deps, claims, pacer });
+    this.tracker = new ClaimTracker({ ...deps, claims, pacer });
     this.#sharing = new ChunkSharing({
       ...{ ...deps, store: retaining, claims, chunking: config.chunking },
-      onUnused: (blob) => this.keeper.scheduleRelease(blob),
+      onUnused: (blob) => this.tracker.scheduleRelease(blob),
     });
     this.#saver = new SpaceSaver({
       ...{ ...deps, sharing: this.#sharing, pacer, coldAfterSeconds: config.coldAfterSeconds },
@@ -67,7 +67,7 @@ export class Savings implements NodeSavings {
   }
 
   start(): void {
-    this.keeper.start();
+    this.tracker.start();
     this.#saver.start();
   }
 
@@ -93,8 +93,8 @@ export class Savings implements NodeSavings {
 
   runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
     return this.#pacer.hurry(signal, async (pause) => {
-      if (step === 'check-claims') await this.keeper.checkAll(pause);
-      if (step === 'release-claims') await this.keeper.releasePending();
+      if (step === 'check-claims') await this.tracker.checkAll(pause);
+      if (step === 'release-claims') await this.tracker.releasePending();
       const converts = step === 'share' || step === 'compress';
       const pass = converts ? await this.#saver.run(step, { idleSecondsMin: 0, forgetPaths, pause }) : undefined;
       return { ...this.deps.backend.store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: pass?.obstacle };
@@ -156,6 +156,6 @@ export class Savings implements NodeSavings {
 
   async close(): Promise<void> {
     this.#pacer.stop();
-    await Promise.all([this.keeper.close(), this.#saver.close()]);
+    await Promise.all([this.tracker.close(), this.#saver.close()]);
   }
 }

@@ -95,8 +95,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const isMetadataTrusted = () => guard.refusal === undefined && gc.inventory?.isMetadataIncomplete !== true;
   const savings = backend.savings && composeSavings({ ...deps, store, retaining, isMetadataTrusted }, backend.savings);
-  const chunked = savings && { backend: backend.savings!, claims: savings.claims, keeper: savings.keeper };
-  forced.add(() => savings?.keeper.scheduleCheck());
+  const chunked = savings && { backend: backend.savings!, claims: savings.claims, tracker: savings.tracker };
+  forced.add(() => savings?.tracker.scheduleCheck());
   closers.add(() => savings?.close());
 
   const listNotes: RetentionCalls['listNotes'] = async (after, limit) => keyRecords?.list(after, limit) ?? [];

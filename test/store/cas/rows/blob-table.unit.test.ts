@@ -105,7 +105,7 @@ describe('BlobTable', () => {
   test('round-trips the largest row', () => {
     const table = BlobTable.create(seededRandom(1));
     const hash = toHash(new Uint8Array(32).fill(255));
-    const largest = { size: 2 ** 48 - 1, segment: 2 ** 32 - 1, offset: 2 ** 32 - 1, large: true };
+    const largest = { size: 2 ** 41 - 1, segment: 2 ** 32 - 1, offset: 2 ** 32 - 1, large: true };
     table.set(hash, largest);
     expect(table.get(hash)).toEqual(largest);
   });
@@ -120,7 +120,7 @@ describe('BlobTable', () => {
   });
 
   const badRows: { name: string; row: BlobRow }[] = [
-    { name: 'size of 49 bits', row: { ...row(0), size: 2 ** 48 } },
+    { name: 'size of 42 bits', row: { ...row(0), size: 2 ** 41 } },
     { name: 'negative size', row: { ...row(0), size: -1 } },
     { name: 'segment of 33 bits', row: { ...row(0), segment: 2 ** 32 } },
     { name: 'offset of 33 bits', row: { ...row(0), offset: 2 ** 32 } },

@@ -12,14 +12,14 @@ import { type CheckChunkedDeps, checkChunked } from './check-chunked.js';
 import { allClaims } from './claim-rows.js';
 import type { Pacer } from './pacer.js';
 
-export interface ClaimKeeperDeps extends CheckChunkedDeps {
+export interface ClaimTrackerDeps extends CheckChunkedDeps {
   readonly kv: Pick<KvStore, 'range'>;
   readonly clock: Pick<Clock, 'after'>;
   readonly pacer: Pacer;
   onFailed(error: unknown): void;
 }
 
-export class ClaimKeeper {
+export class ClaimTracker {
   /** Blobs whose claims may be unneeded, and damaged chunked blobs that may become whole again, by `hashKey`. */
   readonly #unchunked = new Set<string>();
   readonly #damaged = new Set<string>();
@@ -31,7 +31,7 @@ export class ClaimKeeper {
   #unsubscribe = () => {};
   #isClosed = false;
 
-  constructor(private readonly deps: ClaimKeeperDeps) {
+  constructor(private readonly deps: ClaimTrackerDeps) {
     const { clock, pacer } = deps;
     const timer = (work: () => Promise<void>): EarliestTimer => {
       const created = new EarliestTimer(clock, () => {
