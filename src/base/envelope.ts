@@ -5,6 +5,15 @@
 import { type Digest, hashLength } from './digest.js';
 
 export const envelopeHeadBytes = 5;
+/** The flag of a compressed message. */
+export const compressedFlag = 1;
+
+/**
+ * The request header with which a client asks for zstd in the response. `all` compresses every message that shrinks.
+ * `stored` compresses none, but sends the frames of a blob that is stored compressed.
+ */
+export const compressionHeader = 'cairn-compression';
+export type ResponseCompression = 'all' | 'stored';
 
 /** Protobuf tags of fields 1 to 3, as length-delimited (`bytes`) and as varint (`number`). */
 export const tags = { bytes1: 0x0a, bytes2: 0x12, bytes3: 0x1a, number1: 0x08, number2: 0x10, number3: 0x18 } as const;

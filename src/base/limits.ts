@@ -9,6 +9,7 @@ import { callsLimits } from './limits/calls.js';
 import { clientLimits } from './limits/client.js';
 import { clusterLimits } from './limits/cluster.js';
 import { commandLimits } from './limits/command.js';
+import { compressionLimits } from './limits/compression.js';
 import { connectionsLimits } from './limits/connections.js';
 import { diskLimits } from './limits/disk.js';
 import { filesLimits } from './limits/files.js';
@@ -40,6 +41,7 @@ export const limits = {
   ...clientLimits,
   ...clusterLimits,
   ...commandLimits,
+  ...compressionLimits,
   ...connectionsLimits,
   ...diskLimits,
   ...filesLimits,

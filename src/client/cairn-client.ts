@@ -11,6 +11,7 @@ import type { ClientTransport } from './node-transport.js';
 import type { BlockClient } from './services/block-client.js';
 import type { EventClient } from './services/event-client.js';
 import type { StreamClient } from './services/stream-client.js';
+import type { Traffic } from './transport/connect-options.js';
 import type { CallOptions } from './transport/read-options.js';
 
 export class CairnClient extends ManagingClient {
@@ -66,6 +67,11 @@ export class CairnClient extends ManagingClient {
 
   async #reconnecting() {
     return { transport: await this.generated(), clock: this.#clock, random: this.#random, pending: this.pending };
+  }
+
+  /** Returns the bytes that this client has sent and received so far, as they went over the wire. */
+  traffic(): Traffic {
+    return this.#connection.traffic();
   }
 
   /** Returns the number of concurrent transfers that the server recommends. */

@@ -23,5 +23,5 @@ export type { NamedTree, NamedTreeClient } from './services/named-tree-client.js
 export type { PublishedRecord } from './services/publication.js';
 export type { NameUsage, Pin, RetentionClient } from './services/retention-client.js';
 export type { FollowedRecord, StreamClient, StreamStatus } from './services/stream-client.js';
-export type { ConnectOptions } from './transport/connect-options.js';
+export type { CompressionMode, ConnectOptions, Traffic } from './transport/connect-options.js';
 export type { ReadOptions } from './transport/read-options.js';

@@ -10,7 +10,7 @@ import { upload } from './blobs/upload.js';
 import {
   type GrpcCalls,
   GrpcConnection,
-  type KnownProtocol,
+  type KnownServer,
   type ResponseStream,
   type StreamedCall,
 } from './grpc/grpc-connection.js';
@@ -19,12 +19,15 @@ import { closedError } from './pending-calls.js';
 import { type Address, addressOf } from './transport/address.js';
 import { Attempts, needsOtherServer } from './transport/attempts.js';
 import type { BlobConnection } from './transport/blob-connection.js';
-import type { ConnectOptions } from './transport/connect-options.js';
+import type { ConnectOptions, Traffic } from './transport/connect-options.js';
 import { isBrokenConnection } from './transport/error-codes.js';
+import { Link, totalTraffic } from './transport/link.js';
 import { isIdempotent } from './transport/methods.js';
 import { TransportLease } from './transport-lease.js';
 
-export interface ClientTransport extends BlobConnection, GrpcCalls {}
+export interface ClientTransport extends BlobConnection, GrpcCalls {
+  traffic(): Traffic;
+}
 
 /** `urls` are in order of preference. */
 export function openNodeTransport(
@@ -60,6 +63,7 @@ export function openNodeTransport(
     },
     ...transfersOver(open),
     concurrency: () => attempts.call(({ lease }) => lease.concurrency(), { mayRetry: isBrokenConnection }),
+    traffic: () => totalTraffic(servers.map(({ link }) => link)),
     close() {
       attempts.pending.close();
       for (const { calls, transfers } of servers) {
@@ -85,9 +89,11 @@ class Server {
   readonly calls: GrpcConnection;
   readonly transfers: GrpcConnection;
   readonly lease: TransportLease;
+  readonly link: Link;
 
   constructor(address: Address, clock: Clock, options: ConnectOptions) {
-    const known: KnownProtocol = { protocol: 'grpc' };
+    this.link = new Link(options.compression);
+    const known: KnownServer = { protocol: 'grpc', link: this.link };
     this.calls = new GrpcConnection(address, clock, options, known);
     this.transfers = new GrpcConnection(address, clock, options, known);
     this.lease = new TransportLease(this.calls.call, clock);
@@ -115,6 +121,7 @@ function leaveOnFailure(response: ResponseStream, leave: () => void, wasClosed: 
     next: () => watched(response.next()),
     only: () => watched(response.only()),
     giveUp: () => response.giveUp(),
+    isOutdated: () => response.isOutdated(),
   };
 }
 

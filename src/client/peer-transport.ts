@@ -4,10 +4,11 @@ import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Span, Tracer } from '../base/tracer.js';
-import { GrpcConnection, type KnownProtocol, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
+import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
 import { addressOf } from './transport/address.js';
 import type { ConnectOptions } from './transport/connect-options.js';
+import { Link, totalTraffic } from './transport/link.js';
 
 export interface PeerTransportOptions extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {
   /** Returns this node's current token. */
@@ -29,7 +30,7 @@ export function openPeerTransport(
     timeoutMilliseconds: limits.peerSilenceMilliseconds,
     streamTimeoutMilliseconds: limits.peerSilenceMilliseconds,
   };
-  const known: KnownProtocol = { protocol: 'grpc' };
+  const known: KnownServer = { protocol: 'grpc', link: new Link('never') };
   const calls = new GrpcConnection(address, clock, options, known);
   const transfers = new GrpcConnection(address, clock, options, known);
   const openOn = async (connection: GrpcConnection, call: StreamedCall) => {
@@ -50,6 +51,7 @@ export function openPeerTransport(
     call: async (method, envelopes, signal) => (await openOn(calls, { method, envelopes, signal })).only(),
     ...transfersOver((call) => openOn(transfers, call)),
     concurrency: async () => limits.clientTransfersCountMax,
+    traffic: () => totalTraffic([known.link]),
     close() {
       calls.close();
       transfers.close();
@@ -72,6 +74,7 @@ function endingWith(response: ResponseStream, span: Span): ResponseStream {
   return {
     next: () => taken(response.next(), (message) => message === undefined),
     only: () => taken(response.only(), () => true),
+    isOutdated: () => response.isOutdated(),
     giveUp() {
       response.giveUp();
       span.end();

@@ -13,6 +13,9 @@ import type { ByteRange } from '../../base/range.js';
 /** Literal bytes, or a range of the blob. */
 export type Part = Uint8Array | ByteRange;
 
+/** An open blob, or an encoding of one: `read` then returns the encoded form of a range of the blob. */
+export type PieceSource = Pick<BlobHandle, 'digest' | 'read' | 'close'>;
+
 export interface ReadAheadDeps {
   /** Pays for pieces larger than the first. */
   readonly budget: ByteBudget;
@@ -29,7 +32,7 @@ interface Position {
 }
 
 export class ReadAhead {
-  readonly #handle: BlobHandle;
+  readonly #handle: PieceSource;
   readonly #pieces: readonly Part[];
   readonly #signal: Pick<AbortSignal, 'aborted'>;
   #position: Position = { index: 0, offset: 0 };
@@ -44,7 +47,7 @@ export class ReadAhead {
 
   /** Starts reading. The caller keeps the handle, and may close it after `settle`. */
   constructor(
-    handle: BlobHandle,
+    handle: PieceSource,
     pieces: readonly Part[],
     signal: Pick<AbortSignal, 'aborted'>,
     private readonly deps: ReadAheadDeps,

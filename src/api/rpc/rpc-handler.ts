@@ -5,11 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Interceptor } from '@connectrpc/connect';
 import { Code, ConnectError, createConnectRouter, createContextValues } from '@connectrpc/connect';
 import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/connect/protocol';
-import {
-  compressionGzip,
-  universalRequestFromNodeRequest,
-  universalResponseToNodeResponse,
-} from '@connectrpc/connect-node';
+import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from '@connectrpc/connect-node';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
@@ -26,8 +22,10 @@ import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { withPlainMessage } from './call/grpc-message.js';
+import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from './call/message-limits.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
+import { streamingProtocol } from './call/protocols.js';
 import { RequestBody } from './call/request-body.js';
 import { normalizeHeaders } from './call/request-header.js';
 import type { RpcDeps } from './call/rpc-deps.js';
@@ -47,7 +45,7 @@ export function rpcHandler(
   fastPath?: FastPath,
 ): RequestListener {
   const router = createConnectRouter({
-    acceptCompression: [compressionGzip],
+    acceptCompression: acceptedCompression,
     compressMinBytes: compressNothing,
     maxTimeoutMs: limits.callMillisecondsMax,
     shutdownSignal: deps.shutdown,
@@ -146,11 +144,17 @@ async function serve(
       },
     });
     const headerOf = (name: string) => request.headers[name];
+    const protocol = streamingProtocol(received.header.get('content-type') ?? '');
+    const compression = protocol && responseCompression(request.headers, protocol);
+    // Connect would compress every message or none.
+    if (protocol && compression) received.header.set(protocol.acceptEncodingHeader, 'identity');
     const result = await handler({ ...received, body: recordFailure(call, messages) });
     if (isText) result.header?.set('content-type', textResponseType);
     if (result.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf));
     if (result.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
-    const sent = result.body && isText ? encodeText(result.body) : result.body;
+    if (protocol && compression) result.header?.set(protocol.encodingHeader, 'zstd');
+    const envelopes = result.body && compression === 'all' ? compressedResponse(result.body) : result.body;
+    const sent = envelopes && isText ? encodeText(envelopes) : envelopes;
     const counted =
       sent &&
       observed(sent, {

@@ -20,8 +20,6 @@ export const gatewayLimits = {
   namingValueBytesMax: 4 * mib,
   /** A compressed blob may be twice the size of the blob, plus this many bytes. */
   compressedOverheadBytesMax: 64 * kib,
-  /** Log2 of the largest Zstandard window: the size that the specification asks every decoder to support. */
-  zstdWindowLogMax: 23,
   /** Largest message decoded from a blob: a tree, a directory or an action result. */
   storedMessageBytesMax: 64 * mib,
   /** Fields in a message decoded from a blob: enough for a tree of about 350,000 files. */

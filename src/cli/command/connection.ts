@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
-import type { ConnectOptions } from '../../client/transport/connect-options.js';
+import { type CompressionMode, type ConnectOptions, compressionModes } from '../../client/transport/connect-options.js';
 import { savedLogin } from './saved-logins.js';
 
 export interface ConnectionFlags {
@@ -15,6 +15,7 @@ export interface ConnectionFlags {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
+  readonly compression?: string;
 }
 
 export interface Connection {
@@ -39,7 +40,11 @@ export function addConnectionOptions(command: Command): Command {
     .option('--user <name>', 'log in as this account; prompts for the password unless $CAIRN_PASSWORD is set')
     .option('--ca <file>', 'CA bundle for verifying the server (default: $CAIRN_CA)')
     .option('--cert <file>', 'TLS client certificate')
-    .option('--key <file>', 'private key of the client certificate');
+    .option('--key <file>', 'private key of the client certificate')
+    .option(
+      '--compression <when>',
+      'use zstd: auto (on slow links), always or never (default: $CAIRN_COMPRESSION or auto)',
+    );
 }
 
 /**
@@ -71,10 +76,20 @@ export async function connection(flags: ConnectionFlags): Promise<Connection> {
 }
 
 /** The connection without a token or a password. */
-export async function anonymousConnection({ server, ca, cert, key }: ConnectionFlags): Promise<Connection> {
+export async function anonymousConnection(flags: ConnectionFlags): Promise<Connection> {
+  const { server, ca, cert, key } = flags;
+  const compression = compressionOf(flags);
   const [caPem, certPem, keyPem] = await Promise.all([ca ?? process.env.CAIRN_CA, cert, key].map(readPem));
   const urls = (server ?? process.env.CAIRN_SERVER ?? defaultServer).split(',').map((url) => url.trim());
-  return { url: urls[0]!, urls, options: { ca: caPem, cert: certPem, key: keyPem } };
+  return { url: urls[0]!, urls, options: { ca: caPem, cert: certPem, key: keyPem, compression } };
+}
+
+function compressionOf({ compression }: ConnectionFlags): CompressionMode {
+  const text = compression ?? (process.env.CAIRN_COMPRESSION || 'auto');
+  const mode = compressionModes.find((each) => each === text);
+  if (mode !== undefined) return mode;
+  const source = compression === undefined ? '$CAIRN_COMPRESSION' : '--compression';
+  throw new CairnError('invalid_argument', `${source} must be auto, always or never, not ${JSON.stringify(text)}`);
 }
 
 async function readPem(path: string | undefined): Promise<string | undefined> {

@@ -5,6 +5,7 @@ export const environmentVariables: Readonly<Record<string, string>> = {
   CAIRN_TOKEN: 'default for --token',
   CAIRN_PASSWORD: 'password for --user and login, instead of a prompt',
   CAIRN_CA: 'default for --ca',
+  CAIRN_COMPRESSION: 'default for --compression',
   XDG_CONFIG_HOME: 'base directory of saved logins (default: ~/.config)',
   XDG_CACHE_HOME: 'base directory of the sync and checkout caches (default: ~/.cache)',
   'AWS_*': 'endpoint, region and credentials for s3:// URLs',
@@ -13,5 +14,5 @@ export const environmentVariables: Readonly<Record<string, string>> = {
 
 export const environmentHelp = [
   'Environment:',
-  ...Object.entries(environmentVariables).map(([name, meaning]) => `${name.padEnd(16)} ${meaning}`),
+  ...Object.entries(environmentVariables).map(([name, meaning]) => `${name.padEnd(18)} ${meaning}`),
 ].join('\n  ');

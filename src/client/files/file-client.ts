@@ -11,7 +11,7 @@ import { type Random, systemRandom } from '../../base/random.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
-import type { Credentials, Timeouts } from '../transport/connect-options.js';
+import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
 import {
@@ -45,7 +45,7 @@ export interface FileClientOptions extends Credentials, Timeouts {
   /** The maximum number of files in the cache; 1,000 by default. */
   readonly cacheSize?: number | undefined;
   /** Uses gzip for uploads and whole-file downloads. Off by default. */
-  readonly compression?: boolean | undefined;
+  readonly compression?: CompressionMode | boolean | undefined;
 }
 
 /** The result of a chunk recovery. */
@@ -75,12 +75,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor(
-    {
-      enableCache = false,
-      cacheSize = limits.fileCacheCountDefault,
-      compression = false,
-      ...options
-    }: FileClientOptions,
+    { enableCache = false, cacheSize = limits.fileCacheCountDefault, ...options }: FileClientOptions,
     clock: Clock = systemClock,
     random: Random = systemRandom,
   ) {
@@ -96,6 +91,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       clock,
       random,
     );
+    const compression = options.compression === true;
     const cache = new FileCache<FileDetails>(enableCache ? cacheSize : 0);
     super({
       calls: caller,
@@ -338,6 +334,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const { etag } = response.headers;
     if (etag !== undefined && version === undefined) this.#cache.put(fileId, etag, data);
     return data;
+  }
+
+  /** Returns the bytes that this client has sent and received so far, as they went over the wire. */
+  traffic(): Traffic {
+    return this.#caller.traffic.total();
   }
 
   /** Closes all connections. Pending calls reject with `canceled`. */

@@ -20,6 +20,7 @@ import type { FileCalls, HttpCall } from './http-call.js';
 import { bodyOf, withOwnBuffers } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
 import { responseError } from './response-error.js';
+import { SocketTraffic } from './socket-traffic.js';
 
 export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Timeouts, number>> {
   /** `HOST:PORT` or URLs, in order of preference. */
@@ -47,6 +48,7 @@ export interface HttpResponse {
 }
 
 export class HttpCaller implements FileCalls {
+  readonly traffic = new SocketTraffic();
   readonly #options: HttpCallerOptions;
   readonly #attempts: Attempts<Address>;
   readonly #authorization: string | undefined;
@@ -113,6 +115,7 @@ export class HttpCaller implements FileCalls {
     const stopListening = this.pending.onClose(() => (received ?? request).destroy(closedError()));
     request.once('close', stopListening);
     request.once('socket', (socket) => {
+      this.traffic.add(socket);
       const isConnected = () => socket.setTimeout(this.#options.timeoutMilliseconds);
       if (socket.connecting) socket.once('connect', isConnected);
       else isConnected();

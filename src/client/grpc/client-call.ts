@@ -1,12 +1,16 @@
 // One gRPC call on an HTTP stream: a request of one or more envelopes, and response messages that the caller pulls. An
 // unread message pauses the stream (backpressure). The call ends when the status arrives, without waiting for the
-// stream to close. It fails with `canceled` as soon as the signal aborts, whatever the state of the connection.
+// stream to close. It fails with `canceled` as soon as the signal aborts, whatever the state of the connection. It
+// reports its progress to the link's meters.
 
 import { setMaxListeners } from 'node:events';
 import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import { connectionFailure } from '../transport/connection-failure.js';
+import { isWorthRestarting, type Link } from '../transport/link.js';
 import { checkStatus, isForeign, parseTrailers } from './call-status.js';
+import type { CallCompression } from './compressed-envelope.js';
 import { MessageReader } from './message-reader.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 import type { CallStream, Session } from './session.js';
@@ -20,7 +24,13 @@ interface ClientCallDeps {
   readonly isStreaming: boolean;
   /** True if the response may start with headers only. */
   readonly mayStartEmpty: boolean;
+  readonly isIdempotent: boolean;
+  readonly link: Link;
+  readonly compression: CallCompression;
 }
+
+/** gRPC's `UNIMPLEMENTED`. */
+const unimplemented = '12';
 
 export class ClientCall {
   readonly #session: Session;
@@ -28,6 +38,9 @@ export class ClientCall {
   readonly #signal: AbortSignal | undefined;
   readonly #mayStartEmpty: boolean;
   readonly #isStreaming: boolean;
+  readonly #isIdempotent: boolean;
+  readonly #link: Link;
+  readonly #compression: CallCompression;
   readonly #reader = new MessageReader();
   readonly #messages: Uint8Array[] = [];
   #headers: IncomingHttpHeaders | undefined;
@@ -37,6 +50,12 @@ export class ClientCall {
   #failure: unknown;
   /** True if the call failed locally rather than in the network or the server. */
   #failedHere = false;
+  /** True if the call was canceled in order to be repeated with compression. */
+  #restarts = false;
+  #sentBytes = 0;
+  #receivedBytes = 0;
+  /** Whether the link's meters count this call as waiting, for each direction. */
+  readonly #isWaiting = { up: false, down: false };
   #wake: (() => void) | undefined;
 
   /** Throws `unavailable` if the session has already closed. */
@@ -46,6 +65,9 @@ export class ClientCall {
     this.#signal = signal;
     this.#mayStartEmpty = mayStartEmpty;
     this.#isStreaming = isStreaming;
+    this.#isIdempotent = deps.isIdempotent;
+    this.#link = deps.link;
+    this.#compression = deps.compression;
     const stream = requestOn(session, headers);
     this.#stream = stream;
     if (signal !== undefined) {
@@ -55,6 +77,10 @@ export class ClientCall {
     }
     stream.on('response', (received: IncomingHttpHeaders) => {
       this.#headers = received;
+      if (received['grpc-encoding'] === 'zstd') {
+        this.#reader.encoding = 'zstd';
+        this.#link.hasZstd ??= true;
+      }
       this.#awaken();
     });
     stream.on('trailers', (received: IncomingHttpHeaders) => {
@@ -96,10 +122,30 @@ export class ClientCall {
     );
   }
 
+  /** True if the call failed only because of its choice of compression, and can safely be repeated. */
+  get needsOtherCompression(): boolean {
+    return this.#restarts || this.#wasZstdRefused;
+  }
+
+  /** A server refuses an encoding before it runs the method, and lists the encodings that it supports. */
+  get #wasZstdRefused(): boolean {
+    const { 'grpc-status': status, 'grpc-accept-encoding': supported } = { ...this.#headers, ...this.#trailers };
+    const isRefusal = status === unimplemented && supported !== undefined && !supported.includes('zstd');
+    return isRefusal && this.#compression.headers['grpc-encoding'] === 'zstd';
+  }
+
+  /** True if a new call would get its response with a more suitable compression. */
+  isOutdated(): boolean {
+    return this.#compression.isResponseOutdated();
+  }
+
   /** If the envelope source throws, the call ends and `next` throws the same error. */
   send(envelopes: Uint8Array | RequestEnvelopes): void {
-    if (envelopes instanceof Uint8Array) this.#stream.end(envelopes);
-    else void this.#sendAll(envelopes);
+    const isShort = envelopes instanceof Uint8Array && envelopes.length <= limits.linkPieceBytes;
+    if (isShort && this.#compression.headers['grpc-encoding'] === undefined) {
+      this.#link.sentBytes += envelopes.length;
+      this.#stream.end(envelopes);
+    } else void this.#sendAll(envelopes);
   }
 
   /** Resolves when a unary response is complete or a stream's first message arrives. Rejects on an earlier failure. */
@@ -117,6 +163,7 @@ export class ClientCall {
       const message = this.#messages.shift();
       if (message !== undefined) {
         if (this.#messages.length === 0) this.#stream.resume();
+        this.#observeResponse();
         return message;
       }
       if (this.#isOver) return this.#checkEnd();
@@ -142,6 +189,7 @@ export class ClientCall {
   #checkEnd(): undefined {
     if (this.#signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: this.#signal.reason });
     if (this.#failedHere) throw this.#failure;
+    if (this.#wasZstdRefused) this.#link.hasZstd = false;
     // Trailers can arrive before the preceding data is read. If that data was lost, ignore an OK status.
     const trailers = this.#hasAllBytes || this.#trailers?.['grpc-status'] !== '0' ? this.#trailers : undefined;
     const headers = { ...this.#headers, ...trailers };
@@ -152,6 +200,9 @@ export class ClientCall {
 
   #take(piece: Buffer): void {
     this.#session.recordRead();
+    this.#receivedBytes += piece.length;
+    this.#link.receivedBytes += piece.length;
+    if (this.#isWaiting.down) this.#link.down.moved(piece.length);
     if (this.#headers !== undefined && isForeign(this.#headers)) return;
     try {
       this.#reader.push(piece, (message, isTrailers) => {
@@ -162,6 +213,7 @@ export class ClientCall {
       this.#fail(error);
       return;
     }
+    this.#observeResponse();
     if (this.#messages.length === 0) return;
     if (this.#isStreaming) this.#stream.pause();
     else if (this.#messages.length > 1)
@@ -169,19 +221,70 @@ export class ClientCall {
     this.#awaken();
   }
 
-  async #sendAll(envelopes: RequestEnvelopes): Promise<void> {
+  /** Inside a message, the call waits for the link. Between messages, it may be waiting for the server. */
+  #observeResponse(): void {
+    this.#setWaiting('down', this.#reader.isInside && this.#messages.length === 0);
+    const mayRestart = !this.#isStreaming && this.#isIdempotent && this.#link.compressesResponses;
+    if (mayRestart && isWorthRestarting(this.#receivedBytes, this.#reader.missingBytes) && this.isOutdated()) {
+      this.#restart();
+    }
+  }
+
+  async #sendAll(envelopes: Uint8Array | RequestEnvelopes): Promise<void> {
     try {
-      envelopes.begin();
-      for (let index = 0; ; index++) {
-        const envelope = await envelopes.envelope(index);
-        if (envelope === undefined || this.#isOver) break;
-        // The callback runs even if the stream is destroyed.
-        await new Promise<void>((resolve) => this.#stream.write(envelope, () => resolve()));
+      // The server has not acted on a message that is incomplete.
+      if (envelopes instanceof Uint8Array) await this.#sendOne(envelopes, () => true);
+      else {
+        envelopes.begin();
+        for (let index = 0; !this.#isOver; index++) {
+          const envelope = await envelopes.envelope(index);
+          if (envelope === undefined) break;
+          await this.#sendOne(envelope, () => this.#isIdempotent && envelopes.canRepeat);
+        }
       }
       this.#stream.end();
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  async #sendOne(plain: Uint8Array, canRepeat: () => boolean): Promise<void> {
+    const { up } = this.#link;
+    const encoding = this.#compression.encode(plain);
+    const envelope = encoding === undefined ? plain : await encoding;
+    for (let start = 0; start < envelope.length && !this.#isOver; ) {
+      const missesCompression = encoding === undefined && this.#link.hasZstd === true && this.#link.compressesRequests;
+      if (missesCompression && isWorthRestarting(this.#sentBytes, envelope.length - start) && canRepeat()) {
+        this.#restart();
+        return;
+      }
+      const isWhole = up.isFast || this.#link.mode !== 'auto';
+      const piece = envelope.subarray(start, isWhole ? undefined : start + limits.linkPieceBytes);
+      // A stream's first window is sent without waiting, so it reveals nothing about the link.
+      this.#setWaiting('up', this.#sentBytes + piece.length > limits.linkPieceBytes);
+      // The callback runs even if the stream is destroyed.
+      await new Promise<void>((resolve) => this.#stream.write(piece, () => resolve()));
+      if (this.#isOver) return;
+      if (this.#isWaiting.up) up.moved(piece.length);
+      this.#setWaiting('up', false);
+      this.#sentBytes += piece.length;
+      this.#link.sentBytes += piece.length;
+      start += piece.length;
+    }
+  }
+
+  #setWaiting(direction: 'up' | 'down', isWaiting: boolean): void {
+    const waits = isWaiting && !this.#isOver;
+    if (waits === this.#isWaiting[direction]) return;
+    this.#isWaiting[direction] = waits;
+    if (waits) this.#link[direction].beginWait();
+    else this.#link[direction].endWait();
+  }
+
+  #restart(): void {
+    if (this.#isOver) return;
+    this.#restarts = true;
+    this.#fail(new CairnError('unavailable', 'the call was interrupted in order to compress it'));
   }
 
   readonly #abort = () => this.giveUp();
@@ -209,6 +312,8 @@ export class ClientCall {
   }
 
   #release(): void {
+    this.#setWaiting('up', false);
+    this.#setWaiting('down', false);
     this.#signal?.removeEventListener('abort', this.#abort);
     this.#awaken();
   }

@@ -1,28 +1,66 @@
-// Gzip compression of gRPC messages.
+// Compression of gRPC messages: how one call uses it, and the decoding of its responses.
 
+import type { OutgoingHttpHeaders } from 'node:http2';
 import { promisify } from 'node:util';
 import { gunzipSync, gzip } from 'node:zlib';
-import { envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
+import { compressedFlag, compressionHeader, envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { zstdEnvelope } from '../../lib/zstd/compress-in-steps.js';
+import { decompressAtMost } from '../../lib/zstd/zstd.js';
+import type { Link } from '../transport/link.js';
 
-export const compressedFlag = 1;
+/** How one attempt at a call uses compression. */
+export interface CallCompression {
+  readonly headers: OutgoingHttpHeaders;
+  /** Returns the compressed envelope, or undefined if the call does not try to compress it. */
+  encode(envelope: Uint8Array): Promise<Uint8Array> | undefined;
+  /** True if a new call would ask for a compressed response and this one has not, or the reverse. */
+  isResponseOutdated(): boolean;
+}
 
-/** Compresses the envelope's message if that makes it smaller. */
-export async function compressedEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
-  if (envelope.length < limits.fileCompressBytesMin) return envelope;
-  const shorter = envelopeOf(await promisify(gzip)(envelope.subarray(envelopeHeadBytes), { level: 1 }));
-  shorter[0] = compressedFlag;
+export const noCompression: CallCompression = { headers: {}, encode: () => undefined, isResponseOutdated: () => false };
+
+export const gzipCompression: CallCompression = {
+  ...noCompression,
+  headers: { 'grpc-encoding': 'gzip', 'grpc-accept-encoding': 'gzip' },
+  encode: (envelope) => (envelope.length < limits.fileCompressBytesMin ? undefined : gzipEnvelope(envelope)),
+};
+
+async function gzipEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
+  const shorter = envelopeOf(await promisify(gzip)(envelope.subarray(envelopeHeadBytes), { level: 1 }), compressedFlag);
   return shorter.length < envelope.length ? shorter : envelope;
 }
 
-/** Throws `too_large` if the result exceeds the message size limit, `internal` if the input is not gzip. */
-export function decompressed(message: Uint8Array): Uint8Array {
+/** Follows the link's decisions. `request` is the only envelope of the request, or undefined for a stream. */
+export function zstdCompression(link: Link, request: Uint8Array | undefined): CallCompression {
+  const wantsAll = link.compressesResponses;
+  const isWorthIt = ({ length }: Uint8Array) => length >= limits.responseCompressBytesMin && link.compressesRequests;
+  // A stream announces zstd even on a fast link, so that it can begin to compress at any message. It needs a server that
+  // is known to support it, because a stream cannot always be repeated after a refusal.
+  const announces = request === undefined ? link.hasZstd === true : isWorthIt(request);
+  return {
+    headers: {
+      'grpc-accept-encoding': 'zstd',
+      [compressionHeader]: wantsAll ? 'all' : 'stored',
+      ...(announces && { 'grpc-encoding': 'zstd' }),
+    },
+    encode: (envelope) => (announces && isWorthIt(envelope) ? zstdEnvelope(envelope) : undefined),
+    isResponseOutdated: () => link.hasZstd === true && link.compressesResponses !== wantsAll,
+  };
+}
+
+/** Throws `too_large` if the result exceeds the message size limit, and `internal` if the input is invalid. */
+export function decompressed(message: Uint8Array, encoding: 'gzip' | 'zstd'): Uint8Array {
+  const bytesMax = limits.requestMessageBytesMax;
   try {
-    return gunzipSync(message, { maxOutputLength: limits.requestMessageBytesMax });
+    const content =
+      encoding === 'zstd' ? decompressAtMost(message, bytesMax) : gunzipSync(message, { maxOutputLength: bytesMax });
+    if (content !== undefined) return content;
   } catch (cause) {
-    const isLong = (cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
-    if (isLong) throw new CairnError('too_large', 'the server sent a message that is too large', { cause });
-    throw new CairnError('internal', 'the server sent invalid gzip data', { cause });
+    if ((cause as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE') {
+      throw new CairnError('internal', `the server sent invalid ${encoding} data`, { cause });
+    }
   }
+  throw new CairnError('too_large', 'the server sent a message that is too large');
 }

@@ -1,6 +1,7 @@
 // gRPC calls to one server. Opens a session on the first call, and a new one when that stops accepting streams. A call
 // that the server refused, for example because it crossed a GOAWAY, is retried on the new session. That is safe for any
-// call, because the server never started it.
+// call, because the server never started it. A long call is also repeated if it began without compression, and the link
+// then proved slow.
 
 import type { OutgoingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../base/clock.js';
@@ -9,6 +10,7 @@ import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
 import type { Call } from '../transport/blob-connection.js';
 import { authorizationOf, type ConnectOptions } from '../transport/connect-options.js';
+import { Link } from '../transport/link.js';
 import {
   idleTimeoutOf,
   isIdempotent,
@@ -17,7 +19,7 @@ import {
   mayStartEmpty,
 } from '../transport/methods.js';
 import { ClientCall } from './client-call.js';
-import { compressedEnvelope } from './compressed-envelope.js';
+import { type CallCompression, gzipCompression, noCompression, zstdCompression } from './compressed-envelope.js';
 import { Http1Session } from './http1-session.js';
 import { Http2Session } from './http2-session.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
@@ -29,7 +31,7 @@ export interface StreamedCall {
   readonly signal?: AbortSignal | undefined;
 }
 
-export type ResponseStream = Pick<ClientCall, 'next' | 'only' | 'giveUp'>;
+export type ResponseStream = Pick<ClientCall, 'next' | 'only' | 'giveUp' | 'isOutdated'>;
 
 export interface GrpcCalls {
   readonly call: Call;
@@ -39,9 +41,11 @@ export interface GrpcCalls {
 
 type Protocol = 'grpc' | 'grpc-web' | 'grpc-web over HTTP/1.1';
 
-/** The protocol that works for an address. All connections to that address share this object. */
-export interface KnownProtocol {
+/** What is known about the server at an address. All connections to that address share this object. */
+export interface KnownServer {
+  /** The protocol that works. */
   protocol: Protocol;
+  readonly link: Link;
 }
 
 export class GrpcConnection implements GrpcCalls {
@@ -55,7 +59,7 @@ export class GrpcConnection implements GrpcCalls {
     private readonly address: Address,
     private readonly clock: Clock,
     private readonly options: ConnectOptions = {},
-    private readonly known: KnownProtocol = { protocol: 'grpc' },
+    private readonly known: KnownServer = { protocol: 'grpc', link: new Link(options.compression) },
   ) {
     const authorization = authorizationOf(options);
     this.#credentials = authorization === undefined ? {} : { authorization };
@@ -74,10 +78,9 @@ export class GrpcConnection implements GrpcCalls {
     headersFor?: (session: object) => Promise<Readonly<Record<string, string>>>,
   ): Promise<ResponseStream> => {
     const idleMilliseconds = this.#idleTimeouts[idleTimeoutOf(method)];
-    const compresses = this.options.compression === true && isWorthCompressing(method);
-    const sent = compresses && envelopes instanceof Uint8Array ? await compressedEnvelope(envelopes) : envelopes;
-    const encodings = compresses ? { 'grpc-encoding': 'gzip', 'grpc-accept-encoding': 'gzip' } : undefined;
+    const { link } = this.known;
     for (let refusals = 0; ; refusals++) {
+      const compression = this.#compressionOf(method, envelopes);
       const session = this.#usableSession();
       const protocol = this.known.protocol;
       // Behind a proxy, the server may see each call on a different session.
@@ -85,23 +88,40 @@ export class GrpcConnection implements GrpcCalls {
       if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: signal.reason });
       let response: ClientCall | undefined;
       try {
-        const headers = { ...this.#headersOf(method, protocol), ...encodings, ...own };
-        const about = { isStreaming: isServerStreaming(method), mayStartEmpty: mayStartEmpty(method) };
-        response = new ClientCall(session, { headers, signal, idleMilliseconds, ...about });
-        response.send(sent);
+        const headers = { ...this.#headersOf(method, protocol), ...compression.headers, ...own };
+        const about = {
+          isStreaming: isServerStreaming(method),
+          mayStartEmpty: mayStartEmpty(method),
+          isIdempotent: isIdempotent(method),
+        };
+        response = new ClientCall(session, { headers, signal, idleMilliseconds, link, compression, ...about });
+        response.send(envelopes);
         await response.begins();
         return response;
       } catch (error) {
         // The session can close between being selected and being used.
         const wasRefused = response?.wasRefused ?? !session.takesStreams;
+        const changesCompression = response?.needsOtherCompression === true;
         const canRepeat = envelopes instanceof Uint8Array || envelopes.canRepeat;
         this.#learnProtocol(session, response, error);
         const hasChanged =
           this.known.protocol !== protocol && (response?.lacksTrailers !== true || isIdempotent(method));
-        if (!(wasRefused || hasChanged) || !canRepeat || refusals === limits.clientRefusalsCountMax) throw error;
+        if (
+          !(wasRefused || hasChanged || changesCompression) ||
+          !canRepeat ||
+          refusals === limits.clientRefusalsCountMax
+        )
+          throw error;
       }
     }
   };
+
+  #compressionOf(method: string, envelopes: StreamedCall['envelopes']): CallCompression {
+    const { link } = this.known;
+    if (link.mode === 'never') return noCompression;
+    if (this.options.compression === true && isWorthCompressing(method)) return gzipCompression;
+    return zstdCompression(link, envelopes instanceof Uint8Array ? envelopes : undefined);
+  }
 
   #headersOf(method: string, protocol: Protocol): OutgoingHttpHeaders {
     const common = { ...this.#credentials, ':method': 'POST', ':path': `${this.address.prefix}${method}` };

@@ -1,14 +1,16 @@
 // Incremental parser for gRPC framing: a flags byte, a four-byte length, then the message. In gRPC-Web, the last
 // message holds the trailers. Each message is copied, because a view would keep the socket's larger buffer alive.
 
-import { envelopeHeadBytes } from '../../base/envelope.js';
+import { compressedFlag, envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { compressedFlag, decompressed } from './compressed-envelope.js';
+import { decompressed } from './compressed-envelope.js';
 
 const trailersFlag = 0x80;
 
 export class MessageReader {
+  /** The encoding of compressed messages. */
+  encoding: 'gzip' | 'zstd' = 'gzip';
   readonly #head = Buffer.alloc(envelopeHeadBytes);
   #headBytes = 0;
   #message: Uint8Array | undefined;
@@ -17,6 +19,11 @@ export class MessageReader {
   /** True if a message is partially received. */
   get isInside(): boolean {
     return this.#headBytes > 0;
+  }
+
+  /** The bytes that the partially received message still lacks. */
+  get missingBytes(): number {
+    return this.#message === undefined ? 0 : this.#message.length - this.#filled;
   }
 
   /** Calls `found` for each complete message. Throws `too_large` if one exceeds the message size limit. */
@@ -39,7 +46,7 @@ export class MessageReader {
       this.#message = undefined;
       this.#headBytes = 0;
       const flags = this.#head[0]!;
-      found(flags & compressedFlag ? decompressed(message) : message, (flags & trailersFlag) !== 0);
+      found(flags & compressedFlag ? decompressed(message, this.encoding) : message, (flags & trailersFlag) !== 0);
     }
   }
 

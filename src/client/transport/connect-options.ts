@@ -1,4 +1,4 @@
-// Client options: credentials, TLS, timeouts and retries.
+// Client options: credentials, TLS, timeouts, retries and compression.
 
 import { CairnError } from '../../base/errors.js';
 
@@ -26,11 +26,23 @@ export interface Timeouts {
   readonly retryIntervalMilliseconds?: number | undefined;
 }
 
+export const compressionModes = ['auto', 'always', 'never'] as const;
+export type CompressionMode = (typeof compressionModes)[number];
+
+/** The bytes that a client has moved, after compression and including retries. TLS and most framing are not counted. */
+export interface Traffic {
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+}
+
 export interface ConnectOptions extends Credentials, Timeouts {
   /** The idle timeout of blob transfers and long-running calls; 5 minutes by default. */
   readonly streamTimeoutMilliseconds?: number | undefined;
-  /** Uses gzip for calls that carry names and text, but never for blobs. Off by default. */
-  readonly compression?: boolean | undefined;
+  /**
+   * When to use zstd. `auto`, the default, uses it while the link is measured to be slow. `false` means `never`. `true`
+   * means `auto`, with gzip for all calls that carry names and text.
+   */
+  readonly compression?: CompressionMode | boolean | undefined;
 }
 
 /** Builds the `authorization` header. Throws `invalid_argument` if `user` has no password or contains a colon. */

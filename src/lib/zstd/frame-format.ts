@@ -10,27 +10,40 @@ const skippableMagic = 0x184d2a50;
 const blockHeaderBytes = 3;
 const checksumBytes = 4;
 /** The most that one block holds, before and after compression. */
-const blockBytesMax = 128 * 1024;
+export const blockBytesMax = 128 * 1024;
 
 const rawBlock = 0;
 const repeatedByteBlock = 1;
 const compressedBlock = 2;
 
-type FrameHeader =
-  | { readonly isSkippable: true; readonly frameBytes: number }
-  | {
-      readonly isSkippable: false;
-      readonly headerBytes: number;
-      /** How much of the earlier content a decoder must keep. */
-      readonly windowBytes: number;
-      /** The size of the checksum that follows the last block, or zero. */
-      readonly trailerBytes: number;
-    };
+interface SkippableHeader {
+  readonly isSkippable: true;
+  readonly frameBytes: number;
+}
+
+export interface FrameHeader {
+  readonly isSkippable: false;
+  readonly headerBytes: number;
+  /** The declared size of the content, or infinity. */
+  readonly contentBytesMax: number;
+  /** How much of the earlier content a decoder must keep. */
+  readonly windowBytes: number;
+  /** The size of the checksum that follows the last block, or zero. */
+  readonly trailerBytes: number;
+}
 
 interface BlockHeader {
   /** The size of the block, including its header. */
   readonly blockBytes: number;
+  readonly contentBytesMax: number;
   readonly isLast: boolean;
+}
+
+/** A complete frame. */
+export interface Frame {
+  readonly bytes: Uint8Array;
+  /** An upper bound on the size of its content, from its headers. */
+  readonly contentBytesMax: number;
 }
 
 export function invalidZstd(reason: string, cause?: unknown): CairnError {
@@ -38,7 +51,7 @@ export function invalidZstd(reason: string, cause?: unknown): CairnError {
 }
 
 /** Returns undefined if `bytes` ends inside the header. Throws for a dictionary, and for a window above the limit. */
-function decodeFrameHeader(bytes: Uint8Array, offset: number): FrameHeader | undefined {
+export function decodeFrameHeader(bytes: Uint8Array, offset: number): FrameHeader | SkippableHeader | undefined {
   const available = bytes.length - offset;
   if (available < 5) return undefined;
   const magic = littleEndian(bytes, offset, 4);
@@ -57,9 +70,9 @@ function decodeFrameHeader(bytes: Uint8Array, offset: number): FrameHeader | und
   if (littleEndian(bytes, offset + dictionaryOffset, dictionaryFieldBytes) !== 0) {
     throw invalidZstd('a frame needs a dictionary');
   }
-  const windowBytes = isSingleSegment
-    ? littleEndian(bytes, offset + sizeOffset, sizeFieldBytes) + (sizeFieldBytes === 2 ? 256 : 0)
-    : decodeWindow(bytes[offset + 5]!);
+  const declaredBytes = littleEndian(bytes, offset + sizeOffset, sizeFieldBytes) + (sizeFieldBytes === 2 ? 256 : 0);
+  const contentBytesMax = sizeFieldBytes === 0 ? Number.POSITIVE_INFINITY : declaredBytes;
+  const windowBytes = isSingleSegment ? declaredBytes : decodeWindow(bytes[offset + 5]!);
   const windowBytesMax = 2 ** limits.zstdWindowLogMax;
   if (windowBytes > windowBytesMax) {
     throw new CairnError(
@@ -68,7 +81,13 @@ function decodeFrameHeader(bytes: Uint8Array, offset: number): FrameHeader | und
         'compress at level 19 or below, without --long',
     );
   }
-  return { isSkippable: false, headerBytes, windowBytes, trailerBytes: descriptor & 4 ? checksumBytes : 0 };
+  return {
+    isSkippable: false,
+    headerBytes,
+    contentBytesMax,
+    windowBytes,
+    trailerBytes: descriptor & 4 ? checksumBytes : 0,
+  };
 }
 
 function decodeWindow(descriptor: number): number {
@@ -76,39 +95,47 @@ function decodeWindow(descriptor: number): number {
 }
 
 /** Returns undefined if `bytes` ends inside the header. */
-function decodeBlockHeader(bytes: Uint8Array, offset: number): BlockHeader | undefined {
+export function decodeBlockHeader(bytes: Uint8Array, offset: number): BlockHeader | undefined {
   if (bytes.length - offset < blockHeaderBytes) return undefined;
   const header = littleEndian(bytes, offset, blockHeaderBytes);
   const type = (header >> 1) & 3;
   const size = header >> 3;
   if (type > compressedBlock || size > blockBytesMax) throw invalidZstd('a block has an invalid header');
-  return { blockBytes: blockHeaderBytes + (type === repeatedByteBlock ? 1 : size), isLast: (header & 1) === 1 };
+  return {
+    blockBytes: blockHeaderBytes + (type === repeatedByteBlock ? 1 : size),
+    contentBytesMax: type === compressedBlock ? blockBytesMax : size,
+    isLast: (header & 1) === 1,
+  };
 }
 
 /** Splits complete frames, leaving out the skippable ones. Throws if the last frame is cut off. */
-export function* splitFrames(frames: Uint8Array): Generator<Uint8Array> {
+export function* splitFrames(frames: Uint8Array): Generator<Frame> {
   for (let start = 0; start < frames.length; ) {
     const header = decodeFrameHeader(frames, start);
     if (header === undefined) throw cutOff();
-    const end = header.isSkippable
-      ? start + header.frameBytes
-      : endOfBlocks(frames, start + header.headerBytes) + header.trailerBytes;
+    const { end, contentBytesMax } = header.isSkippable
+      ? { end: start + header.frameBytes, contentBytesMax: 0 }
+      : measureFrame(frames, start, header);
     if (end > frames.length) throw cutOff();
-    if (!header.isSkippable) yield frames.subarray(start, end);
+    if (!header.isSkippable) yield { bytes: frames.subarray(start, end), contentBytesMax };
     start = end;
   }
 }
 
-function endOfBlocks(bytes: Uint8Array, start: number): number {
-  for (let offset = start; ; ) {
-    const block = decodeBlockHeader(bytes, offset);
+function measureFrame(bytes: Uint8Array, start: number, header: FrameHeader) {
+  let end = start + header.headerBytes;
+  let contentBytesMax = 0;
+  for (let isLast = false; !isLast; ) {
+    const block = decodeBlockHeader(bytes, end);
     if (block === undefined) throw cutOff();
-    offset += block.blockBytes;
-    if (block.isLast) return offset;
+    end += block.blockBytes;
+    contentBytesMax += block.contentBytesMax;
+    isLast = block.isLast;
   }
+  return { end: end + header.trailerBytes, contentBytesMax: Math.min(contentBytesMax, header.contentBytesMax) };
 }
 
-function cutOff(): CairnError {
+export function cutOff(): CairnError {
   return invalidZstd('it ends inside a frame');
 }
 

@@ -5,13 +5,9 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { assert } from '../../base/errors.js';
 import { frameBytesMax } from './frame-format.js';
+import { openWasmDecoder } from './wasm-decoder.js';
+import { compileWasm, instantiateWasm } from './web-assembly.js';
 import type { ZstdEngine } from './zstd-engine.js';
-
-/** Missing from the types of Node 20. */
-declare const WebAssembly: {
-  Module: new (code: Uint8Array) => object;
-  Instance: new (module: object, imports: object) => object;
-};
 
 type Pointer = number;
 type Buffers = [context: Pointer, output: Pointer, outputBytes: number, input: Pointer, inputBytes: number];
@@ -42,22 +38,28 @@ function load(): NonNullable<typeof loaded> {
   const library = (requireInPackage(glue) as { Module: Library }).Module;
   if (shared === undefined) delete requireInPackage.cache[glue];
   else requireInPackage.cache[glue] = shared;
-  const module = new WebAssembly.Module(readFileSync(requireInPackage.resolve('./zstd.wasm')));
-  library.instantiateWasm = (imports, receive) => receive(new WebAssembly.Instance(module, imports));
+  const module = compileWasm(readFileSync(requireInPackage.resolve('./zstd.wasm')));
+  library.instantiateWasm = (imports, receive) => receive(instantiateWasm(module, imports));
   library.init();
   return { library, compressor: library._ZSTD_createCCtx(), decompressor: library._ZSTD_createDCtx() };
 }
 
+/** `ZSTD_error_dstSize_tooSmall`. */
+const outputTooLong = -70;
+
 /** The one allocation that holds the input and the output of a call. */
 let scratch = { start: 0, sizeBytes: 0 };
 
-/** Copies the input into the library's memory and runs `call`. The result is valid until the next call. */
+/**
+ * Copies the input into the library's memory and runs `call`. The result is valid until the next call. It is undefined
+ * if the output does not fit.
+ */
 function run(
   library: Library,
   bytes: Uint8Array,
   outputBytesMax: number,
   call: (output: Pointer, input: Pointer) => number,
-): Uint8Array {
+): Uint8Array | undefined {
   const sizeBytes = bytes.length + outputBytesMax;
   if (sizeBytes > scratch.sizeBytes) {
     library._free(scratch.start);
@@ -68,6 +70,7 @@ function run(
   const output = scratch.start + bytes.length;
   library.HEAPU8.set(bytes, scratch.start);
   const result = call(output, scratch.start);
+  if (result === outputTooLong) return undefined;
   if (result < 0) throw new Error(`libzstd reports error ${-result}`);
   return library.HEAPU8.subarray(output, output + result);
 }
@@ -80,7 +83,7 @@ export const wasmEngine: ZstdEngine = {
     const capacity = frameBytesMax(bytes.length);
     return run(library, bytes, capacity, (output, input) =>
       library._ZSTD_compress_usingDict(compressor, output, capacity, input, bytes.length, 0, 0, level),
-    ).slice();
+    )!.slice();
   },
   decompressFrame(frame, sizeBytesMax) {
     loaded ??= load();
@@ -89,4 +92,5 @@ export const wasmEngine: ZstdEngine = {
       library._ZSTD_decompress_usingDict(decompressor, output, sizeBytesMax, input, frame.length, 0, 0),
     );
   },
+  openDecoder: openWasmDecoder,
 };

@@ -63,6 +63,7 @@ export class Sha256Store implements NamedBlobs {
         digest: toDigest(hash, handle.digest.size),
         localPath: handle.localPath,
         read: (range, scratch) => handle.read(range, scratch),
+        ...(handle.readCompressed && { readCompressed: handle.readCompressed.bind(handle) }),
         close: () => handle.close(),
       }
     );

@@ -88,13 +88,16 @@ export class MeteredStore extends ForwardingStore {
       (opened) => (opened === undefined ? oneMissing : oneFound),
     );
     if (handle === undefined) return undefined;
-    const read = (range: ByteRange, scratch?: Uint8Array) =>
-      this.#metered(
-        'read',
-        () => handle.read(range, scratch),
-        (bytes) => ({ ...nothing, bytes: bytes.length }),
-      );
-    return { digest: handle.digest, localPath: handle.localPath, read, close: () => handle.close() };
+    const metered = (range: ByteRange, read: () => Promise<Uint8Array>) =>
+      this.#metered('read', read, () => ({ ...nothing, bytes: range.end - range.start }));
+    const readCompressed = handle.readCompressed?.bind(handle);
+    return {
+      digest: handle.digest,
+      localPath: handle.localPath,
+      read: (range, scratch) => metered(range, () => handle.read(range, scratch)),
+      ...(readCompressed && { readCompressed: (range) => metered(range, () => readCompressed(range)) }),
+      close: () => handle.close(),
+    };
   }
 
   /** Reports a read only on success. Otherwise the caller falls back to `open`, which is reported. */

@@ -47,9 +47,9 @@ describe('text', () => {
 });
 
 it('rejects gzip that exceeds the message limit, and invalid gzip', () => {
-  expect(decompressed(gzipSync(value)).length).toBe(value.length);
-  expect(() => decompressed(gzipSync(Buffer.alloc(20_000_000), { level: 1 }))).toThrow(
+  expect(decompressed(gzipSync(value), 'gzip').length).toBe(value.length);
+  expect(() => decompressed(gzipSync(Buffer.alloc(20_000_000), { level: 1 }), 'gzip')).toThrow(
     expect.objectContaining({ code: 'too_large' }),
   );
-  expect(() => decompressed(value)).toThrow(expect.objectContaining({ code: 'internal' }));
+  expect(() => decompressed(value, 'gzip')).toThrow(expect.objectContaining({ code: 'internal' }));
 });

@@ -15,6 +15,7 @@ import {
   type FindMissingBlobsRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { compressIfSmaller } from '../../../lib/zstd/compress-in-steps.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
 import { type BatchReadDeps, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
 import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
@@ -24,9 +25,9 @@ import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing
 import { concurrently } from '../../rpc/call/concurrently.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { spliceBlob, splitBlob } from './blob-chunks.js';
+import { decompressedWhole } from './compressed-blobs.js';
 import { walkTree } from './directory-tree.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
-import { decompressedWhole } from './zstd.js';
 
 export type Lookups = Pick<MissingDigestsDeps & BatchReadDeps, 'lookups' | 'negotiateConcurrency'>;
 
@@ -72,7 +73,7 @@ export async function batchUpdateBlobs(
   for (let start = 0; start < requests.length; start += limits.batchItemsCountMax) {
     const batch = requests.slice(start, start + limits.batchItemsCountMax);
     const blobs = await concurrently(batch, limits.batchConcurrencyMax, signal, (sent) =>
-      sentBlob(sent).catch(refusal),
+      sentBlob(sent, held).catch(refusal),
     );
     outcomes.push(...(await writeBatch(store, blobs, { signal })).outcomes);
   }
@@ -98,16 +99,15 @@ function refuseLargeBatch(sizes: readonly number[], bytesMax: number): void {
   );
 }
 
-async function sentBlob({
-  digest,
-  data,
-  compressor,
-}: BatchUpdateBlobsRequest_Request): Promise<NamedBlob | CairnError> {
+async function sentBlob(
+  { digest, data, compressor }: BatchUpdateBlobsRequest_Request,
+  held: BatchCall['held'],
+): Promise<NamedBlob | CairnError> {
   const named = fromRemoteDigest(digest);
   if (compressor === Compressor_Value.IDENTITY) return checkedBlob({ digest: named, bytes: data });
   if (compressor !== Compressor_Value.ZSTD)
     throw new CairnError('invalid_argument', 'unsupported compressor; use ZSTD or IDENTITY');
-  return checkedBlob({ digest: named, bytes: await decompressedWhole(data, named) });
+  return checkedBlob({ digest: named, bytes: await decompressedWhole(data, named, held) });
 }
 
 /** Returns an operating error, and rethrows a programming error. */
@@ -119,7 +119,7 @@ function refusal(error: unknown): CairnError {
 export async function batchReadBlobs(
   deps: GatewayReading,
   { lookups }: Pick<Lookups, 'lookups'>,
-  { digests, digestFunction }: BatchReadBlobsRequest,
+  { digests, digestFunction, acceptableCompressors }: BatchReadBlobsRequest,
   call: BatchCall,
 ) {
   const reading = { store: storeFor(deps, digestFunction), lookups };
@@ -138,13 +138,17 @@ export async function batchReadBlobs(
     const plan = await findBlobs(reading.store, requested.slice(start, start + limits.batchItemsCountMax));
     outcomes.push(...(await readPlanned(reading, plan, call)));
   }
-  return {
-    responses: outcomes.map((outcome, index) => {
-      const digest = digests[index]!;
-      if (outcome instanceof Uint8Array) return { digest, data: outcome, status: plainStatus(itemSuccess) };
-      return { digest, status: plainStatus(outcome) };
-    }),
-  };
+  const takesZstd = acceptableCompressors.includes(Compressor_Value.ZSTD);
+  const responses = [];
+  for (const [index, outcome] of outcomes.entries()) {
+    const digest = digests[index]!;
+    if (outcome instanceof Uint8Array) {
+      const frames = takesZstd ? await compressIfSmaller(outcome) : undefined;
+      const compressor = frames === undefined ? Compressor_Value.IDENTITY : Compressor_Value.ZSTD;
+      responses.push({ digest, data: frames ?? outcome, compressor, status: plainStatus(itemSuccess) });
+    } else responses.push({ digest, status: plainStatus(outcome) });
+  }
+  return { responses };
 }
 
 function statusOf(outcome: boolean | CairnError, errors: BatchCall['errors']) {

@@ -10,15 +10,19 @@ import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
+import { rawFrame } from '../../../lib/zstd/zstd.js';
+import { compressedPieces } from '../../flow/compressed-pieces.js';
+import type { BatchCall } from '../../rpc/blobs/batch-call.js';
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { openRange } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
+import { callStateKey } from '../../rpc/call/call-state.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
 import type { GatewayReading } from '../gateway-deps.js';
+import { compressedBound, decompressed } from './compressed-blobs.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { storeFor } from './remote-digest.js';
-import { compressed, compressedBound, decompressed, refuseWithoutZstd } from './zstd.js';
 
 export function byteStreamService(
   deps: GatewayReading,
@@ -26,20 +30,19 @@ export function byteStreamService(
 ): ServiceImpl<typeof ByteStream> {
   return {
     async *read(request, { signal }) {
-      const { handle, range, isCompressed } = await openResource(deps, request);
-      const blocks = blobBlocks(handle, range, signal, flow);
-      for await (const block of isCompressed ? compressed(blocks) : blocks) {
+      for await (const block of resourceBlocks(await openResource(deps, request), signal, flow)) {
         for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
           yield { data: block.subarray(start, start + limits.downloadMessageBytesMax) };
         }
       }
     },
 
-    async write(requests, { signal }) {
+    async write(requests, { signal, values }) {
       const messages = untilAborted(requests, signal);
       const { value: first } = await messages.next();
       const resource = uploadedResource(first);
-      return writeResource(deps, resource, new WrittenData(first!, messages, resource), signal);
+      const call = { signal, held: values.get(callStateKey)?.held };
+      return writeResource(deps, resource, new WrittenData(first!, messages, resource), call);
     },
 
     /** Always reports no progress. Partial progress would oblige the client to resume, which some clients get wrong. */
@@ -97,7 +100,6 @@ export async function openResource(
   { resourceName, readOffset, readLimit }: ReadRequest,
 ): Promise<OpenedResource> {
   const { digestFunction, digest, isCompressed } = parseResourceName(resourceName, 'read');
-  if (isCompressed) refuseWithoutZstd();
   if (isCompressed && readLimit !== 0n)
     throw new CairnError('invalid_argument', 'read_limit must be 0 for a compressed blob');
   if (readOffset < 0n || readLimit < 0n)
@@ -108,14 +110,23 @@ export async function openResource(
   return { isCompressed, ...opened };
 }
 
+/** Yields the data of a read, as zstd frames if it is compressed. Takes ownership of the handle. */
+export async function* resourceBlocks(
+  { handle, range, isCompressed }: OpenedResource,
+  signal: AbortSignal,
+  flow: Pick<BlobDeps, 'budget' | 'clock'>,
+): AsyncGenerator<Uint8Array> {
+  yield* blobBlocks(isCompressed ? compressedPieces(handle) : handle, range, signal, flow);
+  // Some decoders reject a stream without a frame.
+  if (isCompressed && range.start === range.end) yield rawFrame(new Uint8Array(0));
+}
+
 /** Parses the first message of an upload. `first` is undefined if the stream was empty. */
 export function uploadedResource(first: WriteRequest | undefined): BlobResource {
   if (first === undefined) throw new CairnError('invalid_argument', 'an upload must begin with a resource name');
   if (first.writeOffset !== 0n)
     throw new CairnError('out_of_range', 'write_offset must be 0: uploads cannot be resumed');
-  const resource = parseResourceName(first.resourceName, 'write');
-  if (resource.isCompressed) refuseWithoutZstd();
-  return resource;
+  return parseResourceName(first.resourceName, 'write');
 }
 
 /** The digest, with its size replaced by the most bytes that the client may send. */
@@ -131,10 +142,10 @@ export async function writeResource(
   deps: GatewayReading,
   resource: BlobResource,
   data: ChunkSource,
-  signal: AbortSignal,
+  { signal, held }: Pick<BatchCall, 'signal' | 'held'>,
 ): Promise<WriteOutcome> {
   const { digest, isCompressed } = resource;
-  const blob = isCompressed ? decompressed(data, digest) : data;
+  const blob = isCompressed ? decompressed(data, digest, held) : data;
   try {
     return await storeUnlessPresent(deps, resource, blob, signal);
   } catch (error) {

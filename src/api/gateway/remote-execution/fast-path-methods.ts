@@ -18,7 +18,6 @@ import {
   WriteResponseSchema,
 } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
-import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import type { MessageCost } from '../../rpc/call/message-limits.js';
 import { messagesOf, sendRange } from '../../rpc/fast-path/download.js';
@@ -31,11 +30,17 @@ import type { GatewayReading } from '../gateway-deps.js';
 import { getActionResult } from './action-cache.js';
 import { batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
 import type { BlobResource } from './byte-stream.js';
-import { openResource, sentDigest, storeUnlessPresent, uploadedResource, writeResource } from './byte-stream.js';
+import {
+  openResource,
+  resourceBlocks,
+  sentDigest,
+  storeUnlessPresent,
+  uploadedResource,
+  writeResource,
+} from './byte-stream.js';
 import { storeFor } from './remote-digest.js';
 import { RemoteDigestList } from './remote-digest-list.js';
 import { WritePrefix } from './write-prefix.js';
-import { compressed } from './zstd.js';
 
 /** ReadResponse.data: field 10, length-delimited. */
 const readDataTag = 0x52;
@@ -68,8 +73,9 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     const request = await messages.only('server-streaming', readReadRequest);
     const opened = await openResource(deps, request);
     if (!opened.isCompressed) return sendRange(call, opened, readDataTag);
-    const blocks = blobBlocks(opened.handle, opened.range, call.signal, call.memory);
-    for await (const piece of compressed(blocks)) await call.send(messagesOf(piece, readDataTag));
+    for await (const frames of resourceBlocks(opened, call.signal, call.memory)) {
+      await call.send(messagesOf(frames, readDataTag));
+    }
     call.throwIfAborted();
     return [];
   };
@@ -85,7 +91,7 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     try {
       const begun = { ...writeRequests, first: first!.data.slice() };
       const chunks = new UploadChunks(messages, sent, batches, begun);
-      return encodeWriteResponse(await writeResource(deps, resource, chunks.source, call.signal));
+      return encodeWriteResponse(await writeResource(deps, resource, chunks.source, call));
     } finally {
       batches.close();
     }

@@ -18,9 +18,8 @@ import { getActionResult, updateActionResult } from './action-cache.js';
 import { blobStorageService } from './blob-storage.js';
 import { byteStreamService } from './byte-stream.js';
 import { remoteMethods } from './fast-path-methods.js';
-import { hasZstd } from './zstd.js';
 
-const compressors = hasZstd ? [Compressor_Value.ZSTD] : [];
+const compressors = [Compressor_Value.ZSTD];
 
 /** SHA-256 must come first: some clients reject the server otherwise. */
 const capabilities = {

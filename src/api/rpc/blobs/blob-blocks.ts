@@ -1,13 +1,12 @@
 // Streams an open blob in blocks, for a call that may be canceled at any time.
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
-import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
+import { type PieceSource, ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
 
 /** Takes ownership of the handle; see `untilCanceled`. */
 export async function* blobBlocks(
-  handle: BlobHandle,
+  handle: PieceSource,
   range: ByteRange,
   signal: AbortSignal,
   { budget, clock }: ReadAheadDeps,

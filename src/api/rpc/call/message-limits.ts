@@ -8,6 +8,7 @@ import { createGunzip } from 'node:zlib';
 import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { concatBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
@@ -17,10 +18,12 @@ import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
 import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
+import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
 import { isPublicMethod } from '../../auth/method-permissions.js';
 import { asConnectError } from '../../common/error-map.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 import { countBinaryFields, countJsonFields } from '../../flow/message-cost.js';
+import type { MessageEncoding } from './message-compression.js';
 
 export interface MessageLimits {
   readonly bytesMax: number;
@@ -102,21 +105,28 @@ export class MessageCost {
   }
 
   /** Stops as soon as the output is too long or the budget is exhausted. */
-  async gunzip(compressed: Uint8Array): Promise<Uint8Array> {
+  async decompress(compressed: Uint8Array, encoding: MessageEncoding): Promise<Uint8Array> {
     if (compressed.length === 0) return compressed;
     const pieces: Uint8Array[] = [];
+    const { bytesMax } = this.limits;
+    const tooLong = () => messageTooLong(this.limits);
+    const output: AsyncIterable<Uint8Array> =
+      encoding === 'gzip'
+        ? createGunzip().end(compressed)
+        : decompressStream([compressed], { bytesMax, tooLong, memory: this.#held });
     let bytes = 0;
     try {
-      for await (const piece of createGunzip().end(compressed) as AsyncIterable<Buffer>) {
+      for await (const piece of output) {
         bytes += piece.length;
-        if (bytes > this.limits.bytesMax) throw messageTooLong(this.limits);
+        if (bytes > bytesMax) throw tooLong();
         this.add(piece.length);
         pieces.push(piece);
       }
     } catch (error) {
+      if (error instanceof CairnError) throw asConnectError(error);
       throw error instanceof ConnectError
         ? error
-        : new ConnectError('the message is not valid gzip', Code.InvalidArgument);
+        : new ConnectError(`the message is not valid ${encoding}`, Code.InvalidArgument);
     }
     return concatBytes(pieces);
   }

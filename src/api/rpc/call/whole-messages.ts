@@ -8,6 +8,7 @@ import { concatBytes } from '../../../base/bytes.js';
 import { envelopeHeadBytes, envelopeOf, writeEnvelopeHead } from '../../../base/envelope.js';
 import { RunList } from '../../flow/run-list.js';
 import { EnvelopeReader, incompleteEnvelope } from './envelope-reader.js';
+import { type MessageEncoding, messageEncoding } from './message-compression.js';
 import { type MessageCost, messageTooLong } from './message-limits.js';
 import { streamingProtocol } from './protocols.js';
 
@@ -28,28 +29,32 @@ export function wholeMessages(source: MessageSource): AsyncIterable<Uint8Array> 
   const schema = /json/i.test(contentType) ? undefined : method.input;
   const protocol = streamingProtocol(contentType);
   if (protocol !== undefined) {
-    return envelopes(source, { schema, isGzip: header.get(protocol.encodingHeader) === 'gzip' }, protocol.endFlag);
+    return envelopes(
+      source,
+      { schema, encoding: messageEncoding(header.get(protocol.encodingHeader)) },
+      protocol.endFlag,
+    );
   }
   const declaredBytes = Number(header.get('content-length'));
   header.delete('content-length');
-  const isGzip = header.get('content-encoding') === 'gzip';
-  if (isGzip) {
+  const encoding = messageEncoding(header.get('content-encoding'));
+  if (encoding !== undefined) {
     header.delete('content-encoding');
     // Without Accept-Encoding, the response uses the request's encoding.
-    if (!header.get('accept-encoding')) header.set('accept-encoding', 'gzip');
+    if (!header.get('accept-encoding')) header.set('accept-encoding', encoding);
   }
-  return bareMessage(source, { schema, isGzip }, declaredBytes);
+  return bareMessage(source, { schema, encoding }, declaredBytes);
 }
 
 interface Format {
   /** Undefined for JSON. */
   readonly schema: DescMessage | undefined;
-  readonly isGzip: boolean;
+  readonly encoding: MessageEncoding | undefined;
 }
 
 async function* bareMessage(
   { pieces, cost }: MessageSource,
-  { schema, isGzip }: Format,
+  { schema, encoding }: Format,
   declaredBytes: number,
 ): AsyncGenerator<Uint8Array> {
   const runs = new RunList();
@@ -61,7 +66,8 @@ async function* bareMessage(
     cost.add(piece.length);
     runs.push(piece);
   }
-  const message = isGzip ? await cost.gunzip(concatBytes(runs.runs)) : concatBytes(runs.runs);
+  const sent = concatBytes(runs.runs);
+  const message = encoding === undefined ? sent : await cost.decompress(sent, encoding);
   cost.addFields(message, schema);
   yield message;
 }
@@ -97,16 +103,16 @@ async function* envelopes(
 
 async function checked(
   envelope: Uint8Array,
-  { schema, isGzip }: Format,
+  { schema, encoding }: Format,
   endFlag: number,
   cost: MessageCost,
 ): Promise<Uint8Array> {
   const flags = envelope[0]!;
   const isCompressed = (flags & compressedFlag) !== 0;
   // Leave it to Connect to refuse.
-  if (isCompressed && !isGzip) return envelope;
+  if (isCompressed && encoding === undefined) return envelope;
   const sent = envelope.subarray(envelopeHeadBytes);
-  const message = isCompressed ? await cost.gunzip(sent) : sent;
+  const message = isCompressed ? await cost.decompress(sent, encoding!) : sent;
   if ((flags & endFlag) === 0) cost.addFields(message, schema);
   return isCompressed ? envelopeOf(message, flags & ~compressedFlag) : envelope;
 }

@@ -3,6 +3,7 @@
 
 import { Code } from '@connectrpc/connect';
 import type { BufferPool } from '../../../base/async/buffer-pool.js';
+import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Principal } from '../../auth/principal.js';
@@ -13,6 +14,7 @@ import type { BatchCall } from '../blobs/batch-call.js';
 import { type CallSignal, refusalOf } from '../call/call-ending.js';
 import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
+import { compressEnvelopes, responseCompression } from '../call/message-compression.js';
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from '../call/message-limits.js';
 import type { ResponseEnd, StreamingProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
@@ -34,6 +36,8 @@ export class FastPathCall implements CallSignal {
   /** Charged with request messages and with buffered responses. */
   readonly held: HeldBytes;
   readonly messageCost: MessageCost;
+  /** Set if the client has asked for zstd in the response. */
+  readonly compression: ResponseCompression | undefined;
   #controller: AbortController | undefined;
   #wake: (() => void) | undefined;
   #hasBegun = false;
@@ -58,6 +62,7 @@ export class FastPathCall implements CallSignal {
     this.#pool = pool;
     this.#exchange = exchange;
     this.#protocol = protocol;
+    this.compression = responseCompression(exchange.headers, protocol);
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
     this.held = new HeldBytes(deps.messageBudget);
     this.messageCost = new MessageCost(messageLimitsOf(method, messageLimits), this.held);
@@ -147,8 +152,16 @@ export class FastPathCall implements CallSignal {
     wake?.();
   }
 
-  /** Resolves when the pieces' memory can be reused, or on abort, when it may still be in use. */
+  /**
+   * Sends whole envelopes, compressed if the client has asked for that. Resolves when the pieces' memory can be reused,
+   * or on abort, when it may still be in use.
+   */
   send(pieces: readonly Uint8Array[]): Promise<void> {
+    if (this.compression !== 'all') return this.#send(pieces);
+    return compressEnvelopes(pieces).then((envelopes) => this.#send(envelopes));
+  }
+
+  #send(pieces: readonly Uint8Array[]): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
       if (this.aborted) this.#awaken();
@@ -169,7 +182,8 @@ export class FastPathCall implements CallSignal {
   #begin(): void {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    this.#exchange.begin(this.#protocol.contentType);
+    const { contentType, encodingHeader } = this.#protocol;
+    this.#exchange.begin(contentType, this.compression && encodingHeader);
   }
 
   /** Returns a pooled buffer for a whole small response. It goes back to the pool when the response has been sent. */

@@ -3,13 +3,16 @@
 // closed before the response ends, and immediately on abort, even if the client is not reading.
 
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import { concatBytes } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
-import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
+import { compressedFlag, envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
+import { rawFrame } from '../../../lib/zstd/zstd.js';
 import { ReadAhead } from '../../flow/read-ahead.js';
+import { blobBlocks } from '../blobs/blob-blocks.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { type OpenedRange, openRange, requestedRangeOf } from '../blobs/download.js';
 import { openSlice } from '../blobs/read-slice.js';
@@ -58,6 +61,9 @@ export async function sendRange(
   tag = dataTag,
 ): Promise<readonly Uint8Array[]> {
   const bytes = range.end - range.start;
+  // On a fast link, the frames of a small blob would save less than the client needs to load its decoder.
+  const takesFrames = call.compression === 'all' || (call.compression === 'stored' && bytes > limits.firstReadBytes);
+  if (takesFrames && handle.readCompressed !== undefined) return sendStoredFrames(call, handle, range, tag);
   if (bytes === 0 || bytes > limits.firstReadBytes) return sendBlob(call, handle, range, tag);
   // A small blob needs neither read-ahead nor backpressure.
   try {
@@ -126,6 +132,26 @@ async function sendBlob(
     await blocks.settle();
     await handle.close();
   }
+}
+
+/** Sends each piece as one compressed message: a raw frame with the head of the data field, then the stored frames. */
+async function sendStoredFrames(
+  call: FastPathCall,
+  handle: BlobHandle,
+  range: ByteRange,
+  tag: number,
+): Promise<readonly Uint8Array[]> {
+  const read = async (piece: ByteRange) => {
+    const head = messageHead(piece.end - piece.start, tag);
+    const frames = [rawFrame(head.subarray(envelopeHeadBytes)), await handle.readCompressed!(piece)];
+    const envelope = concatBytes([head.subarray(0, envelopeHeadBytes), ...frames]);
+    writeEnvelopeHead(envelope, envelope.length - envelopeHeadBytes, compressedFlag);
+    return envelope;
+  };
+  const envelopes = { digest: handle.digest, read, close: () => handle.close() };
+  for await (const envelope of blobBlocks(envelopes, range, call.signal, call.memory)) await call.send([envelope]);
+  call.throwIfAborted();
+  return [];
 }
 
 /** Splits a block into messages with a single data field. */

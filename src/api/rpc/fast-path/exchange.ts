@@ -23,8 +23,8 @@ export interface FastPathExchange {
   /** Applies backpressure until `resume`. Some bytes may still arrive. */
   pause(): void;
   resume(): void;
-  /** Sends status 200 and the headers. */
-  begin(contentType: string): void;
+  /** Sends status 200 and the headers. `zstdHeader` names the header that announces zstd, if messages may use it. */
+  begin(contentType: string, zstdHeader?: string): void;
   /** `sent` is called when the pieces' memory can be reused. */
   write(pieces: readonly Uint8Array[], sent: () => void): void;
   /** Sends the pieces and ends the response. `sent` is called when everything has been sent. */

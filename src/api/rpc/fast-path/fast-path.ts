@@ -4,8 +4,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { type Compression, compressionNegotiate } from '@connectrpc/connect/protocol';
-import { compressionGzip } from '@connectrpc/connect-node';
+import { compressionNegotiate } from '@connectrpc/connect/protocol';
 import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
@@ -14,6 +13,13 @@ import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
 import { boundedDeadline } from '../call/deadline.js';
+import {
+  acceptedCompression,
+  compressEnvelopes,
+  type MessageEncoding,
+  messageEncoding,
+  responseCompression,
+} from '../call/message-compression.js';
 import { fastPathProtocol, type StreamingProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { FastPathCall } from './call.js';
@@ -25,21 +31,20 @@ import { MessageMemory } from './message-memory.js';
 import type { FastPathMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
-/** Undefined if the protocol is unsupported, or if the client accepts a compressed response for a text method. */
+/** Undefined if the protocol is unsupported, or if Connect would compress the response of a text method. */
 function protocolOf({ isText, isUnary }: FastPathMethod, headers: IncomingHttpHeaders): StreamingProtocol | undefined {
+  const protocol = fastPathProtocol(headers['content-type']);
+  if (protocol === undefined || (isUnary && protocol.name === 'connect')) return undefined;
+  if (!isText || responseCompression(headers, protocol) !== undefined) return protocol;
   // Without `grpc-accept-encoding`, the response uses the request's encoding.
   const taken = headers['grpc-accept-encoding'] || headers['grpc-encoding'];
-  if (isText && taken !== undefined && /\bgzip\b/.test(String(taken))) return undefined;
-  const protocol = fastPathProtocol(headers['content-type']);
-  return isUnary && protocol?.name === 'connect' ? undefined : protocol;
+  return taken !== undefined && /\b(gzip|zstd)\b/.test(String(taken)) ? undefined : protocol;
 }
 
 /** Anything else, including a missing or invalid host, is left to the general handler. */
 function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, host = headers.host): boolean {
   return method === 'POST' && headers.expect === undefined && host !== undefined && isHost(host);
 }
-
-const acceptedCompression: Compression[] = [compressionGzip];
 
 export class FastPath {
   /** By path. */
@@ -133,14 +138,14 @@ export class FastPath {
       // Only bidirectional streams are open-ended.
       if (needsHttp2)
         stopWatching = this.deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());
-      const isGzip = isCompressed(exchange, protocol);
+      const encoding = requestEncoding(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
-      call.succeed(
-        await serve(
-          call,
-          new RequestMessages(call.envelopes, protocol, isGzip, { memory: this.#memory, cost: call.messageCost }),
-        ),
-      );
+      const messages = new RequestMessages(call.envelopes, protocol, encoding, {
+        memory: this.#memory,
+        cost: call.messageCost,
+      });
+      const last = await serve(call, messages);
+      call.succeed(call.compression === 'all' ? await compressEnvelopes(last) : last);
     } catch (error) {
       call.fail(error);
     } finally {
@@ -154,11 +159,11 @@ function header({ headers }: FastPathExchange, name: string): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-/** Whether the request's messages use gzip. Throws `unimplemented` for other compressions. */
-function isCompressed(exchange: FastPathExchange, protocol: StreamingProtocol): boolean {
+/** The encoding of the request's compressed messages. Throws `unimplemented` for an unsupported one. */
+function requestEncoding(exchange: FastPathExchange, protocol: StreamingProtocol): MessageEncoding | undefined {
   const encoding = header(exchange, protocol.encodingHeader);
-  if (encoding === null) return false;
+  if (encoding === null) return undefined;
   const { request, error } = compressionNegotiate(acceptedCompression, encoding, null, protocol.acceptEncodingHeader);
   if (error !== undefined) throw error;
-  return request !== null;
+  return messageEncoding(request?.name);
 }

@@ -39,8 +39,8 @@ export class Http1Exchange implements FastPathExchange {
     if (this.#source.isPaused()) this.#source.resume();
   }
 
-  begin(contentType: string): void {
-    this.#sink.writeHead(200, { 'content-type': contentType });
+  begin(contentType: string, zstdHeader?: string): void {
+    this.#sink.writeHead(200, { 'content-type': contentType, ...(zstdHeader && { [zstdHeader]: 'zstd' }) });
   }
 
   write(pieces: readonly Uint8Array[], sent: () => void): void {

@@ -7,8 +7,9 @@ import { type Connection, connectionOf } from '../../auth/connection.js';
 import type { ResponseEnd } from '../call/protocols.js';
 import type { ExchangeListener, FastPathExchange } from './exchange.js';
 
-/** Encoded response headers, by content type. */
-const heads = new Map<string, HeaderBlock>();
+/** Encoded response headers, by content type, without and with the announcement of zstd. */
+const plainHeads = new Map<string, HeaderBlock>();
+const zstdHeads = new Map<string, HeaderBlock>();
 /** Encoded trailers. Only the success trailers are ever reused. */
 const encodedTrailers = new WeakMap<object, HeaderBlock>();
 
@@ -61,8 +62,8 @@ export class Http2Exchange implements FastPathExchange {
     this.#pausedBytes = 0;
   }
 
-  begin(contentType: string): void {
-    this.#stream.respond(headOf(contentType, this.#extraHeaders));
+  begin(contentType: string, zstdHeader?: string): void {
+    this.#stream.respond(headOf(contentType, zstdHeader, this.#extraHeaders));
   }
 
   write(pieces: readonly Uint8Array[], sent: () => void): void {
@@ -85,12 +86,22 @@ export class Http2Exchange implements FastPathExchange {
   }
 }
 
-function headOf(contentType: string, extraHeaders: Readonly<Record<string, string>>): HeaderBlock {
-  const fields = { ':status': 200, 'content-type': contentType, ...extraHeaders };
-  if (Object.keys(extraHeaders).length > 0) return new HeaderBlock(fields);
+function headOf(
+  contentType: string,
+  zstdHeader: string | undefined,
+  extraHeaders: Readonly<Record<string, string>>,
+): HeaderBlock {
+  const fields = () => ({
+    ':status': 200,
+    'content-type': contentType,
+    ...(zstdHeader && { [zstdHeader]: 'zstd' }),
+    ...extraHeaders,
+  });
+  if (Object.keys(extraHeaders).length > 0) return new HeaderBlock(fields());
+  const heads = zstdHeader === undefined ? plainHeads : zstdHeads;
   let head = heads.get(contentType);
   if (head === undefined) {
-    head = new HeaderBlock(fields);
+    head = new HeaderBlock(fields());
     heads.set(contentType, head);
   }
   return head;

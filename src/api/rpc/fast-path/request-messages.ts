@@ -5,6 +5,7 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { compressedFlag } from '@connectrpc/connect/protocol';
 import { limits } from '../../../base/limits.js';
 import { RunList } from '../../flow/run-list.js';
+import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
 import type { StreamingProtocol } from '../call/protocols.js';
 import type { MessageMemory } from './message-memory.js';
@@ -22,7 +23,7 @@ type Step<T> = T | undefined | typeof waits | typeof nothing;
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
   readonly #protocol: StreamingProtocol;
-  readonly #isGzip: boolean;
+  readonly #encoding: MessageEncoding | undefined;
   readonly #memory: MessageMemory;
   /** Charged with each message until the next one begins, or until `release`. */
   readonly #cost: MessageCost;
@@ -36,13 +37,13 @@ export class RequestMessages {
   constructor(
     envelopes: RequestEnvelopes,
     protocol: StreamingProtocol,
-    isGzip: boolean,
+    encoding: MessageEncoding | undefined,
     { memory, cost }: { readonly memory: MessageMemory; readonly cost: MessageCost },
   ) {
     this.#cost = cost;
     this.envelopes = envelopes;
     this.#protocol = protocol;
-    this.#isGzip = isGzip;
+    this.#encoding = encoding;
     this.#memory = memory;
   }
 
@@ -140,10 +141,10 @@ export class RequestMessages {
     this.#runs = new RunList();
     const isEnd = this.#protocol.endFlag !== 0 && (flags & this.#protocol.endFlag) === this.#protocol.endFlag;
     if ((flags & compressedFlag) === 0) return isEnd ? undefined : read(bytes, this.#cost);
-    if (!this.#isGzip) {
+    if (this.#encoding === undefined) {
       throw new ConnectError('received compressed envelope, but do not know how to decompress', Code.Internal);
     }
-    return this.#cost.gunzip(bytes).then((plain) => (isEnd ? undefined : read(plain, this.#cost)));
+    return this.#cost.decompress(bytes, this.#encoding).then((plain) => (isEnd ? undefined : read(plain, this.#cost)));
   }
 
   #change(): Promise<void> {

@@ -5,6 +5,7 @@ import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
+import { framesOf } from '../../../lib/zstd/compress-in-steps.js';
 import { firstToSucceed } from '../peers/first-to-succeed.js';
 import type { Hedges } from '../peers/hedges.js';
 
@@ -20,6 +21,8 @@ export interface ReplicatedHandleDeps {
 
 export class ReplicatedHandle implements BlobHandle {
   readonly digest: Digest;
+  /** Present if the first replica is stored compressed. If that replica fails, another one's bytes are compressed. */
+  declare readonly readCompressed?: (range: ByteRange) => Promise<Uint8Array>;
   readonly #handles = new Map<string, Promise<BlobHandle | undefined>>();
   /** Handles on which a read has failed. They stay open until `close`, because other reads may still be using them. */
   readonly #spent: Promise<BlobHandle | undefined>[] = [];
@@ -32,6 +35,9 @@ export class ReplicatedHandle implements BlobHandle {
     this.digest = handle.digest;
     this.#handles.set(nodeId, Promise.resolve(handle));
     this.#nodes = [nodeId, ...deps.others];
+    const readStored = handle.readCompressed?.bind(handle);
+    if (readStored === undefined) return;
+    this.readCompressed = (range) => readStored(range).catch(async () => framesOf(await this.read(range)));
   }
 
   get localPath(): string | undefined {

@@ -4,12 +4,10 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import * as zlib from 'node:zlib';
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { type Client, Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { hasZstd } from '../../../../src/api/gateway/remote-execution/zstd.js';
 import { hashHex } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import {
@@ -24,12 +22,12 @@ import {
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../../src/gen/google/bytestream/bytestream_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { compress as compressAt, decompress } from '../../../../src/lib/zstd/zstd.js';
 import { type Served, serve } from '../../../support/served.js';
 
 const { SHA256, BLAKE3 } = DigestFunction_Value;
 
-/** Missing from the types of Node 20. */
-type Zstd = Record<'zstdCompressSync' | 'zstdDecompressSync', (bytes: Uint8Array) => Buffer>;
+const compress = (bytes: Uint8Array) => compressAt(bytes, 3);
 
 function digestOf(data: Uint8Array, digestFunction = SHA256) {
   const hash =
@@ -124,8 +122,7 @@ function remoteExecutionTests(fastPath: boolean): void {
     expect(await code(read(`blobs/${digest.hash}/100000`))).toBe('NotFound');
     expect(await code(read('blobs/xyz/1'))).toBe('InvalidArgument');
     expect(await code(read(`compressed-blobs/deflate/${digest.hash}/100000`))).toBe('InvalidArgument');
-    const outcome = hasZstd ? 'NotFound' : 'Unimplemented';
-    expect(await code(read(`compressed-blobs/zstd/${digest.hash}/100000`))).toBe(outcome);
+    expect(await code(read(`compressed-blobs/zstd/${digest.hash}/100000`))).toBe('NotFound');
     expect(await code(read(`blobs/${digest.hash}/100000`, -1n))).toBe('OutOfRange');
   });
 
@@ -142,9 +139,7 @@ function remoteExecutionTests(fastPath: boolean): void {
     await rm(other, { recursive: true });
   });
 
-  // The capabilities advertise compression.
-  it.runIf(hasZstd)('transfers compressed blobs', async () => {
-    const { zstdCompressSync: compress, zstdDecompressSync: decompress } = zlib as unknown as Zstd;
+  it('transfers compressed blobs', async () => {
     expect((await capabilities.getCapabilities({})).cacheCapabilities).toMatchObject({
       supportedCompressors: [Compressor_Value.ZSTD],
       supportedBatchUpdateCompressors: [Compressor_Value.ZSTD],
@@ -163,8 +158,10 @@ function remoteExecutionTests(fastPath: boolean): void {
       expect(await write(Buffer.concat([sent, sent]), { ...upload, digest: digestOf(doubled) })).toBe(-1n);
       expect(doubled.equals(await read(`blobs/${digestOf(doubled).hash}/${doubled.length}`))).toBe(true);
       expect(blob.equals(await read(`blobs/${name}`))).toBe(true);
-      expect(blob.equals(decompress(await read(`compressed-blobs/zstd/${name}`)))).toBe(true);
-      expect(blob.subarray(5).equals(decompress(await read(`compressed-blobs/zstd/${name}`, 5n)))).toBe(true);
+      expect(blob.equals(decompress(await read(`compressed-blobs/zstd/${name}`), blob.length))).toBe(true);
+      expect(
+        blob.subarray(5).equals(decompress(await read(`compressed-blobs/zstd/${name}`, 5n), blob.length - 5)),
+      ).toBe(true);
       expect(await code(read(`compressed-blobs/zstd/${name}`, 0n, 1n))).toBe('InvalidArgument');
     }
     const [small, wrong] = [randomBytes(90), randomBytes(90)];
@@ -176,6 +173,22 @@ function remoteExecutionTests(fastPath: boolean): void {
     const { responses } = await storage.batchUpdateBlobs({ requests });
     expect(responses.map(({ status }) => status?.code)).toEqual([0, Code.InvalidArgument]);
     expect(small.equals(await read(`blobs/${digestOf(small).hash}/90`))).toBe(true);
+  });
+
+  it('compresses the blobs of a batch read that shrink, if the client accepts that', async () => {
+    const [text, noise] = [Buffer.alloc(50_000, 'batch '), randomBytes(50_000)];
+    await storage.batchUpdateBlobs({ requests: [text, noise].map((data) => ({ digest: digestOf(data), data })) });
+    const digests = [digestOf(text), digestOf(noise)];
+    const { responses } = await storage.batchReadBlobs({ digests, acceptableCompressors: [Compressor_Value.ZSTD] });
+    expect(responses.map(({ compressor }) => compressor)).toEqual([Compressor_Value.ZSTD, Compressor_Value.IDENTITY]);
+    expect(text.equals(decompress(responses[0]!.data, text.length))).toBe(true);
+    expect(noise.equals(responses[1]!.data)).toBe(true);
+    expect(text.equals((await storage.batchReadBlobs({ digests })).responses[0]!.data)).toBe(true);
+  });
+
+  it('sends the empty blob as one empty frame', async () => {
+    const frames = await read(`compressed-blobs/zstd/${digestOf(new Uint8Array(0)).hash}/0`);
+    expect([frames.length > 0, decompress(frames, 0).length]).toEqual([true, 0]);
   });
 
   it('transfers batches of small blobs, each with its own status', async () => {

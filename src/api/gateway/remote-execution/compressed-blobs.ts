@@ -1,0 +1,38 @@
+// Blobs that clients of the Remote Execution API send with zstd. An upload may be one long frame, or many: Bazel sends
+// one for each piece.
+
+import { concatBytes } from '../../../base/bytes.js';
+import { type Digest, toDigest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
+import type { MemoryAccount } from '../../../lib/zstd/stream-input.js';
+
+/** The digest with an upper bound on the compressed size, which can exceed the original size. */
+export function compressedBound({ hash, size }: Digest): Digest {
+  return toDigest(hash, Math.min(limits.blobBytesMax, 2 * size + limits.compressedOverheadBytesMax));
+}
+
+/** For calls through an in-process router, which have no budget. */
+const unaccounted: MemoryAccount = { take() {}, give() {} };
+
+/** Throws `invalid_argument` if the input is not valid zstd, and `digest_mismatch` if it expands beyond the blob's size. */
+export function decompressed(
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  { size }: Digest,
+  memory = unaccounted,
+): AsyncGenerator<Uint8Array> {
+  const tooLong = () => new CairnError('digest_mismatch', `the data expands to more than the ${size} bytes declared`);
+  return decompressStream(pieces, { bytesMax: size, tooLong, memory });
+}
+
+/** Like `decompressed`, for a blob in a batch. The caller must have charged its size. */
+export async function decompressedWhole(
+  bytes: Uint8Array,
+  digest: Digest,
+  memory: MemoryAccount | undefined,
+): Promise<Uint8Array> {
+  const pieces: Uint8Array[] = [];
+  for await (const piece of decompressed([bytes], digest, memory)) pieces.push(piece);
+  return concatBytes(pieces);
+}

@@ -1,0 +1,37 @@
+// Limits of compression on the wire, and of the measurement by which a client decides to use it.
+
+const kib = 1024;
+const mib = 1024 * kib;
+
+export const compressionLimits = {
+  /** Log2 of the largest zstd window: the size that the specification asks every decoder to support. */
+  zstdWindowLogMax: 23,
+  /** Memory of a streaming decoder in addition to its window: its tables, and buffers for four blocks. */
+  zstdDecoderBytes: 640 * kib,
+  /** A thread drops its WebAssembly decoders' memory when none is in use, if it has grown beyond this. */
+  zstdIdleMemoryBytesMax: 32 * mib,
+  /** Content of each frame that Cairn sends. A received frame up to this size needs no streaming decoder. */
+  zstdFrameContentBytes: 256 * kib,
+  /** The level for transfers. Level 1 is a third faster, and leaves about 7 % more bytes. */
+  zstdTransferLevel: 3,
+  /** Bytes that a thread compresses or decompresses per event loop turn, and the least that one step counts for. */
+  zstdTurnBytes: 512 * kib,
+  zstdStepBytesMin: 4 * kib,
+  /** Content is compressed only if a sample of this many runs, of this length each, shrinks to this share. */
+  zstdSampleRunsCount: 16,
+  zstdSampleRunBytes: 512,
+  zstdSampleShareMax: 7 / 8,
+
+  /** A measurement of a link ends after this much waiting, or after this many bytes. */
+  linkSampleMilliseconds: 10,
+  linkSampleBytes: mib,
+  /** A client compresses after this many consecutive measurements below this rate, which is about 300 Mbit/s. */
+  slowLinkSamplesCount: 3,
+  slowLinkBytesPerMillisecond: 36 * kib,
+  /** It stops after this many consecutive measurements that ended by their bytes. The count doubles each time. */
+  fastLinkSamplesCount: { first: 2, most: 64 },
+  /** Unless the link is known to be fast, requests are written in pieces of this size, to observe their progress. */
+  linkPieceBytes: 64 * kib,
+  /** A transfer restarts with or without compression only if at least this much remains. */
+  restartedBytesMin: 512 * kib,
+} as const;

@@ -1,0 +1,50 @@
+// What a client knows about its link to one server: the speed of each direction, whether the server supports zstd, and
+// the bytes moved so far. All connections to that server share one `Link`.
+
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { idleMilliseconds } from '../../base/node/idle-time.js';
+import { type CompressionMode, compressionModes, type Traffic } from './connect-options.js';
+import { LinkMeter } from './link-meter.js';
+
+export class Link implements Traffic {
+  readonly mode: CompressionMode;
+  readonly up = new LinkMeter(idleMilliseconds);
+  readonly down = new LinkMeter(idleMilliseconds);
+  /** Undefined until a response has shown it. Servers before 0.3.0 do not support zstd. */
+  hasZstd: boolean | undefined;
+  sentBytes = 0;
+  receivedBytes = 0;
+
+  /** Takes the `compression` option. Throws `invalid_argument` for an unknown value. */
+  constructor(compression: CompressionMode | boolean | undefined) {
+    const mode = compression ?? true;
+    this.mode = mode === true ? 'auto' : mode === false ? 'never' : mode;
+    if (compressionModes.includes(this.mode)) return;
+    throw new CairnError('invalid_argument', `compression must be auto, always or never, not ${JSON.stringify(mode)}`);
+  }
+
+  get compressesRequests(): boolean {
+    return this.#compresses(this.up) && this.hasZstd !== false;
+  }
+
+  get compressesResponses(): boolean {
+    return this.#compresses(this.down);
+  }
+
+  #compresses(direction: LinkMeter): boolean {
+    return this.mode === 'auto' ? direction.isSlow : this.mode === 'always';
+  }
+}
+
+export function totalTraffic(links: readonly Traffic[]): Traffic {
+  return {
+    sentBytes: links.reduce((sum, link) => sum + link.sentBytes, 0),
+    receivedBytes: links.reduce((sum, link) => sum + link.receivedBytes, 0),
+  };
+}
+
+/** Whether a transfer gains by starting again with compression, although it then moves `movedBytes` a second time. */
+export function isWorthRestarting(movedBytes: number, remainingBytes: number): boolean {
+  return remainingBytes >= Math.max(movedBytes, limits.restartedBytesMin);
+}

@@ -1,0 +1,61 @@
+// Compression for transfers. The output is a series of short frames, so that no step blocks the event loop for long, and
+// the receiver needs no window. A small sample of each frame's content decides whether compressing it is worth the time.
+
+import { Semaphore } from '../../base/async/semaphore.js';
+import { concatBytes } from '../../base/bytes.js';
+import { compressedFlag, envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
+import { limits } from '../../base/limits.js';
+import { takeTurn } from './take-turn.js';
+import { compress, rawFrame } from './zstd.js';
+
+/** Long inputs are compressed one after the other, so that the first can be sent while the others wait. */
+const longInputs = new Semaphore(1);
+const sample = new Uint8Array(limits.zstdSampleRunsCount * limits.zstdSampleRunBytes);
+
+/** Returns frames, or undefined if they would not be smaller. `bytes` must not change meanwhile. */
+export function compressIfSmaller(bytes: Uint8Array): Promise<Uint8Array | undefined> {
+  return bytes.length > limits.zstdFrameContentBytes ? longInputs.run(() => inSteps(bytes)) : inSteps(bytes);
+}
+
+/** Returns frames for any bytes: raw ones if the bytes do not shrink. */
+export async function framesOf(bytes: Uint8Array): Promise<Uint8Array> {
+  return (await compressIfSmaller(bytes)) ?? concatBytes(piecesOf(bytes).map(rawFrame));
+}
+
+/** Compresses the message in a gRPC or Connect envelope. Returns the same envelope if that would not be smaller. */
+export async function zstdEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
+  if (envelope[0] !== 0 || envelope.length < limits.responseCompressBytesMin) return envelope;
+  const frames = await compressIfSmaller(envelope.subarray(envelopeHeadBytes));
+  return frames === undefined ? envelope : envelopeOf(frames, compressedFlag);
+}
+
+async function inSteps(bytes: Uint8Array): Promise<Uint8Array | undefined> {
+  const pieces = piecesOf(bytes);
+  const frames: (Uint8Array | undefined)[] = [];
+  for (const piece of pieces) {
+    const isWorthIt = looksCompressible(piece);
+    await takeTurn(isWorthIt ? piece.length : sample.length);
+    frames.push(isWorthIt ? compress(piece, limits.zstdTransferLevel) : undefined);
+  }
+  if (frames.every((frame) => frame === undefined)) return undefined;
+  const whole = concatBytes(frames.map((frame, index) => frame ?? rawFrame(pieces[index]!)));
+  return whole.length < bytes.length ? whole : undefined;
+}
+
+/** Splits the bytes into the fewest pieces of equal size that each fit one frame. There is always at least one. */
+function piecesOf(bytes: Uint8Array): Uint8Array[] {
+  const count = Math.max(1, Math.ceil(bytes.length / limits.zstdFrameContentBytes));
+  const size = Math.ceil(bytes.length / count);
+  return Array.from({ length: count }, (_, index) => bytes.subarray(index * size, (index + 1) * size));
+}
+
+/** Compresses evenly spaced runs of the piece. A short piece always passes, since trying it costs little more. */
+function looksCompressible(piece: Uint8Array): boolean {
+  if (piece.length <= 2 * sample.length) return true;
+  const { zstdSampleRunsCount: count, zstdSampleRunBytes: runBytes } = limits;
+  for (let index = 0; index < count; index++) {
+    const start = Math.floor((index * piece.length) / count);
+    sample.set(piece.subarray(start, start + runBytes), index * runBytes);
+  }
+  return compress(sample, 1).length <= sample.length * limits.zstdSampleShareMax;
+}
