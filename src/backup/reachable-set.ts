@@ -13,7 +13,7 @@ import { rootRows } from '../store/gc/root-rows.js';
 export interface ReachableSetDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'get' | 'range'>;
-  readonly kinds: DataKinds;
+  readonly kinds: Pick<DataKinds, 'roots'>;
   readonly present: Pick<HashSet, 'has'>;
   /** Called for an incomplete root. A missing blob is reported only for the first root that references it. */
   onIncomplete(lack: IncompleteRoot): void;

@@ -3,6 +3,7 @@
 // hold, and the backup then starts over at a later revision. Blobs already in the repository, even from an interrupted
 // run, are not copied again. The snapshot is recorded only when it is complete.
 
+import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashKey, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -21,6 +22,7 @@ import { addingTo, type BlobReader, type CopyDeps, type CopyProgress, copyBlobs 
 import { summarizeNames } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
+import { except, findRedundantChunks } from './redundant-chunks.js';
 import type { BackupRepository } from './repository.js';
 import { allBlobs, BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
 import { SnapshotRows } from './snapshot-rows.js';
@@ -28,6 +30,7 @@ import { SnapshotRows } from './snapshot-rows.js';
 /** The admin interface of a running server. */
 export interface BackupSource extends BlobReader {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
+  open: BlobStore['open'];
   /** Yields all key records, sorted by key. */
   keyRecords(): AsyncIterable<MetadataRow>;
   /** Yields all blobs, or only the collectable ones, sorted by hash. */
@@ -104,14 +107,21 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
     if (error !== undefined) unreadable.push(hash);
   };
   const copy = { from: source, to: store, collectable: true, signal, progress, onLost } as const;
-  await copyBlobs(copy, addingTo(source.list({ collectableOnly: false }), listed));
+  const kv = new SnapshotRows(store, metadata);
+  const redundant = await findRedundantChunks({
+    ...{ kinds, kv, serverKv: source.kv },
+    // The repository has most of the nodes of files and trees already, and is faster to read.
+    store: { open: async (hash) => (await store.open(hash).catch(() => undefined)) ?? source.open(hash) },
+    keyRecords: () => allRows(new SnapshotRows(store, keyRecords)),
+    collectableBlobs: () => source.list({ collectableOnly: true }),
+  });
+  await copyBlobs(copy, except(addingTo(source.list({ collectableOnly: false }), listed), redundant));
   // List these last, so that collectable blobs stored during the copy are not taken for standalone ones.
   const listedCollectable = new HashSet();
   for await (const { hash } of source.list({ collectableOnly: true })) listedCollectable.add(hash);
   const present = new HashSet();
   for await (const { hash } of allBlobs(store)) present.add(hash);
   const incomplete: IncompleteRoot[] = [];
-  const kv = new SnapshotRows(store, metadata);
   const reachable = await findReachable({
     store,
     kv,

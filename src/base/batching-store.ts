@@ -19,7 +19,7 @@ export class BatchingStore extends ForwardingStore {
     const { collectable, expect, copiesMin, signal } = options;
     const isSmall = source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax;
     const isKnown = isSmall && expect !== undefined && (expect.size ?? source.length) === source.length;
-    if (!isKnown || !collectable || copiesMin !== undefined || signal !== undefined)
+    if (!isKnown || collectable !== true || copiesMin !== undefined || signal !== undefined)
       return super.write(source, options);
     return this.#smallWrites.write({ digest: toDigest(expect.hash, source.length), bytes: source });
   }

@@ -26,6 +26,8 @@ export interface StatOptions {
    *   - `hold`: it is about to reference the blob. Collectable blobs count, and stay until the caller's hold ends.
    */
   readonly intent?: 'keep' | 'hold' | undefined;
+  /** A hint to treat the chunks that the server has cut from blobs as missing. */
+  readonly withoutChunks?: true | undefined;
   /** Treats blobs with fewer replicas as missing. `failed_precondition` if this exceeds the replication factor. */
   readonly copiesMin?: number | undefined;
 }
@@ -127,6 +129,12 @@ export interface StoreUsage {
   readonly blobs: number;
   /** Sum of the blobs' sizes, without the chunks that the server has cut from them. */
   readonly bytes: number;
+  /** What the blobs take after compression and chunk sharing. Absent if that equals `bytes`. */
+  readonly storedBytes?: number;
+}
+
+export function storeUsage(blobs: number, bytes: number, storedBytes = bytes): StoreUsage {
+  return { blobs, bytes, ...(storedBytes !== bytes && { storedBytes }) };
 }
 
 /** The subset for reading and writing blobs by hash, whichever hash function names them. */

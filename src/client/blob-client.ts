@@ -52,6 +52,8 @@ export interface StatOptions extends CallOptions {
   readonly asParts?: boolean | undefined;
   /** For calls between nodes: a client depends on the result, so blobs that are being deleted count as absent. */
   readonly reliedOn?: boolean | undefined;
+  /** For calls between nodes: reports the chunks that the server has cut from blobs as absent. */
+  readonly withoutChunks?: boolean | undefined;
 }
 
 export interface ListAfterOptions extends CallOptions {
@@ -368,10 +370,10 @@ export class BlobClient {
   async #statOnce(
     hashes: readonly BlobHash[],
     withLocalPath: boolean,
-    { signal, withoutParts = false, asParts = false, reliedOn = false }: StatOptions,
+    { signal, withoutParts = false, asParts = false, reliedOn = false, withoutChunks = false }: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
     const blobs = await this.#blobs();
-    const request = { hashes: [...hashes], withLocalPath, withoutParts, asParts, reliedOn };
+    const request = { hashes: [...hashes], withLocalPath, withoutParts, asParts, reliedOn, withoutChunks };
     const { items } = await called(blobs.stat(request, signal && { signal }), signal);
     return hashes.map((_, i) => {
       const item = items[i];
@@ -400,11 +402,26 @@ export class BlobClient {
     } while (pageToken !== '');
   }
 
-  /** Returns the approximate number and total size of blobs. `bytes` is undefined for 0.1.0 servers. */
-  async usage({ signal }: CallOptions = {}): Promise<{ readonly blobs: number; readonly bytes: number | undefined }> {
+  /**
+   * Returns the approximate number and total size of blobs. `bytes` is undefined for 0.1.0 servers. `storedBytes` is what
+   * the blobs take after compression and chunk sharing, if that differs.
+   */
+  async usage({
+    signal,
+  }: CallOptions = {}): Promise<{
+    readonly blobs: number;
+    readonly bytes: number | undefined;
+    readonly storedBytes?: number;
+  }> {
     const blobs = await this.#blobs();
-    const { totalCount, totalBytes } = await called(blobs.list({ pageSize: 1 }, signal && { signal }), signal);
-    return { blobs: Number(totalCount), bytes: totalBytes === undefined ? undefined : Number(totalBytes) };
+    const { totalCount, totalBytes, storedBytes } = await called(
+      blobs.list({ pageSize: 1 }, signal && { signal }),
+      signal,
+    );
+    return {
+      ...{ blobs: Number(totalCount), bytes: totalBytes === undefined ? undefined : Number(totalBytes) },
+      ...(storedBytes !== undefined && { storedBytes: Number(storedBytes) }),
+    };
   }
 
   /**

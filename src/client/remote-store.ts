@@ -16,6 +16,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from '../base/blob-store.js';
+import { storeUsage } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
 import { assert, CairnError } from '../base/errors.js';
@@ -44,10 +45,15 @@ export class RemoteStore implements BlobStore {
 
   async stat(
     hashes: readonly BlobHash[],
-    { intent, reliedOn }: ReplicaStatOptions = {},
+    { intent, reliedOn, withoutChunks }: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
-    return this.#client.stat(hashes, { withoutParts: intent === 'keep', asParts: intent === 'hold', reliedOn });
+    return this.#client.stat(hashes, {
+      withoutParts: intent === 'keep',
+      asParts: intent === 'hold',
+      reliedOn,
+      withoutChunks,
+    });
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
@@ -123,8 +129,8 @@ export class RemoteStore implements BlobStore {
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { blobs, bytes } = await this.#client.usage();
-    if (bytes !== undefined) return { blobs, bytes };
+    const { blobs, bytes, storedBytes } = await this.#client.usage();
+    if (bytes !== undefined) return storeUsage(blobs, bytes, storedBytes);
     let sum = 0;
     for await (const { size } of this.#client.list()) sum += size;
     return { blobs, bytes: sum };

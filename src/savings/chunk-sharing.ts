@@ -6,13 +6,12 @@ import { createHash } from 'node:crypto';
 import { TaskGroup } from '../base/async/task-group.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore, WriteOptions } from '../base/blob-store.js';
-import { concatBytes } from '../base/bytes.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
 import { limits } from '../base/limits.js';
 import { type Chunking, createCutter, defaultChunking } from '../format/chunk/chunking.js';
-import { type Cutter, StreamCutter } from '../format/chunk/cutter.js';
+import { type Cutter, wholeChunks } from '../format/chunk/cutter.js';
 import { fastCdcSizes } from '../format/chunk/fastcdc.js';
 import { type Manifest, ManifestBuilder } from '../format/chunk/manifest-builder.js';
 import { createHasher, digestBlob } from '../lib/blake3/hasher.js';
@@ -151,7 +150,7 @@ export class ChunkSharing {
     const writes = new TaskGroup(limits.chunkWritesInFlightCountMax);
     const hasher = createHasher();
     try {
-      for await (const bytes of chunksOf(pieces, cutter)) {
+      for await (const bytes of wholeChunks(pieces, cutter)) {
         hasher.update(bytes);
         const digest = digestBlob(bytes);
         // The builder holds the chunk from here on, before the store is asked for it.
@@ -169,22 +168,6 @@ export class ChunkSharing {
     checkExpected(expect, digest);
     return digest;
   }
-}
-
-/** Yields whole chunks. The pieces must not be reused by their source. */
-async function* chunksOf(pieces: AsyncIterable<Uint8Array>, cutter: Cutter): AsyncGenerator<Uint8Array> {
-  const stream = new StreamCutter(cutter);
-  let open: Uint8Array[] = [];
-  for await (const piece of pieces) {
-    for (const { bytes, ends } of stream.push(piece)) {
-      open.push(bytes);
-      if (!ends) continue;
-      yield concatBytes(open);
-      open = [];
-    }
-  }
-  const last = concatBytes([...open, stream.rest()]);
-  if (last.length > 0) yield last;
 }
 
 /** Cuts at given lengths. */

@@ -171,6 +171,7 @@ const alias: DataKind = {
 const chunks: DataKind = {
   name: 'chunks',
   evictable: false,
+  isDerived: true,
   prefixes: [],
   roots: (deps) => [claimRoots(deps)],
   list: listRows(claimsPrefix, (item) => formatHash(decodeClaim(item).blob)),

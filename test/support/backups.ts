@@ -55,6 +55,7 @@ export async function backUp(original: Original, repository: BackupRepository, o
     source: adapt({
       ...(readerOf(plain) satisfies BlobReader),
       kv,
+      open: (hash) => plain.open(hash),
       keyRecords: () => keyRecordsOf(original),
       list: ({ collectableOnly }) => listed(plain, collectableOnly),
       async *damaged() {},

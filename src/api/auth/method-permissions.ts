@@ -149,7 +149,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     batchReadBlobs: 'read',
     getTree: 'read',
     // Splitting stores the chunks.
-    splitBlob: 'write',
+    splitBlob: 'read',
     spliceBlob: 'write',
   }),
   ...service(ByteStream, { read: 'read', write: 'write', queryWriteStatus: 'write' }),

@@ -2,8 +2,10 @@
 // references.
 
 import type { NamedBlobs } from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import type { References } from '../../names/cache-key/references.js';
 import type { Route } from '../http/router.js';
@@ -22,7 +24,18 @@ export interface GatewayReading {
   countLookup(namespace: string, isHit: boolean): void;
 }
 
+/** Blobs that are stored as shared chunks. */
+export interface GatewayChunks {
+  /** The FastCDC average with which the server cuts blobs. */
+  readonly averageChunkBytes: number;
+  /** See `Savings.split`. */
+  split(hash: BlobHash, signal: AbortSignal): Promise<Manifest | undefined>;
+  /** Stores in which a streamed write shares the existing chunks that it consists of, given their sizes. */
+  splicing(lengths: readonly number[]): Pick<GatewayReading, 'blobs' | 'sha256'>;
+}
+
 export interface GatewayDeps extends GatewayReading {
+  readonly chunks: GatewayChunks;
   readonly references: References;
   readonly lfsObjects: LfsObjects;
   readonly random: Random;

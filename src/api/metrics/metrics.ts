@@ -101,7 +101,15 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   if (once !== undefined) {
     const { freeBytes, scrub, cacheReads, difference } = once;
     gauge('cairn_store_blobs', 'Number of blobs in the store.', async () => (await once.usage()).blobs);
-    gauge('cairn_store_bytes', 'Total size of all blobs in bytes.', async () => (await once.usage()).bytes);
+    gauge(
+      'cairn_store_bytes',
+      'Total size of all blobs in bytes, as clients read them.',
+      async () => (await once.usage()).bytes,
+    );
+    gauge('cairn_store_stored_bytes', 'Bytes that the blobs take after compression and chunk sharing.', async () => {
+      const { bytes, storedBytes = bytes } = await once.usage();
+      return storedBytes;
+    });
     gauge(
       'cairn_read_only',
       '1 while the server rejects writes, for example because its disk is full; otherwise 0.',

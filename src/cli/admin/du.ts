@@ -10,13 +10,14 @@ export function addDuCommand(program: Command): void {
     summary: 'show the space used by each file, named tree and pin',
     details: [
       'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, numbered file, stream and git-lfs repository, largest first, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references.',
+      'These sizes are before compression. Once the server has compressed or shared blobs, a last line gives the size of all its blobs, and the space that they take.',
     ],
     examples: ['cairn du'],
   }).action(withContext(du));
 }
 
 async function du(context: CommandContext): Promise<void> {
-  const { client, signal, output } = context;
+  const { client, signal, output, json } = context;
   const names = (await client.retention()).usage({ signal });
   let aloneBytes = 0;
   let next = await names.next();
@@ -26,6 +27,10 @@ async function du(context: CommandContext): Promise<void> {
     await output.ready();
   }
   show(context, { kind: 'total', name: '', bytes: next.value, aloneBytes });
+  const { bytes = 0, storedBytes } = await client.usage({ signal });
+  if (storedBytes === undefined) return;
+  const text = `${formatBytes(bytes)}\t${formatBytes(storedBytes)}\tstore\tall blobs, and the space that they take`;
+  output.line(json ? JSON.stringify({ kind: 'store', bytes, storedBytes }) : text);
 }
 
 function show(

@@ -2,6 +2,7 @@
 // skipped, so an interrupted copy resumes where it stopped.
 
 import { type BlobReader, type Copied, type CopyDeps, copyBlobs } from '../../backup/copy-blobs.js';
+import { except, findRedundantChunks } from '../../backup/redundant-chunks.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -31,8 +32,19 @@ export async function moveBlobs(
     },
   };
   const kept = await copyBlobs({ ...copy, collectable: undefined }, standaloneBlobsOf(from, signal));
-  const collectable = await copyBlobs({ ...copy, collectable: true }, from.list({ partsOnly: true, signal }));
+  const needed = except(from.list({ partsOnly: true, signal }), await redundantChunksOf(from, signal));
+  const collectable = await copyBlobs({ ...copy, collectable: true }, needed);
   return { blobs: kept.blobs + collectable.blobs, bytes: kept.bytes + collectable.bytes };
+}
+
+async function redundantChunksOf(client: CairnClient, signal: AbortSignal) {
+  const { dataKinds: kinds } = await import('../../server/data-kinds.js');
+  const [kv, retention] = await Promise.all([client.metadata(), client.retention()]);
+  return findRedundantChunks({
+    ...{ kinds, kv, serverKv: kv, store: new RemoteStore({ client, durability: 'disk' }) },
+    keyRecords: () => retention.notes({ signal }),
+    collectableBlobs: () => client.list({ partsOnly: true, signal }),
+  });
 }
 
 export async function* standaloneBlobsOf(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {
@@ -67,7 +79,7 @@ export async function findUnmoved(from: CairnClient, to: CairnClient, signal: Ab
 /** Returns the number of blobs checked. Throws `failed_precondition` if the destination lacks one. */
 export async function checkCopied(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<number> {
   let count = 0;
-  for await (const page of pagesOf(from.list({ signal }))) {
+  for await (const page of pagesOf(except(from.list({ signal }), await redundantChunksOf(from, signal)))) {
     const there = await to.stat(page.map(hashOf), { signal });
     const lacking = page.find(({ size }, index) => there[index]?.size !== size);
     if (lacking !== undefined) {

@@ -41,6 +41,8 @@ export interface Readiness {
 interface Stored {
   readonly blobs: number;
   readonly bytes: number;
+  /** After compression and chunk sharing. */
+  readonly stored_bytes: number;
   readonly damaged: number;
   readonly unreadable: number;
   /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
@@ -146,6 +148,7 @@ function parseStored(metrics: string): Stored {
   return {
     blobs: numberOf('cairn_store_blobs'),
     bytes: numberOf('cairn_store_bytes'),
+    stored_bytes: Number(textOf('cairn_store_stored_bytes') ?? numberOf('cairn_store_bytes')),
     damaged: numberOf('cairn_store_damaged_blobs'),
     unreadable: numberOf('cairn_store_unreadable_blobs'),
     ...(forgotten !== undefined && { bucket: { forgotten: Number(forgotten), missing } }),

@@ -60,7 +60,8 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
     );
   }
   if (!(stored instanceof CairnError)) {
-    const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}`];
+    const taken = stored.stored_bytes === stored.bytes ? '' : ` in ${formatBytes(stored.stored_bytes)}`;
+    const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}${taken}`];
     if (known !== undefined) {
       parts.push(count(known.files, 'file', 'files'));
       const free = `${formatBytes(known.freeBytes)} free${known.nodes > 1 ? ' for replicas on all nodes' : ''}`;

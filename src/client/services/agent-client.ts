@@ -34,12 +34,16 @@ export class AgentClient {
 
   /** Stores a stream on that node only. Rethrows errors from the source. */
   async takeBlob(
-    source: AsyncIterable<Uint8Array>,
+    source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     { expect, collectable, signal }: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
   ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     let sourceFailure: { readonly error: unknown } | undefined;
     async function* requests() {
-      yield { asPart: collectable !== undefined, ...(expect && { expectedHash: expect.hash }) };
+      yield {
+        ...{ asPart: collectable !== undefined, asChunk: collectable === 'chunk' },
+        ...(expect && { expectedHash: expect.hash }),
+        ...(expect?.size !== undefined && { expectedSize: BigInt(expect.size) }),
+      };
       try {
         for await (const piece of source) {
           for (let at = 0; at < piece.length; at += limits.forwardedBlobPieceBytesMax) {

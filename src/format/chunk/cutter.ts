@@ -1,6 +1,7 @@
 // The chunker interface, which finds chunk boundaries. A cutter may start at the beginning of a stream or at any
 // boundary. Its result does not depend on how the input is split into pieces.
 
+import { concatBytes } from '../../base/bytes.js';
 import { assert } from '../../base/errors.js';
 
 /** Keeps state only for the current chunk. */
@@ -50,4 +51,20 @@ export class StreamCutter {
   rest(): Uint8Array {
     return this.#held === undefined ? new Uint8Array(0) : Uint8Array.of(this.#held);
   }
+}
+
+/** Yields the chunks of a stream, whose source must not reuse its pieces. */
+export async function* wholeChunks(pieces: AsyncIterable<Uint8Array>, cutter: Cutter): AsyncGenerator<Uint8Array> {
+  const stream = new StreamCutter(cutter);
+  let open: Uint8Array[] = [];
+  for await (const piece of pieces) {
+    for (const { bytes, ends } of stream.push(piece)) {
+      open.push(bytes);
+      if (!ends) continue;
+      yield concatBytes(open);
+      open = [];
+    }
+  }
+  const last = concatBytes([...open, stream.rest()]);
+  if (last.length > 0) yield last;
 }

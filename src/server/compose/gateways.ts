@@ -1,15 +1,18 @@
 // Builds the gateways for build tools, and the SHA-256 index and references that they use.
 
-import type { GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
+import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
+import type { NamedBlobs } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
+import { defaultChunking } from '../../format/chunk/chunking.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
+import type { Savings } from '../../savings/savings.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Foundation } from './foundation.js';
 
@@ -21,6 +24,7 @@ export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared
   /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
+  readonly savings: Savings | undefined;
 }
 
 export interface Gateways {
@@ -53,6 +57,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     ...gatewayReading({ store, keyRecords, durability: config.durability, countLookup }),
     references: new References({ keyRecords, store, retention, isShared, clock, valuesAreCollectable }),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
+    chunks: gatewayChunks(deps),
     random,
     isEncrypted: config.tls !== undefined,
   };
@@ -61,5 +66,25 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     routes: gateways.routes(gatewayDeps),
     services: (rpc) => gateways.services(gatewayDeps, rpc),
     fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
+  };
+}
+
+function gatewayChunks(deps: GatewaysDeps): GatewayChunks {
+  const { savings, store, config } = deps;
+  return {
+    averageChunkBytes: savings?.averageChunkBytes ?? defaultChunking.averageBytes,
+    split: async (hash, signal) => savings?.split(hash, signal),
+    splicing(lengths) {
+      const splicing: NamedBlobs = {
+        stat: (...blobs) => store.stat(...blobs),
+        open: (hash) => store.open(hash),
+        writeMany: (...blobs) => store.writeMany(...blobs),
+        write: (source, options = {}) =>
+          savings === undefined || source instanceof Uint8Array
+            ? store.write(source, options)
+            : savings.splice(source, lengths, options),
+      };
+      return gatewayReading({ ...deps, store: splicing, durability: config.durability });
+    },
   };
 }

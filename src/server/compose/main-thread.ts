@@ -144,7 +144,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const gateways =
     keyRecords &&
     composeGateways({
-      ...{ ...base, keyRecords, store, retention: retaining },
+      ...{ ...base, keyRecords, store, retention: retaining, savings: retention.savings },
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });

@@ -20,6 +20,7 @@ export function nodeStats(deps: NodeStatsDeps): () => Promise<NodeStats> {
   let before = processorTimes();
   return async () => {
     const [usage, free, connectedClients] = await Promise.all([store.usage(), freeBytes(), connections()]);
+    const usedBytes = usage.storedBytes ?? usage.bytes;
     const now = processorTimes();
     const [busy, all] = [now.busy - before.busy, now.all - before.all];
     before = now;
@@ -28,8 +29,8 @@ export function nodeStats(deps: NodeStatsDeps): () => Promise<NodeStats> {
       connectedClients,
       cpuUsage: all > 0 ? busy / all : 0,
       memoryUsage: 1 - freemem() / totalmem(),
-      capacityBytes: Math.min(usage.bytes + free, bytesMax),
-      usedBytes: usage.bytes,
+      capacityBytes: Math.min(usedBytes + free, bytesMax),
+      usedBytes,
       blobCount: usage.blobs,
     };
   };

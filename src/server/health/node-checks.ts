@@ -58,7 +58,10 @@ export function diskSpaceCheck(
     part: 'disk',
     async read() {
       const [{ freeBytes }, usage] = await Promise.all([diskSpaceOf(directory), store?.usage()]);
-      const wanted = Math.max(limits.scarceDiskBytes, ((usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskDivisor);
+      const wanted = Math.max(
+        limits.scarceDiskBytes,
+        ((usage?.storedBytes ?? usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskDivisor,
+      );
       if (freeBytes >= wanted || serving.reason === 'no_space') return [];
       const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
       // The store keeps accepting small blobs until the disk has no space for them either.

@@ -1,9 +1,17 @@
 // The pool of connections to the other nodes. Each is opened on first use, and closed when its address no longer
 // belongs to a node.
 
-import type { BlobSource, Durability, WriteOptions, WriteResult } from '../../base/blob-store.js';
+import type {
+  BlobSource,
+  Durability,
+  NamedBlob,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { writeEach } from '../../base/write-each.js';
 import { CairnClient } from '../../client/cairn-client.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import type { ClientTransport } from '../../client/node-transport.js';
@@ -70,7 +78,7 @@ export class Peers {
   }
 }
 
-/** Streams a blob of unknown digest to the peer, where `RemoteStore` would buffer it in memory. */
+/** Uses the API between nodes for a blob of unknown digest, which `RemoteStore` would buffer, and for marking chunks. */
 class PeerStore extends RemoteStore {
   readonly #transport: ClientTransport;
   readonly #durability: Durability;
@@ -82,10 +90,15 @@ class PeerStore extends RemoteStore {
   }
 
   override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const { expect } = options;
-    if (source instanceof Uint8Array || expect?.size !== undefined) return super.write(source, options);
+    const { expect, collectable } = options;
+    const isKnown = source instanceof Uint8Array || expect?.size !== undefined;
+    if (isKnown && collectable !== 'chunk') return super.write(source, options);
     const agent = new AgentClient(transportOver(this.#transport));
-    const taken = await agent.takeBlob(source, options);
+    const taken = await agent.takeBlob(source instanceof Uint8Array ? [source] : source, options);
     return { ...taken, durability: this.#durability };
+  }
+
+  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    return options?.collectable === 'chunk' ? writeEach(this, blobs, options) : super.writeMany(blobs, options);
   }
 }

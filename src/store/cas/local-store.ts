@@ -16,6 +16,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from '../../base/blob-store.js';
+import { storeUsage } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -253,8 +254,8 @@ export class LocalStore implements BlobStore {
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { blobs, logicalBytes } = this.deps.catalog.usage;
-    return { blobs, bytes: logicalBytes };
+    const { blobs, logicalBytes, storedBytes } = this.deps.catalog.usage;
+    return storeUsage(blobs, logicalBytes, storedBytes);
   }
 
   /** The number of blobs that are known to be damaged, and were neither stored again nor deleted since. */

@@ -20,6 +20,8 @@ export interface DataKind {
   readonly incidentalPrefixes?: readonly string[];
   /** Set if a running server does not import the kind's rows during a restore or a move. */
   readonly staysWithServer?: true;
+  /** Set if the server derives the kind from other data, so that backups and moves leave it out. */
+  readonly isDerived?: true;
   roots?(deps: RootDeps): RootKind[];
   /** The blob that a key record references, if the record is of this kind. */
   referenceIn?(keyRecord: Uint8Array): BlobHash | undefined;
@@ -85,8 +87,8 @@ export class DataKinds {
   }
 
   /** The GC roots: rows that protect blobs from GC, eviction and unforced deletes. */
-  roots(deps: RootDeps): RootKind[] {
-    return this.all.flatMap((kind) => (kind.evictable ? [] : (kind.roots?.(deps) ?? [])));
+  roots(deps: RootDeps, isWanted: (kind: DataKind) => boolean = () => true): RootKind[] {
+    return this.all.filter((kind) => !kind.evictable && isWanted(kind)).flatMap((kind) => kind.roots?.(deps) ?? []);
   }
 
   /** The blob that a key record protects from GC and unforced deletes. */

@@ -22,6 +22,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from '../../base/blob-store.js';
+import { storeUsage } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -125,10 +126,12 @@ export class ReplicatedStore implements BlobStore {
     const replicasPerPartition = partitions.reduce((sum, { replicas }) => sum + replicas.length, 0) / partitions.length;
     const share = usages.length === 0 ? 0 : names.length / usages.length / replicasPerPartition;
     const sum = (of: (usage: StoreUsage) => number) => usages.reduce((total, usage) => total + of(usage), 0);
-    return {
-      blobs: Math.round(share * sum(({ blobs }) => blobs)),
-      bytes: Math.round(share * sum(({ bytes }) => bytes)),
-    };
+    const estimate = (of: (usage: StoreUsage) => number) => Math.round(share * sum(of));
+    return storeUsage(
+      estimate(({ blobs }) => blobs),
+      estimate(({ bytes }) => bytes),
+      estimate(({ bytes, storedBytes = bytes }) => storedBytes),
+    );
   }
 
   /**

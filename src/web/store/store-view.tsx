@@ -28,6 +28,7 @@ export function StoreView() {
     pollMilliseconds,
   );
   const { usage, scrub } = value ?? {};
+  const storedBytes = usage?.storedBytes ?? usage?.bytes;
   const checked =
     scrub &&
     (scrub.checkedSince === undefined ? (
@@ -45,6 +46,9 @@ export function StoreView() {
         <Facts>
           <Fact name={texts.store.blobs}>{format.number(usage.blobs)}</Fact>
           <Fact name={texts.store.bytes}>{usage.bytes === undefined ? undefined : format.bytes(usage.bytes)}</Fact>
+          <Fact name={texts.store.storedBytes}>
+            {storedBytes === undefined ? undefined : format.bytes(storedBytes)}
+          </Fact>
           <Fact name={texts.store.checks}>{checked}</Fact>
           <Fact name={texts.store.damaged}>{scrub && format.number(scrub.damaged)}</Fact>
           <Fact name={texts.store.unreadable}>{scrub && format.number(scrub.unreadable)}</Fact>

@@ -158,6 +158,7 @@ export const chinese: Texts = {
   store: {
     blobs: '数据块',
     bytes: '字节',
+    storedBytes: '压缩和去重后',
     checks: '完整性检查',
     checkedAll: '全部已检查，起始时间',
     checkedPart: (percent) => `已检查 ${percent}%`,

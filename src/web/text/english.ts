@@ -159,6 +159,7 @@ export const english = {
   store: {
     blobs: 'Blobs',
     bytes: 'Bytes',
+    storedBytes: 'After compression and sharing',
     checks: 'Scrubbing',
     checkedAll: 'All blobs verified since',
     checkedPart: (percent: number) => `${percent}% verified so far`,

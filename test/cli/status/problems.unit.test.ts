@@ -9,7 +9,7 @@ const well: ServerState = {
   health: healthReport(['server'], []),
   version: '1.2.3',
   caller: { account: undefined, operations: ['read'] },
-  stored: { blobs: 5, bytes: 9, damaged: 0, unreadable: 0 },
+  stored: { blobs: 5, bytes: 9, stored_bytes: 9, damaged: 0, unreadable: 0 },
   leader: 'node-1',
   totals: { files: 1, freeBytes: 100, nodes: 1 },
 };

@@ -1,59 +1,103 @@
 // SplitBlob and SpliceBlob: content-defined chunking, so that a client transfers only the chunks it lacks. Chunks are
-// ordinary blobs.
+// ordinary blobs. A spliced blob is stored as a reference to its chunks, and splitting such a blob is a lookup.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import { concatBytes } from '../../../base/bytes.js';
-import { type Digest, hashHex } from '../../../base/digest.js';
+import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
+import { type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { createCutter, defaultChunking } from '../../../format/chunk/chunking.js';
-import { StreamCutter } from '../../../format/chunk/cutter.js';
+import type { Chunk } from '../../../format/chunk/chunk.js';
+import { createCutter } from '../../../format/chunk/chunking.js';
+import { wholeChunks } from '../../../format/chunk/cutter.js';
+import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
 import {
   ChunkingFunction_Value,
   DigestFunction_Value,
-  type Digest as DigestMessage,
   type SpliceBlobRequest,
   type SplitBlobRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
-import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
+import { findAliased, sha256Digest } from '../../../names/cache-key/sha256-store.js';
+import { encodeAlias } from '../../../names/cache-key/target.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
-import type { GatewayReading } from '../gateway-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
-/** Stores the chunks of a blob, and returns their digests. */
+export type BlobChunksDeps = Pick<GatewayDeps, 'blobs' | 'sha256' | 'keyRecords' | 'chunks'>;
+
+/**
+ * Returns the digests of a blob's chunks, which the client can then read. If the server cannot store the blob itself as
+ * chunks, it stores copies of the chunks for a caller that `mayWrite`. Others get `not_found`, and read the whole blob.
+ */
 export async function splitBlob(
-  deps: GatewayReading,
+  deps: BlobChunksDeps,
   { blobDigest, digestFunction }: SplitBlobRequest,
-  signal: AbortSignal,
+  { signal, mayWrite }: { readonly signal: AbortSignal; readonly mayWrite: boolean },
 ) {
+  const digest = fromRemoteDigest(blobDigest);
+  const isBlake3 = digestFunction === DigestFunction_Value.BLAKE3;
   const store = storeFor(deps, digestFunction);
-  const digestOf = digestFunction === DigestFunction_Value.BLAKE3 ? digestBlob : sha256Digest;
-  const cutter = new StreamCutter(createCutter(defaultChunking));
-  const chunkDigests: { hash: string; sizeBytes: bigint }[] = [];
-  let pieces: Uint8Array[] = [];
-  const endChunk = async () => {
-    const bytes = concatBytes(pieces);
-    pieces = [];
-    const digest = digestOf(bytes);
-    await store.write(bytes, { expect: digest, signal });
-    chunkDigests.push({ hash: hashHex(digest.hash), sizeBytes: BigInt(digest.size) });
-    refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
-  };
-  for await (const block of blocksOf(deps, blobDigest, digestFunction, signal)) {
-    for (const { bytes, ends } of cutter.push(block)) {
-      pieces.push(bytes);
-      if (ends) await endChunk();
+  const [found] = await store.stat([digest.hash]);
+  if (found?.size !== digest.size) throw absent(digest);
+  // Opening the blob also grants the lease that keeps its chunks in a cache.
+  const handle = await open(store, digest);
+  try {
+    let chunks = await sharedChunks(deps, digest, isBlake3, signal);
+    if (chunks === undefined && mayWrite) {
+      chunks = await copyChunks(deps, store, handle, isBlake3 ? digestBlob : sha256Digest, signal);
     }
+    if (chunks === undefined) throw new CairnError('not_found', `${hashHex(digest.hash)} is not stored as chunks`);
+    const chunkDigests = chunks.map(({ hash, size }) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) }));
+    return { chunkDigests, chunkingFunction: ChunkingFunction_Value.FAST_CDC_2020 };
+  } finally {
+    await handle.close();
   }
-  pieces.push(cutter.rest());
-  if (pieces.some(({ length }) => length > 0)) await endChunk();
-  return { chunkDigests, chunkingFunction: ChunkingFunction_Value.FAST_CDC_2020 };
 }
 
-/** Stores the concatenation of existing chunks as a blob. */
+/** The chunks that the blob is stored as. Undefined if it cannot be stored so. */
+async function sharedChunks(
+  { blobs, keyRecords, chunks: sharing }: BlobChunksDeps,
+  digest: Digest,
+  isBlake3: boolean,
+  signal: AbortSignal,
+): Promise<Digest[] | undefined> {
+  const [blob] = isBlake3 ? [digest] : await findAliased(keyRecords, [digest.hash]);
+  const manifest = blob && (await sharing.split(blob.hash, signal));
+  if (manifest === undefined) return undefined;
+  refuseTooMany(manifest.chunkCount, limits.remoteChunksCountMax, 'chunks');
+  const chunks: Chunk[] = [];
+  for await (const chunk of new ManifestReader(blobs, manifest).chunksFrom(0)) chunks.push(chunk);
+  if (isBlake3) return chunks.map((chunk) => chunk.digest);
+  // The server computed these hashes itself, when it cut the blob.
+  const aliases = chunks.map((chunk) => ({ key: toHash(chunk.sha256), bytes: encodeAlias(chunk.digest) }));
+  for (let at = 0; at < aliases.length; at += limits.batchItemsCountMax) {
+    await keyRecords.keep(aliases.slice(at, at + limits.batchItemsCountMax));
+  }
+  return chunks.map((chunk) => toDigest(toHash(chunk.sha256), chunk.digest.size));
+}
+
+/** Stores those of the blob's chunks that are missing, as standalone blobs. */
+async function copyChunks(
+  { chunks: { averageChunkBytes } }: BlobChunksDeps,
+  store: NamedBlobs,
+  handle: BlobHandle,
+  digestOf: (bytes: Uint8Array) => Digest,
+  signal: AbortSignal,
+): Promise<Digest[]> {
+  const digests: Digest[] = [];
+  const cutter = createCutter({ kind: 'fastcdc', averageBytes: averageChunkBytes });
+  for await (const bytes of wholeChunks(piecesOf(handle, signal), cutter)) {
+    const digest = digestOf(bytes);
+    const [present] = await store.stat([digest.hash], { intent: 'keep' });
+    if (present === undefined) await store.write(bytes, { expect: digest, signal });
+    refuseTooMany(digests.push(digest), limits.remoteChunksCountMax, 'chunks');
+  }
+  return digests;
+}
+
+/** Stores the concatenation of existing chunks as a blob. The server reads them all, to verify the blob's digest. */
 export async function spliceBlob(
-  deps: GatewayReading,
+  deps: BlobChunksDeps,
   { blobDigest, chunkDigests, digestFunction }: SpliceBlobRequest,
   signal: AbortSignal,
 ) {
@@ -61,37 +105,47 @@ export async function spliceBlob(
   const digest = fromRemoteDigest(blobDigest);
   const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { intent: 'keep' });
-  if (present?.size !== digest.size) {
-    // A chunk may be repeated, so a small request can describe a blob of any size.
-    if (digest.size > limits.remoteSplicedBytesMax) {
-      throw new CairnError('invalid_argument', `a spliced blob must not exceed ${limits.remoteSplicedBytesMax} bytes`);
-    }
-    const chunks = async function* () {
-      for (const chunk of chunkDigests) yield* blocksOf(deps, chunk, digestFunction, signal);
-    };
-    await store.write(chunks(), { expect: digest, signal });
+  if (present?.size === digest.size) return { blobDigest: blobDigest! };
+  // A chunk may be repeated, so a small request can describe a blob of any size.
+  if (digest.size > limits.remoteSplicedBytesMax) {
+    throw new CairnError('invalid_argument', `a spliced blob must not exceed ${limits.remoteSplicedBytesMax} bytes`);
   }
+  const chunks = chunkDigests.map(fromRemoteDigest).filter(({ size }) => size > 0);
+  const lengths = chunks.map(({ size }) => size);
+  const total = lengths.reduce((sum, length) => sum + length, 0);
+  if (total !== digest.size) {
+    throw new CairnError('invalid_argument', `the chunks have ${total} bytes, but the blob has ${digest.size}`);
+  }
+  const pieces = async function* () {
+    for (const chunk of chunks) {
+      const handle = await open(store, chunk);
+      try {
+        yield* piecesOf(handle, signal);
+      } finally {
+        await handle.close();
+      }
+    }
+  };
+  await storeFor(deps.chunks.splicing(lengths), digestFunction).write(pieces(), { expect: digest, signal });
   return { blobDigest: blobDigest! };
 }
 
-/** Yields the bytes of a blob. Throws `not_found` if it is missing. */
-async function* blocksOf(
-  deps: GatewayReading,
-  message: DigestMessage | undefined,
-  digestFunction: DigestFunction_Value,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array> {
-  const { hash, size }: Digest = fromRemoteDigest(message);
-  const handle = await storeFor(deps, digestFunction).open(hash);
-  if (handle === undefined) throw new CairnError('not_found', `there is no blob ${hashHex(hash)}`);
-  try {
-    if (handle.digest.size !== size)
-      throw new CairnError('not_found', `${hashHex(hash)} has ${handle.digest.size} bytes`);
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      await yieldTurn(signal);
-      yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) });
-    }
-  } finally {
-    await handle.close();
+/** Throws `not_found` if the blob is missing. */
+async function open(store: NamedBlobs, digest: Digest): Promise<BlobHandle> {
+  const handle = await store.open(digest.hash);
+  if (handle?.digest.size === digest.size) return handle;
+  await handle?.close();
+  throw absent(digest);
+}
+
+function absent({ hash, size }: Digest): CairnError {
+  return new CairnError('not_found', `there is no blob ${hashHex(hash)} of ${size} bytes`);
+}
+
+async function* piecesOf(handle: BlobHandle, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  const { size } = handle.digest;
+  for (let start = 0; start < size; start += limits.readBytesMax) {
+    await yieldTurn(signal);
+    yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) });
   }
 }

@@ -2,7 +2,6 @@
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { NamedBlob } from '../../../base/blob-store.js';
-
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import {
@@ -22,9 +21,10 @@ import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
 import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing-digests.js';
+import { principalKey } from '../../rpc/call/call-state.js';
 import { concurrently } from '../../rpc/call/concurrently.js';
 import type { GatewayReading } from '../gateway-deps.js';
-import { spliceBlob, splitBlob } from './blob-chunks.js';
+import { type BlobChunksDeps, spliceBlob, splitBlob } from './blob-chunks.js';
 import { decompressedWhole } from './compressed-blobs.js';
 import { walkTree } from './directory-tree.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
@@ -32,7 +32,7 @@ import { fromRemoteDigest, storeFor } from './remote-digest.js';
 export type Lookups = Pick<MissingDigestsDeps & BatchReadDeps, 'lookups' | 'negotiateConcurrency'>;
 
 export function blobStorageService(
-  deps: GatewayReading,
+  deps: GatewayReading & BlobChunksDeps,
   rpc: Pick<BlobDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
 ): ServiceImpl<typeof ContentAddressableStorage> {
   return {
@@ -40,7 +40,8 @@ export function blobStorageService(
     batchUpdateBlobs: (request, context) => batchUpdateBlobs(deps, request, batchCall(rpc, context)),
     batchReadBlobs: (request, context) => batchReadBlobs(deps, rpc, request, batchCall(rpc, context)),
     getTree: (request, { signal }) => walkTree(storeFor(deps, request.digestFunction), request, signal),
-    splitBlob: (request, { signal }) => splitBlob(deps, request, signal),
+    splitBlob: (request, { signal, values }) =>
+      splitBlob(deps, request, { signal, mayWrite: values.get(principalKey).operations.has('write') }),
     spliceBlob: (request, { signal }) => spliceBlob(deps, request, signal),
   };
 }

@@ -13,7 +13,7 @@ import {
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { dataMessage, limitEntries, type MessageLimitTable } from '../../rpc/call/message-limits.js';
 import { rpcService } from '../../rpc/call/rpc-service.js';
-import type { Gateway } from '../gateway-deps.js';
+import type { Gateway, GatewayChunks } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
 import { blobStorageService } from './blob-storage.js';
 import { byteStreamService } from './byte-stream.js';
@@ -22,7 +22,7 @@ import { remoteMethods } from './fast-path-methods.js';
 const compressors = [Compressor_Value.ZSTD];
 
 /** SHA-256 must come first: some clients reject the server otherwise. */
-const capabilities = {
+const capabilitiesOf = ({ averageChunkBytes }: GatewayChunks) => ({
   cacheCapabilities: {
     digestFunctions: [DigestFunction_Value.SHA256, DigestFunction_Value.BLAKE3],
     actionCacheUpdateCapabilities: { updateEnabled: true },
@@ -32,10 +32,11 @@ const capabilities = {
     symlinkAbsolutePathStrategy: SymlinkAbsolutePathStrategy_Value.ALLOWED,
     splitBlobSupport: true,
     spliceBlobSupport: true,
+    fastCdc2020Params: { avgChunkSizeBytes: BigInt(averageChunkBytes), seed: 0 },
   },
   lowApiVersion: { major: 2 },
   highApiVersion: { major: 2, minor: 12 },
-};
+});
 
 /** In this API `resource_exhausted` means a full disk, and clients retry it, so an oversized message gets another code. */
 const code = Code.InvalidArgument;
@@ -53,7 +54,7 @@ const messageLimits: MessageLimitTable = new Map([
 
 export const remoteExecution: Gateway = {
   services: (deps, rpc) => [
-    rpcService(Capabilities, { getCapabilities: () => capabilities }),
+    rpcService(Capabilities, { getCapabilities: () => capabilitiesOf(deps.chunks) }),
     rpcService(
       ActionCache,
       {

@@ -70,6 +70,7 @@ async function statBlobs(
   const options: ReplicaStatOptions = {
     intent: request.withoutParts ? 'keep' : request.asParts ? 'hold' : undefined,
     reliedOn: request.reliedOn || undefined,
+    withoutChunks: request.withoutChunks || undefined,
   };
   const stats = await store.stat(hashes, options);
   const items = await concurrently(hashes, limits.batchConcurrencyMax, signal, async (hash, index) => {
@@ -109,5 +110,6 @@ async function listBlobs({ store }: BlobServiceDeps, { pageSize, pageToken, afte
     nextPageToken: last !== undefined && listed.length > count ? encodePageToken(BlobService.typeName, last.hash) : '',
     totalCount: BigInt(usage.blobs),
     totalBytes: BigInt(usage.bytes),
+    ...(usage.storedBytes !== undefined && { storedBytes: BigInt(usage.storedBytes) }),
   };
 }

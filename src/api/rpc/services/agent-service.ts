@@ -4,7 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
-import { type BlobHash, type Digest, hashHex, toHash } from '../../../base/digest.js';
+import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { AgentService, TakeBlobRequest } from '../../../gen/cairn/v1/agent_service_pb.js';
@@ -176,8 +176,10 @@ async function takeBlob(
       if (request.last) return;
     }
   }
-  const expect = first.expectedHash.length === 0 ? undefined : { hash: toHash(first.expectedHash) };
-  return take(pieces(), { expect, collectable: first.asPart || undefined, signal });
+  const { expectedHash, expectedSize, asPart, asChunk } = first;
+  const hash = expectedHash.length === 0 ? undefined : toHash(expectedHash);
+  const expect = hash && (expectedSize === undefined ? { hash } : toDigest(hash, expectedSize));
+  return take(pieces(), { expect, collectable: asChunk ? 'chunk' : asPart || undefined, signal });
 }
 
 function checkedHashes(hashes: readonly Uint8Array[]): BlobHash[] {

@@ -121,8 +121,8 @@ export function hasFlags(words: Uint32Array, at: number, flags: number): boolean
 }
 
 /** The flags of rows that `stat` must report as absent. */
-export function hiddenFlags({ intent }: StatOptions): number {
-  return damagedFlag | keyRecordFlag | (intent === 'keep' ? collectableFlag : 0);
+export function hiddenFlags({ intent, withoutChunks }: StatOptions): number {
+  return damagedFlag | keyRecordFlag | (intent === 'keep' ? collectableFlag : 0) | (withoutChunks ? chunkFlag : 0);
 }
 
 /** Hides the rows of key records from blob lookups. */
@@ -131,7 +131,8 @@ export function unlessKeyRecord(row: BlobRow | undefined): BlobRow | undefined {
 }
 
 /** Whether `stat` must report the row as absent. */
-export function isHidden(row: BlobRow, { intent }: StatOptions): boolean {
+export function isHidden(row: BlobRow, { intent, withoutChunks }: StatOptions): boolean {
+  if (withoutChunks && row.collectable === 'chunk') return true;
   return row.damaged === true || row.keyRecord === true || (intent === 'keep' && row.collectable !== undefined);
 }
 

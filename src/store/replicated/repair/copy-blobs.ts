@@ -5,6 +5,7 @@ import { allDone } from '../../../base/async/all-done.js';
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
+import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -28,7 +29,7 @@ export interface CopyBlobsDeps {
 /** One large blob, or several small ones with the same nearest node. */
 interface Batch {
   readonly nodeId: string;
-  readonly collectable: true | undefined;
+  readonly collectable: Collectable | undefined;
   readonly blobs: HeldBlob[];
   bytes: number;
 }
@@ -60,7 +61,12 @@ export async function copyBlobs(
       throw error;
     }
   };
-  const isCollectable = (hash: BlobHash) => (standalone.has(hashKey(hash)) ? undefined : true);
+  const chunks = await findChunks(
+    deps,
+    blobs.filter(({ digest }) => !standalone.has(hashKey(digest.hash))),
+  );
+  const isCollectable = (hash: BlobHash) =>
+    standalone.has(hashKey(hash)) ? undefined : chunks.has(hashKey(hash)) ? 'chunk' : true;
   const copying = batchesOf(deps, blobs, isCollectable).map(async (batch) => {
     // Throttle before taking a permit, so that a throttled move does not block a repair.
     await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
@@ -69,10 +75,21 @@ export async function copyBlobs(
   return (await allDone<Digest[][]>(copying)).flat();
 }
 
+/** The `hashKey`s of the chunks that were cut from blobs. A wrong result only skews the usage, so errors are ignored. */
+async function findChunks({ nodes }: CopyBlobsDeps, blobs: readonly HeldBlob[]): Promise<ReadonlySet<string>> {
+  const chunks = new Set<string>();
+  for (const nodeId of new Set(blobs.map(({ holders }) => holders[0]!))) {
+    const hashes = blobs.filter(({ holders }) => holders[0] === nodeId).map(({ digest }) => digest.hash);
+    const stats = await nodes.call(nodeId, (store) => store.stat(hashes, { withoutChunks: true })).catch(() => []);
+    for (const [at, stat] of stats.entries()) if (stat === undefined) chunks.add(hashKey(hashes[at]!));
+  }
+  return chunks;
+}
+
 function batchesOf(
   deps: CopyBlobsDeps,
   blobs: readonly HeldBlob[],
-  isCollectable: (hash: BlobHash) => true | undefined,
+  isCollectable: (hash: BlobHash) => Collectable | undefined,
 ): Batch[] {
   const batches: Batch[] = [];
   /** The batches that can still grow, by node and kind of blob. */
@@ -132,7 +149,7 @@ async function copyTogether(
 async function copyOne(
   deps: CopyBlobsDeps,
   blob: HeldBlob,
-  collectable: true | undefined,
+  collectable: Collectable | undefined,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   const { nodes, local } = deps;

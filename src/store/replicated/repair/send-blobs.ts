@@ -4,7 +4,7 @@ import { allDone } from '../../../base/async/all-done.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import type { BlobHandle, BlobStore, Collectable } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 
 export interface SendBlobsDeps {
@@ -50,11 +50,13 @@ async function sendBlob(
 
 interface OpenCopy {
   readonly handle: BlobHandle;
-  readonly collectable: true | undefined;
+  readonly collectable: Collectable | undefined;
 }
 
 /** Opens a blob for copying, with its collectable flag. Undefined if it is missing. The caller closes the handle. */
 export async function openCopy(store: Pick<BlobStore, 'stat' | 'open'>, hash: BlobHash): Promise<OpenCopy | undefined> {
-  const [[standalone], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
-  return handle && { handle, collectable: standalone === undefined ? true : undefined };
+  const [standalone] = await store.stat([hash], { intent: 'keep' });
+  const [whole] = standalone === undefined ? await store.stat([hash], { withoutChunks: true }) : [standalone];
+  const handle = await store.open(hash);
+  return handle && { handle, collectable: whole === undefined ? 'chunk' : standalone === undefined || undefined };
 }

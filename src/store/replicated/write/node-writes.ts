@@ -11,9 +11,8 @@ import type { NodeStores } from '../peers/node-stores.js';
 import { isDeferred } from '../quorum/deferred-blobs.js';
 
 export class NodeWrites {
-  /** The batches of collectable and of standalone blobs, by node id. */
-  readonly #collectable = new Map<string, BatchedWrites>();
-  readonly #standalone = new Map<string, BatchedWrites>();
+  /** By node id and kind of blob. */
+  readonly #batches = new Map<string, BatchedWrites>();
   /** The functions that send the current batches. */
   #due: (() => void)[] = [];
 
@@ -50,14 +49,14 @@ export class NodeWrites {
   }
 
   #batch(nodeId: string, collectable: Collectable | undefined): BatchedWrites {
-    const byNode = collectable ? this.#collectable : this.#standalone;
-    let batch = byNode.get(nodeId);
+    const name = `${collectable} ${nodeId}`;
+    let batch = this.#batches.get(name);
     if (batch === undefined) {
       batch = new BatchedWrites(
         (blobs, signal) => this.nodes.call(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
         (send) => this.#sendLater(send),
       );
-      byNode.set(nodeId, batch);
+      this.#batches.set(name, batch);
     }
     return batch;
   }
