@@ -11,6 +11,7 @@ import { clusterLimits } from './limits/cluster.js';
 import { commandLimits } from './limits/command.js';
 import { compressionLimits } from './limits/compression.js';
 import { connectionsLimits } from './limits/connections.js';
+import { deltaLimits } from './limits/delta.js';
 import { diskLimits } from './limits/disk.js';
 import { filesLimits } from './limits/files.js';
 import { gatewayLimits } from './limits/gateway.js';
@@ -43,6 +44,7 @@ export const limits = {
   ...commandLimits,
   ...compressionLimits,
   ...connectionsLimits,
+  ...deltaLimits,
   ...diskLimits,
   ...filesLimits,
   ...gatewayLimits,

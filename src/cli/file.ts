@@ -2,17 +2,22 @@
 
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
+import { parseHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
+import { orFallBack } from '../client/delta/fall-back.js';
 import type { FileClient } from '../client/files/file-client.js';
-import type { FileEntry } from '../client/files/file-shapes.js';
+import type { FileDetails, FileEntry } from '../client/files/file-shapes.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
 import { withFileClient } from './command/with-service.js';
+import { addDeltaOption } from './delta/delta-option.js';
+import { canBeBase, rememberBase, rememberedBase } from './delta/remembered-bases.js';
+import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
@@ -21,6 +26,7 @@ import { formatPath, parseCount } from './terminal/format.js';
 
 interface FileFlags extends ReplicasFlags {
   readonly name?: string;
+  readonly like?: string;
   readonly keepPaths?: boolean;
   readonly failIfExists?: boolean;
   readonly output?: string;
@@ -36,38 +42,38 @@ export function addFileCommand(program: Command): void {
   const add = (name: string, help: CommandHelp) => addClientCommand(file, name, help);
   const fileHelp = 'file name or ID';
   addReplicasOption(
-    add('put', {
-      summary: 'upload files, or new versions of them',
-      details: ['Resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.'],
-      examples: ['cairn file put report.pdf', 'tar c src | cairn file put - --name src.tar'],
-    }),
+    addDeltaOption(
+      add('put', {
+        summary: 'upload files, or new versions of them',
+        details: [
+          'Sends only the chunks that the latest version lacks, if they are similar. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
+        ],
+        examples: ['cairn file put report.pdf', 'tar c src | cairn file put - --name src.tar'],
+      }),
+    ),
   )
     .argument('<path...>', 'local files, or - for standard input (requires --name)')
     .option('--name <name>', 'store a single file under this name (default: its base name)')
     .option('--keep-paths', 'name each file by its path instead of its base name (./a/b becomes a/b)')
+    .option('--like <file>', 'send only the chunks that this stored file lacks')
     .option('--fail-if-exists', 'fail if the name exists, instead of adding a version')
     .action((paths: string[], flags: FileFlags, command: Command) =>
       run(command, (client, context) => put(client, context, paths, flags)),
     );
-  add('get', {
-    summary: 'download a file',
-    details: ['Resumes after a broken connection.'],
-    examples: ['cairn file get report.pdf --file-version 2 -o old.pdf'],
-  })
+  addDeltaOption(
+    add('get', {
+      summary: 'download a file',
+      details: [
+        'Resumes after a broken connection. If -o replaces a similar file, fetches only the chunks that it lacks.',
+      ],
+      examples: ['cairn file get report.pdf --file-version 2 -o old.pdf'],
+    }),
+  )
     .argument('<file>', fileHelp)
     .option('-o, --output <path>', 'write to this file instead of standard output')
     .option('--file-version <number>', 'download this version (default: latest)')
-    .action((id: string, { output, fileVersion }: FileFlags, command: Command) =>
-      run(command, async (client, context) => {
-        const version = fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
-        const info = await client.info(await idOf(client, id), { version });
-        await writePieces(context, {
-          path: output,
-          label: formatPath(info.file_name),
-          bytes: info.file_size,
-          pieces: client.downloadAll(info, { signal: context.signal }),
-        });
-      }),
+    .action((id: string, flags: FileFlags, command: Command) =>
+      run(command, (client, context) => get(client, context, id, flags)),
     );
   add('ls', {
     summary: 'list files by name',
@@ -164,6 +170,25 @@ function run(command: Command, work: (client: FileClient, context: CommandContex
   return runCommand(command, (context) => withFileClient(context, (client) => work(client, context)));
 }
 
+async function get(client: FileClient, context: CommandContext, id: string, flags: FileFlags): Promise<void> {
+  const { output: path, fileVersion } = flags;
+  const version = fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
+  const info = await client.info(await idOf(client, id), { version });
+  const { file_name: name, file_size: size } = info;
+  const meter = new TransferMeter(client, 'received');
+  const isFile = await writePieces(context, {
+    ...{ path, label: formatPath(name), bytes: size },
+    pieces: client.downloadAll(info, { like: path, onReused: meter.onReused, signal: context.signal }),
+  });
+  if (!isFile) return;
+  remember(path!, info);
+  if (context.json) {
+    context.output.line(JSON.stringify({ ...info, transfer: meter.counts() }));
+  } else if (meter.hasSaved(size)) {
+    context.log(`wrote ${formatPath(path!)} (${meter.describe(size)})`);
+  }
+}
+
 async function put(client: FileClient, context: CommandContext, paths: string[], flags: FileFlags): Promise<void> {
   if (flags.name !== undefined && paths.length > 1) {
     throw new CairnError('invalid_argument', '--name requires exactly one file');
@@ -176,13 +201,24 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
       );
     }
     const spooled = await spoolStdin(context.signal);
-    try {
-      await put(client, context, [spooled.path], flags);
-    } finally {
-      await spooled.remove();
-    }
+    await putFiles(client, context, [spooled.path], flags).finally(() => spooled.remove());
     return;
   }
+  await putFiles(client, context, paths, flags, async (path, { file_id, version }) => {
+    const info = await orFallBack(client.info(file_id, { version }), context.signal);
+    if (info !== undefined) remember(path, info);
+  });
+}
+
+/** Calls `onLarge` for each stored file that can be the base of a later upload. */
+async function putFiles(
+  client: FileClient,
+  context: CommandContext,
+  paths: string[],
+  flags: FileFlags,
+  onLarge?: (path: string, stored: FileEntry) => Promise<void>,
+): Promise<void> {
+  const { manifest } = flags.like === undefined ? {} : await client.info(await idOf(client, flags.like));
   const ifExists = flags.failIfExists === true ? 'fail' : 'version';
   const copiesMin = minReplicasOf(flags);
   for (const { path, name: ownName } of nameFiles(paths, flags.keepPaths === true)) {
@@ -194,22 +230,33 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
     const progress = context.startProgress(formatPath(name));
     progress.expect(size);
     let before = 0;
+    const meter = new TransferMeter(client, 'sent');
     try {
       const stored = await client.uploadFile(name, path, {
         ...{ ifExists, copiesMin },
+        like: manifest === undefined ? rememberedBase(path) : { manifest },
         signal: context.signal,
+        onReused: meter.onReused,
         onProgress(bytes) {
           progress.advance(bytes - before);
           before = bytes;
         },
       });
-      show(context, stored, `${stored.file_id}\t${formatPath(stored.file_name)}`);
+      show(context, { ...stored, transfer: meter.counts() }, `${stored.file_id}\t${formatPath(stored.file_name)}`);
+      if (!context.json && meter.hasSaved(size)) {
+        context.log(`put ${formatPath(name)} (${meter.describe(size)})`);
+      }
       const after = await stat(path).catch(() => undefined);
       if (after !== undefined && (after.size !== size || after.mtimeMs !== mtimeMs)) warnChanged(context, path);
+      if (canBeBase(size)) await onLarge?.(path, stored);
     } finally {
       progress.stop();
     }
   }
+}
+
+function remember(path: string, { manifest, file_size: size }: FileDetails): void {
+  if (manifest !== undefined && canBeBase(size)) rememberBase(path, { kind: 'manifest', hash: parseHash(manifest) });
 }
 
 async function idOf(client: FileClient, file: string): Promise<string> {

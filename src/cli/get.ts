@@ -9,9 +9,12 @@ import { resolveRange } from '../base/range.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
 import { parseRange, rangeHelp } from './command/range-argument.js';
+import { addDeltaOption } from './delta/delta-option.js';
+import { canBeBase, rememberBase } from './delta/remembered-bases.js';
+import { TransferMeter } from './delta/transfer-meter.js';
 import { downloadToFile } from './files/download-file.js';
 import { writePieces } from './files/write-pieces.js';
-import { digestJson, parseCount } from './terminal/format.js';
+import { digestJson, formatPath, parseCount } from './terminal/format.js';
 
 interface GetFlags {
   readonly range?: string;
@@ -22,9 +25,11 @@ interface GetFlags {
 }
 
 export function addGetCommand(program: Command): void {
-  addClientCommand(program, 'get', {
+  const command = addClientCommand(program, 'get', {
     summary: 'download a blob',
-    details: ['Resumes after a broken connection.'],
+    details: [
+      'Resumes after a broken connection. If -o replaces a similar file, fetches only the chunks that it lacks.',
+    ],
     examples: ['cairn get ea8f163d -o hello.txt', 'cairn get ea8f163d --range 1:3 --verify'],
   })
     .argument('<digest>', digestHelp)
@@ -32,8 +37,8 @@ export function addGetCommand(program: Command): void {
     .option('--verify', 'verify each piece against the digest before writing it; also works for ranges')
     .option('--file', 'treat the digest as a file manifest (see "cairn file info") and download that file, verified')
     .option('--jobs <count>', 'number of concurrent range requests; requires -o (default: 1)')
-    .option('-o, --output <file>', 'write to this file instead of standard output')
-    .action(withContext(get));
+    .option('-o, --output <file>', 'write to this file instead of standard output');
+  addDeltaOption(command).action(withContext(get));
 }
 
 async function get(context: CommandContext, text: string, flags: GetFlags): Promise<void> {
@@ -57,11 +62,15 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
   const range = resolveRange(digest.size, wanted.start, wanted.length);
   const into = await context.outputTo(flags.output);
   const progress = context.startProgress('get', into);
-  progress.expect(range.end - range.start);
+  const length = range.end - range.start;
+  progress.expect(length);
+  const meter = new TransferMeter(client, 'received');
+  const { onReused } = meter;
   try {
     if (into === undefined) {
       const path = flags.output!;
-      await downloadToFile({ client, digest, range, jobs, path, verify, signal, onBytes: progress.advance });
+      await downloadToFile({ client, digest, range, jobs, path, verify, signal, onBytes: progress.advance, onReused });
+      if (length === digest.size && canBeBase(length)) rememberBase(path, { kind: 'blob', hash: digest.hash });
     } else {
       for await (const piece of client.get(digest, { ...wanted, verify, signal })) {
         await into.bytes(piece);
@@ -69,7 +78,10 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
       }
     }
     if (json && into !== output) {
-      output.line(JSON.stringify({ ...digestJson(digest), start: range.start, length: range.end - range.start }));
+      output.line(JSON.stringify({ ...digestJson(digest), start: range.start, length, transfer: meter.counts() }));
+    } else if (into === undefined && meter.hasSaved(length)) {
+      progress.stop();
+      context.log(`wrote ${formatPath(flags.output!)} (${meter.describe(length)})`);
     }
   } finally {
     progress.stop();

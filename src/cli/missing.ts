@@ -2,7 +2,7 @@
 // <size>` followed by anything, as put prints it, or a digest and a name, as b3sum prints it.
 
 import type { Command } from 'commander';
-import { type BlobHash, formatHash, hashKey, toDigest } from '../base/digest.js';
+import { type BlobHash, type Digest, digestKey, formatHash, hashKey, toDigest } from '../base/digest.js';
 import type { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
@@ -20,7 +20,7 @@ export function addMissingCommand(program: Command): void {
   addClientCommand(program, 'missing', {
     summary: 'filter a list of digests down to those that the server lacks',
     details: [
-      'Reads lines from standard input as printed by hash, put, ls or b3sum, and prints those that put would upload. That includes blobs that only a file or named tree references.',
+      'Reads lines from standard input as printed by hash, put, ls or b3sum, and prints those that put would upload. A blob that only a file or named tree references is not missing, but may be garbage-collected with it; put makes it permanent without sending it.',
     ],
     examples: ['cairn hash *.jpg | cairn missing'],
   }).action(withContext(missing));
@@ -40,19 +40,16 @@ async function missing(context: CommandContext): Promise<void> {
 }
 
 async function printMissing({ client, signal, json, output }: CommandContext, items: readonly Item[]): Promise<void> {
-  const sized = items.flatMap(({ hash, size }) => (size === undefined ? [] : toDigest(hash, size)));
-  const unsized = items.flatMap(({ hash, size }) => (size === undefined ? hash : []));
-  const absent = new Set((await client.missing(sized, { signal })).map(({ hash, size }) => key(hash, size)));
-  const found = unsized.length === 0 ? [] : await client.stat(unsized, { signal });
-  for (const [i, hash] of unsized.entries()) if (found[i] === undefined) absent.add(key(hash));
-  for (const { line, hash, size } of items) {
-    if (absent.has(key(hash, size))) output.line(json ? JSON.stringify({ digest: formatHash(hash), size }) : line);
+  const blobs = items.map(({ hash, size }) => (size === undefined ? hash : toDigest(hash, size)));
+  const absent = new Set((await client.missing(blobs, { signal, asParts: true })).map(keyOf));
+  for (const [i, { line, hash, size }] of items.entries()) {
+    if (absent.has(keyOf(blobs[i]!))) output.line(json ? JSON.stringify({ digest: formatHash(hash), size }) : line);
   }
   await output.ready();
 }
 
-function key(hash: BlobHash, size?: number): string {
-  return `${hashKey(hash)}${size ?? ''}`;
+function keyOf(blob: BlobHash | Digest): string {
+  return 'hash' in blob ? digestKey(blob) : hashKey(blob);
 }
 
 /** `blake3:<hex> <size>` and more, `<hex>  <name>`, `\\<hex>  <name>` where the name is escaped, or a digest alone. */

@@ -3,24 +3,30 @@
 
 import type { Command } from 'commander';
 import type { BlobSource } from '../base/blob-store.js';
-import type { Digest } from '../base/digest.js';
+import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
+import type { BaseInput } from '../client/transport/delta-calls.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
+import { blobOf } from './command/digest-argument.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
+import { addDeltaOption } from './delta/delta-option.js';
+import { canBeBase, rememberBase, rememberedBase } from './delta/remembered-bases.js';
+import { TransferMeter } from './delta/transfer-meter.js';
 import { copyFile, warnChanged } from './files/changed-file.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { readSmallFile } from './files/small-file.js';
 import { spoolStdin, type TemporaryFile } from './files/stdin-file.js';
 import { fileChunks, unreadable } from './terminal/file-chunks.js';
-import { digestJson, formatBytes, formatDigest } from './terminal/format.js';
+import { digestJson, formatDigest } from './terminal/format.js';
 import { OrderedLines } from './terminal/ordered-lines.js';
 import { openText, readLines } from './terminal/read-lines.js';
 
 interface PutFlags extends ReplicasFlags {
   readonly filesFrom?: string;
   readonly null?: boolean;
+  readonly like?: string;
 }
 
 /** One input file. `index` is the position of its output line. */
@@ -34,14 +40,16 @@ interface FileItem {
   /** The file was written to while it was read. */
   readonly hasChanged: boolean;
   open(): BlobSource;
+  like(): BaseInput | undefined;
 }
 
 export function addPutCommand(program: Command): void {
-  addReplicasOption(
+  const command = addReplicasOption(
     addClientCommand(program, 'put', {
       summary: 'upload files as blobs',
       details: [
         'Prints "blake3:<hex> <size> <name>" for each file. Skips blobs that the server has. The names are not stored; for that, use "cairn file put" or "cairn sync".',
+        'Of a file that was uploaded from or downloaded to the same path before, it sends only the changed chunks.',
       ],
       examples: [
         'cairn put README.md LICENSE',
@@ -53,7 +61,8 @@ export function addPutCommand(program: Command): void {
     .argument('[file...]', 'local files, or - for standard input')
     .option('--files-from <list>', 'read file names from this file, one per line; - for standard input')
     .option('-0, --null', 'names in the list are separated by NUL instead of newline')
-    .action(withContext(put));
+    .option('--like <digest>', 'send only the chunks that this blob lacks');
+  addDeltaOption(command).action(withContext(put));
 }
 
 async function put(context: CommandContext, names: readonly string[], flags: PutFlags): Promise<void> {
@@ -63,13 +72,15 @@ async function put(context: CommandContext, names: readonly string[], flags: Put
   if (names.filter((name) => name === '-').length + (flags.filesFrom === '-' ? 1 : 0) > 1) {
     throw new CairnError('invalid_argument', 'standard input can be read only once');
   }
-  await new PutCommand(context, flags).run(names, flags);
+  const like = flags.like === undefined ? undefined : await blobOf(context, flags.like);
+  await new PutCommand(context, flags, like).run(names, flags);
 }
 
 class PutCommand {
   readonly #startedAt: number;
   readonly #hasher = new FileHasher();
   readonly #progress;
+  readonly #meter: TransferMeter;
   readonly #lines: OrderedLines;
   /** Files that changed between hashing and upload. They are retried from temporary copies. */
   readonly #refused: Argument[] = [];
@@ -80,10 +91,12 @@ class PutCommand {
   constructor(
     private readonly context: CommandContext,
     flags: PutFlags,
+    private readonly like: BlobHash | undefined,
   ) {
     this.#copiesMin = minReplicasOf(flags);
     this.#startedAt = context.clock.monotonic();
     this.#progress = context.startProgress('put');
+    this.#meter = new TransferMeter(context.client, 'sent');
     this.#lines = new OrderedLines((line) => context.output.line(line));
   }
 
@@ -107,6 +120,10 @@ class PutCommand {
       copiesMin: this.#copiesMin,
       onOutcome: (item, outcome) => this.#settle(item, outcome),
       onSent: (bytes) => this.#progress.advance(bytes),
+      onReused: (bytes) => {
+        this.#meter.onReused(bytes);
+        this.#progress.advance(bytes);
+      },
     });
   }
 
@@ -147,7 +164,8 @@ class PutCommand {
       if (hashed.error !== undefined) this.#fail(file, hashed.error);
       else {
         const hasChanged = hashed.hasChanged || this.#sendsCopies;
-        yield { file, digest: hashed.digest, hasChanged, open: () => openFile(file, hashed.digest) };
+        const like = () => this.like ?? rememberedBase(file.name);
+        yield { file, digest: hashed.digest, hasChanged, open: () => openFile(file, hashed.digest), like };
       }
       await output.ready();
     }
@@ -162,6 +180,7 @@ class PutCommand {
     if (hasChanged) warnChanged(this.context, file.name);
     if (outcome.status === 'present') this.#progress.advance(digest.size);
     const { name } = file;
+    if (name !== '-' && canBeBase(digest.size)) rememberBase(name, { kind: 'blob', hash: digest.hash });
     const { status } = outcome;
     this.#lines.settle(
       file.index,
@@ -178,9 +197,9 @@ class PutCommand {
     const seconds = (this.context.clock.monotonic() - this.#startedAt) / 1000;
     const count = uploadedCount + presentCount;
     this.context.log(
-      `put ${count} ${count === 1 ? 'file' : 'files'}: ${uploadedCount} uploaded (${formatBytes(uploadedBytes)}), ` +
+      `put ${count} ${count === 1 ? 'file' : 'files'}: ${uploadedCount} uploaded (${this.#meter.describe(uploadedBytes)}), ` +
         `${presentCount} already there, in ${seconds.toFixed(1)} s`,
-      { uploaded: uploadedCount, uploadedBytes, present: presentCount, seconds },
+      { uploaded: uploadedCount, uploadedBytes, present: presentCount, transfer: this.#meter.counts(), seconds },
     );
   }
 }

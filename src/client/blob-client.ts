@@ -8,7 +8,7 @@ import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-
 import { concatBytes, slicesOf } from '../base/bytes.js';
 import { type BlobHash, type Digest, digestKey, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
 import { limits } from '../base/limits.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
@@ -17,6 +17,7 @@ import { arrayArgument, blobArgument, type HashInput, hashArgument, isExactDiges
 import { batchRead, batchWrite } from './blobs/batch.js';
 import { asCollectable, packBlobs } from './blobs/blob-pack.js';
 import { download } from './blobs/download.js';
+import { makeStandalone } from './blobs/make-standalone.js';
 import { type MissingOptions, negotiate } from './blobs/negotiate.js';
 import {
   type PutCalls,
@@ -33,6 +34,7 @@ import type { NamedTreeClient } from './services/named-tree-client.js';
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
+import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from './transport/delta-calls.js';
 import { isBrokenConnection, sourceError, toCairnError } from './transport/error-codes.js';
 import { decodeTreeCheck, encodeBytes } from './transport/message.js';
 import type { CallOptions, RangeOptions, ReadOptions } from './transport/read-options.js';
@@ -65,7 +67,9 @@ export interface ListAfterOptions extends CallOptions {
   readonly partsOnly?: boolean | undefined;
 }
 
-export interface PutOptions extends CallOptions {
+export interface PutOptions extends CallOptions, ReuseOptions {
+  /** Stored content that resembles this one. Node then sends only the differences, unless the source is a stream. */
+  readonly like?: BaseInput | undefined;
   /** The expected digest. If it includes the size, a stream is uploaded without being buffered in memory. */
   readonly expect?: HashInput | ExpectedBlob | undefined;
   readonly onSent?: ((bytes: number) => void) | undefined;
@@ -156,8 +160,9 @@ export class BlobClient {
   async put(source: ContentInput, { expect, ...options }: PutOptions = {}): Promise<PutResult> {
     const content = source instanceof Blob ? source : sourceArgument(source, 'source');
     const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
-    // In-memory bytes wait only on the connection, which cancels its own calls when it is closed.
-    if (content instanceof Uint8Array) return this.#hashAndPut(content, expected, options);
+    // Small in-memory bytes wait only on the connection, which cancels its own calls when it is closed.
+    const isSmall = content instanceof Uint8Array && content.length <= limits.batchedBlobBytesMax;
+    if (isSmall) return this.#hashAndPut(content, expected, options);
     return this.pending.run(options.signal, (signal) => this.#hashAndPut(content, expected, { ...options, signal }));
   }
 
@@ -196,9 +201,13 @@ export class BlobClient {
   }
 
   async #put(source: BlobSource | Blob, digest: Digest, options: Omit<PutOptions, 'expect'>): Promise<PutResult> {
-    const { asPart, ...how } = options;
+    const { asPart, like, onReused, ...how } = options;
     if (!(source instanceof Uint8Array) || source.length > limits.batchedBlobBytesMax) {
-      return { digest, existed: await this.#connection.upload(digest, source, { ...how, asParts: asPart }) };
+      const existed = await this.#putWithoutUpload(source, digest, options);
+      return {
+        digest,
+        existed: existed ?? (await this.#connection.upload(digest, source, { ...how, asParts: asPart })),
+      };
     }
     const { signal, onSent, copiesMin } = how;
     const pack = packBlobs([{ digest, bytes: source }]);
@@ -207,6 +216,32 @@ export class BlobClient {
     if (outcome instanceof CairnError) throw outcome;
     onSent?.(source.length);
     return { digest, existed: outcome! };
+  }
+
+  /** Stores a blob by promotion or as a delta. Resolves to whether it existed, or to undefined if it must be uploaded. */
+  async #putWithoutUpload(
+    source: BlobSource | Blob,
+    digest: Digest,
+    { asPart, like, copiesMin, signal, ...how }: Omit<PutOptions, 'expect'>,
+  ): Promise<boolean | undefined> {
+    const bases = like === undefined ? [] : [baseArgument(like)];
+    const { deltas } = this.#connection;
+    if (deltas === undefined) return undefined;
+    const isStream = !(source instanceof Uint8Array || source instanceof Blob);
+    const hasBase = bases.length > 0 && deltas.isEnabled && !isStream;
+    if (!asPart && (hasBase || digest.size >= limits.promotedPutBytesMin)) {
+      // An upload needs no permission to read.
+      const missing = await makeStandalone(this.#connection, [digest], { copiesMin, signal }).catch(
+        (error: unknown) => {
+          if (errorCode(error) !== 'permission_denied') throw error;
+        },
+      );
+      // A stream is left to the upload, which closes it and which the server now ends immediately.
+      if (missing?.length === 0) return isStream ? undefined : true;
+    }
+    if (!hasBase) return undefined;
+    const open = () => sourceArgument(source, 'source');
+    return (await deltas.client()).uploadBlob(digest, { ...how, bases, open, asParts: asPart, copiesMin, signal });
   }
 
   /**
@@ -245,7 +280,7 @@ export class BlobClient {
   }
 
   /**
-   * Stores many blobs, uploading only those that the server is missing. Rejects on errors that affect all blobs
+   * Stores many blobs, uploading only those of which the server has no copy. Rejects on errors that affect all blobs
    * (`unavailable`, `no_space`, …). The failure of a single blob is reported to `onOutcome` and counted.
    */
   putMany<Item extends PutItem, Pack extends PutPack = never>(
@@ -253,8 +288,15 @@ export class BlobClient {
     options: PutManyOptions<Item, Pack> = {},
   ): Promise<PutSummary> {
     const { asParts, copiesMin } = options;
+    const { deltas } = this.#connection;
+    const uploadDelta = async (digest: Digest, upload: DeltaUpload) =>
+      (await deltas?.client())?.uploadBlob(digest, { ...upload, asParts, copiesMin });
     const calls: PutCalls = {
-      missing: (digests, signal) => negotiate(this.#connection.call, digests, { signal, asParts, copiesMin }),
+      missing: (digests, signal) =>
+        asParts
+          ? negotiate(this.#connection.call, digests, { signal, asParts, copiesMin })
+          : makeStandalone(this.#connection, digests, { signal, copiesMin }),
+      uploadDelta: deltas?.isEnabled ? uploadDelta : undefined,
       batchWrite: (pack, signal) =>
         batchWrite(this.#connection.call, asParts ? asCollectable(pack) : pack, { signal, copiesMin }),
       upload: (digest, source, how) => this.#connection.upload(digest, source, { ...how, asParts, copiesMin }),
@@ -272,7 +314,7 @@ export class BlobClient {
    */
   async *get(blob: HashInput, { verify, ...options }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
     const { signal } = options;
-    const { digest, range } = await this.#resolve(blob, options);
+    const { digest, range } = await this.resolve(blob, options);
     const { read, readSlice } = this.#connection;
     if (verify) yield* (await this.#proofs()).verifiedRange(readSlice, digest, range, signal);
     else yield* download(read, this.#hashEngine, digest, range, signal);
@@ -288,7 +330,7 @@ export class BlobClient {
    * checked. Fails like `get`, but does not resume if the connection breaks.
    */
   async *slice(blob: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
-    const { digest, range } = await this.#resolve(blob, options);
+    const { digest, range } = await this.resolve(blob, options);
     const { checkedSlice } = await this.#proofs();
     yield* checkedSlice(this.#connection.readSlice, digest, range, options.signal);
   }
@@ -308,7 +350,7 @@ export class BlobClient {
     return this.#verifiedRange;
   }
 
-  async #resolve(
+  protected async resolve(
     blob: HashInput,
     { start = 0, length, signal }: RangeOptions,
   ): Promise<{ readonly digest: Digest; readonly range: ByteRange }> {

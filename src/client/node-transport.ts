@@ -7,6 +7,7 @@ import { failedToConnect } from '../base/failed-to-connect.js';
 import { limits } from '../base/limits.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { upload } from './blobs/upload.js';
+import type { DeltaClient } from './delta/delta-client.js';
 import {
   type GrpcCalls,
   GrpcConnection,
@@ -18,7 +19,7 @@ import { readRange, readSlice } from './grpc/read-range.js';
 import { closedError } from './pending-calls.js';
 import { type Address, addressOf } from './transport/address.js';
 import { Attempts, needsOtherServer } from './transport/attempts.js';
-import type { BlobConnection } from './transport/blob-connection.js';
+import type { BlobConnection, Deltas } from './transport/blob-connection.js';
 import type { ConnectOptions, Traffic } from './transport/connect-options.js';
 import { isBrokenConnection } from './transport/error-codes.js';
 import { Link, totalTraffic } from './transport/link.js';
@@ -26,6 +27,7 @@ import { isIdempotent } from './transport/methods.js';
 import { TransportLease } from './transport-lease.js';
 
 export interface ClientTransport extends BlobConnection, GrpcCalls {
+  readonly deltas?: Deltas<DeltaClient> | undefined;
   traffic(): Traffic;
 }
 
@@ -52,7 +54,8 @@ export function openNodeTransport(
         (call.envelopes instanceof Uint8Array || call.envelopes.canRepeat) && mayRetry(call.method, failure),
       signal: call.signal,
     });
-  return {
+  let deltaClient: Promise<DeltaClient> | undefined;
+  const transport: ClientTransport = {
     call: (method, envelope, signal, check) => {
       const attempt = async ({ calls }: Server) => {
         const message = await calls.call(method, envelope, signal);
@@ -62,6 +65,13 @@ export function openNodeTransport(
       return attempts.call(attempt, { mayRetry: (failure) => mayRetry(method, failure), signal });
     },
     ...transfersOver(open),
+    deltas: {
+      isEnabled: options.delta !== false,
+      client() {
+        deltaClient ??= import('./delta/delta-client.js').then(({ DeltaClient }) => new DeltaClient(transport));
+        return deltaClient;
+      },
+    },
     concurrency: () => attempts.call(({ lease }) => lease.concurrency(), { mayRetry: isBrokenConnection }),
     traffic: () => totalTraffic(servers.map(({ link }) => link)),
     close() {
@@ -72,6 +82,7 @@ export function openNodeTransport(
       }
     },
   };
+  return transport;
 }
 
 export function transfersOver(

@@ -181,12 +181,14 @@ function knownValues({ fileId }: Fixtures, method: Pick<DescMethod, 'name'>): Kn
   return ({ name, message, scalar }) => {
     if (name === 'ino' || name === 'block_idx') return 1n;
     if (name === 'digest_function') return 0;
+    if (name === 'average_bytes') return 16_384;
+    if (name === 'base_start') return 0n;
     if (message?.typeName === 'zako.v1.digest.Digest') return { sizeBytes: BigInt(blob.length), blake3: blobHash };
     if (message?.name === 'Digest') return { sizeBytes: BigInt(blob.length), hash: sha256 };
     if (scalar === ScalarType.STRING) return texts[name];
     if (scalar !== ScalarType.BYTES) return undefined;
     if (name.endsWith('tree')) return treeHash;
-    return /^(hash|after|keys)/.test(name) ? blobHash : blob;
+    return /^(hash|after|keys|blob$)/.test(name) ? blobHash : blob;
   };
 }
 

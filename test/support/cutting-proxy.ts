@@ -8,6 +8,8 @@ export interface CuttingProxy {
   readonly connectionCount: number;
   /** Bytes passed on to the server so far. */
   readonly bytesToServer: number;
+  /** Bytes received from the server so far. */
+  readonly bytesToClient: number;
   /** Bytes towards the client after which each new connection is cut; Infinity at first. */
   cutAfterBytes: number;
   /** Bytes towards the server after which each new connection is cut; Infinity at first. */
@@ -54,6 +56,7 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
     client.pipe(upstream);
     upstream.on('data', (bytes) => {
       proxy.alter(bytes);
+      proxy.bytesToClient += bytes.length;
       left -= bytes.length;
       proxy.bytesUntilStall -= bytes.length;
       if (left < 0) cut();
@@ -72,6 +75,7 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     connectionCount: 0,
     bytesToServer: 0,
+    bytesToClient: 0,
     cutAfterBytes: Number.POSITIVE_INFINITY,
     cutAfterBytesToServer: Number.POSITIVE_INFINITY,
     bytesUntilStall: Number.POSITIVE_INFINITY,

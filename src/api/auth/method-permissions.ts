@@ -13,6 +13,7 @@ import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../gen/cairn/v1/block_service_pb.js';
 import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
+import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../gen/cairn/v1/event_service_pb.js';
 import { MemberService } from '../../gen/cairn/v1/member_service_pb.js';
 import { MetaService } from '../../gen/cairn/v1/meta_service_pb.js';
@@ -42,6 +43,8 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     checkDelete: 'delete',
     readSlice: 'read',
   }),
+  // The methods that write also require `read`, which they check themselves.
+  ...service(DeltaService, { listChunks: 'read', readRanges: 'read', assemble: 'write', promote: 'write' }),
   ...service(TreeService, {
     listTree: 'read',
     statTree: 'read',

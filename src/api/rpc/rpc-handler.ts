@@ -8,6 +8,7 @@ import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/conne
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from '@connectrpc/connect-node';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { connectionOf } from '../auth/connection.js';
@@ -97,6 +98,9 @@ async function serve(
     record(true, 0, 0);
     return;
   }
+  // An upload whose responses only report progress. Connect would refuse it over HTTP/1.1, and it must not be idle.
+  const isUpload = handler.method === DeltaService.method.assemble;
+  if (isUpload) received = { ...received, httpVersion: '2.0' };
   const { isText } = normalizeHeaders(received.header);
   const source = received.body as AsyncIterable<Uint8Array>;
   const body = new RequestBody({ request, source, clock: deps.clock });
@@ -140,7 +144,7 @@ async function serve(
       header: received.header,
       cost: new MessageCost(messageLimitsOf(call.method, limitTable), held),
       onRead(isInsideMessage) {
-        body.mayBeIdle = handler.method.methodKind === 'bidi_streaming' && !isInsideMessage;
+        body.mayBeIdle = handler.method.methodKind === 'bidi_streaming' && !isUpload && !isInsideMessage;
       },
     });
     const headerOf = (name: string) => request.headers[name];

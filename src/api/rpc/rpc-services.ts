@@ -6,6 +6,7 @@ import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../gen/cairn/v1/block_service_pb.js';
 import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
+import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../gen/cairn/v1/event_service_pb.js';
 import { MemberService } from '../../gen/cairn/v1/member_service_pb.js';
 import { MetaService } from '../../gen/cairn/v1/meta_service_pb.js';
@@ -27,6 +28,8 @@ import type { ServingState } from '../common/serving-state.js';
 import { type BlobServiceDeps, blobService } from './blobs/blob-service.js';
 import { type CasServiceDeps, casService, transportService } from './blobs/cas-service.js';
 import { type RpcService, rpcService } from './call/rpc-service.js';
+import type { AssembleDeps } from './delta/assemble.js';
+import { deltaService } from './delta/delta-service.js';
 import { type EventDeps, eventService } from './events/event-service.js';
 import { type AccountServiceDeps, accountService } from './services/account-service.js';
 import { type AgentDeps, agentService } from './services/agent-service.js';
@@ -55,6 +58,7 @@ export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServic
   readonly members?: Members | undefined;
   readonly retention?: RetentionDeps | undefined;
   readonly scrub?: ScrubDeps | undefined;
+  readonly delta?: Pick<AssembleDeps, 'files'> | undefined;
   readonly numberedFiles?: NumberedFiles | undefined;
   readonly streams?: LiveStreams | undefined;
   /** Counts the readers of a stream on other nodes. Undefined for calls from nodes, which count for themselves. */
@@ -73,6 +77,7 @@ export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[]
     rpcService(ContentAddressableStorage, casService(deps)),
     rpcService(Transport, transportService(deps)),
     rpcService(BlobService, blobService(deps)),
+    deps.delta && rpcService(DeltaService, deltaService({ ...deps, ...deps.delta })),
     rpcService(TreeService, treeService(deps), asText),
     accounts && rpcService(AccountService, accountService({ ...accounts, clock: deps.clock }), asText),
     kv && rpcService(MetaService, metaService({ ...deps, kv }), asText),

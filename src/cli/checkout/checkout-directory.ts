@@ -16,6 +16,7 @@ import { count, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { foldsCase } from './case-folding.js';
+import { CheckoutBases } from './checkout-bases.js';
 import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
 import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
 import { CheckoutWriter } from './checkout-writer.js';
@@ -54,6 +55,7 @@ export async function checkoutInto(
   { tree, reader }: { readonly tree: BlobHash; readonly reader: TreeReader },
   path: string,
   flags: CheckoutFlags,
+  onReused: (bytes: number) => void,
 ): Promise<CheckoutSum> {
   const { client, signal } = context;
   const concurrency = await client.recommendedConcurrency();
@@ -73,7 +75,7 @@ export async function checkoutInto(
   }
   const items = excludes === undefined ? () => reader.items() : filtered;
   const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
-  const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record });
+  const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record, onReused });
   try {
     await checkout.run();
     return checkout.sum;
@@ -94,19 +96,22 @@ interface CheckoutDeps {
   readonly items: (onExcluded: (item: TreeItem) => void) => AsyncIterable<TreeItem>;
   readonly preserved: PreservedEntries;
   readonly record: CheckoutRecord;
+  readonly onReused: (bytes: number) => void;
 }
 
 class Checkout {
   readonly sum: CheckoutSum;
   readonly #workers = new EntryWorkers();
+  readonly #bases: CheckoutBases;
   readonly #writer: CheckoutWriter;
   readonly #progress: Progress;
   readonly #guard: CheckoutGuard;
   /** Paths where the directory still differs from the tree. */
   readonly #kept = new Set<string>();
+  #hasBegun = false;
 
   constructor(private readonly deps: CheckoutDeps) {
-    const { context, concurrency, flags, reader, record } = deps;
+    const { context, root, concurrency, flags, reader, record } = deps;
     const { itemCount: entries, fileBytes: bytes } = reader;
     const counts = {
       written: 0,
@@ -124,11 +129,14 @@ class Checkout {
     this.#guard = new CheckoutGuard(flags, record, this.#workers);
     this.#progress = context.startProgress('checkout');
     this.#progress.expect(bytes);
+    this.#bases = new CheckoutBases(root);
     this.#writer = new CheckoutWriter({
+      bases: this.#bases,
       client: context.client,
       workers: this.#workers,
       concurrency,
       signal: context.signal,
+      onReused: deps.onReused,
       onPlaced: (item) => this.#wrote(item),
       onFailed: ({ path }, error) => {
         this.sum.failed++;
@@ -166,6 +174,15 @@ class Checkout {
     this.#reportKept();
   }
 
+  /** Call before every change to the directory. */
+  async #beginChanges(): Promise<void> {
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    const { record, flags } = this.deps;
+    await record.begin();
+    await this.#bases.begin(record.removedFiles(), flags.delete === true);
+  }
+
   /** Decides for each conflicting entry whether it may be replaced. */
   async #judge(batch: readonly Compared[]): Promise<ReadonlyMap<Place, Verdict>> {
     const places = batch.flatMap((step) => {
@@ -195,6 +212,7 @@ class Checkout {
   async close(): Promise<void> {
     await this.#writer.flush().catch(() => {});
     this.#progress.stop();
+    await this.#bases.close();
     await this.#workers.close();
   }
 
@@ -217,7 +235,7 @@ class Checkout {
         if (dryRun) this.#printAction('replace', path);
       }
       if (dryRun) return undefined;
-      await this.deps.record.begin();
+      await this.#beginChanges();
       parent.makeWritable();
       if (existing !== undefined) parent.remove(name);
       return parent.makeChild(name);
@@ -252,13 +270,13 @@ class Checkout {
       if (attribute === undefined) this.#wrote(item);
       else this.sum[`${attribute}sChanged`]++;
     } else if (directory !== undefined) {
-      await this.deps.record.begin();
+      await this.#beginChanges();
       // An empty stamp requires the name to be free, in case an entry was created since the comparison.
       const replaces = this.deps.flags.force ? undefined : existing === undefined ? '' : verdict?.stamp;
       if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
       else if (item.kind === 'file') {
         if (attribute === undefined || !changeAttributes(directory.path, name, item, replaces)) {
-          await this.#writer.add({ item, name, directory, replaces });
+          await this.#writer.add({ item, name, directory, replaces, hasFile: existing === 'file' });
           return;
         }
         this.sum[`${attribute}sChanged`]++;
@@ -298,7 +316,7 @@ class Checkout {
       if (dryRun) {
         if (removes && !isStaleTemporary) this.#printAction('remove', path);
       } else if (isStaleTemporary || removes) {
-        await this.deps.record.begin();
+        await this.#beginChanges();
         directory.makeWritable();
         directory.remove(name);
       }

@@ -3,12 +3,19 @@
 // stored it and the server still has that whole tree. If the cache is lost, every entry that differs from the tree
 // counts as a local change.
 
-import { basename, dirname, join } from 'node:path';
 import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
-import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../sync/stat-cache.js';
+import { canBeBase } from '../delta/remembered-bases.js';
+import type { TreeFile } from '../delta/rename-finder.js';
+import {
+  checkoutRecordPath,
+  StatCache,
+  type StatCacheEntry,
+  statCachePath,
+  writeStatCache,
+} from '../sync/stat-cache.js';
 
 export interface CheckoutRecordDeps {
   readonly client: CairnClient;
@@ -35,8 +42,7 @@ export class CheckoutRecord {
   #hasBegun = false;
 
   constructor(private readonly deps: CheckoutRecordDeps) {
-    const synced = statCachePath(deps.directory);
-    this.#file = join(dirname(synced), '../checkout', basename(synced));
+    this.#file = checkoutRecordPath(deps.directory);
     this.#before = StatCache.read(this.#file, deps.directory);
   }
 
@@ -55,6 +61,20 @@ export class CheckoutRecord {
     const now = new Set(tree.map(({ item }) => keyOf(item)));
     this.#earlier = entriesOf(this.#before).filter(({ item }) => !now.has(keyOf(item)));
     this.#write([...tree, ...this.#earlier]);
+  }
+
+  /** The large files of earlier checkouts and of the last sync whose paths the tree lacks. Call after `begin`. */
+  removedFiles(): TreeFile[] {
+    const { directory } = this.deps;
+    const removed = new Map<string, TreeFile>();
+    for (const memory of [StatCache.read(statCachePath(directory), directory), this.#before]) {
+      for (let i = 0; memory !== undefined && i < memory.count; i++) {
+        const item = canBeBase(memory.sizeOf(i)) ? memory.entry(i).item : undefined;
+        if (item?.kind === 'file') removed.set(item.path, item);
+      }
+    }
+    if (removed.size > 0) for (const { item } of this.#tree) removed.delete(item.path);
+    return [...removed.values()];
   }
 
   /** Call when the checkout has finished. Drops the earlier records, except at and below the paths in `kept`. */

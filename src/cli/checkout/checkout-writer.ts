@@ -1,5 +1,5 @@
 // Downloads the files of a checkout. Small files are fetched in batches and written by worker threads; large ones are
-// streamed. Content is verified against its digest before the file is renamed into place. The concurrency limit bounds
+// streamed, as deltas if they have a local base. Content is verified against its digest before the file is renamed into place. The concurrency limit bounds
 // memory use.
 //
 // A per-file error fails only that file. Other errors (connection lost, disk full) abort the checkout.
@@ -14,16 +14,15 @@ import type { FileItem } from '../../format/tree/tree-item.js';
 import { absent } from '../command/absent.js';
 import { formatPath } from '../terminal/format.js';
 import { unwritable } from '../terminal/unwritable.js';
+import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import type { NewFile } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
 import { fileMode, moveInto, newFileFlags, removeTemporary, setTime, temporaryName } from './place-entry.js';
-import { entryPath, type SafeDirectory } from './safe-directory.js';
+import { entryPath } from './safe-directory.js';
 
 /** A file to be written. The writer releases its directory when that is done. */
-export interface PendingFile {
+export interface PendingFile extends NewEntry {
   readonly item: FileItem;
-  readonly directory: SafeDirectory;
-  readonly name: string;
   /** Stamp of the entry that may be replaced; undefined to replace anything. */
   readonly replaces: string | undefined;
 }
@@ -31,9 +30,11 @@ export interface PendingFile {
 export interface CheckoutWriterDeps {
   readonly client: CairnClient;
   readonly workers: EntryWorkers;
+  readonly bases: Pick<CheckoutBases, 'use'>;
   /** The number of concurrent transfers. */
   readonly concurrency: number;
   readonly signal: AbortSignal;
+  onReused(bytes: number): void;
   onPlaced(item: FileItem): void;
   onFailed(item: FileItem, error: CairnError): void;
 }
@@ -161,13 +162,16 @@ export class CheckoutWriter {
     if (!this.#makeWritable(wanted)) return;
     const temporary = temporaryName();
     const path = entryPath(directory.path, temporary);
+    const { client, bases, onReused, signal } = this.deps;
     let isFetched = false;
     try {
       const file = await open(path, newFileFlags, fileMode(item));
       try {
-        for await (const piece of this.deps.client.get(item.digest, { signal: this.deps.signal })) {
-          for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
-        }
+        await bases.use(wanted, async (like) => {
+          for await (const piece of client.get(item.digest, { like, onReused, signal })) {
+            for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
+          }
+        });
         setTime(file.fd, item);
       } finally {
         await file.close();
@@ -176,7 +180,7 @@ export class CheckoutWriter {
       moveInto(directory.path, temporary, name, replaces);
     } catch (error) {
       removeTemporary(directory.path, temporary);
-      if (this.deps.signal.aborted) throw new CairnError('canceled', 'canceled');
+      if (signal.aborted) throw new CairnError('canceled', 'canceled');
       const ofServer = !isFetched && error instanceof CairnError;
       this.#fail(wanted, ofServer ? unfetched(item, error) : unwritable(formatPath(item.path), error));
       return;

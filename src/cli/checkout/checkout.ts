@@ -11,6 +11,8 @@ import { treeSource } from '../../client/blobs/tree-source.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
+import { addDeltaOption } from '../delta/delta-option.js';
+import { TransferMeter } from '../delta/transfer-meter.js';
 import { addExcludeOptions } from '../sync/sync-excludes.js';
 import { count, formatBytes } from '../terminal/format.js';
 import { type CheckoutSum, checkoutInto } from './checkout-directory.js';
@@ -20,7 +22,7 @@ export function addCheckoutCommand(program: Command): void {
   const command = addClientCommand(program, 'checkout', {
     summary: 'download a tree into a directory',
     details: [
-      'Compares existing files by size and hash, and writes only those that differ. An interrupted checkout can be run again. File times are restored if the tree has them; see "cairn sync --times".',
+      'Compares existing files by size and hash, and writes only those that differ. Of a changed file it fetches only the chunks that the old one lacks. An interrupted checkout can be run again. File times are restored if the tree has them; see "cairn sync --times".',
       'Replaces entries that an earlier checkout wrote or that the last sync of the directory stored. Any other conflicting entry, such as a locally edited file, is reported and left in place unless --force is given, and the exit code is 1.',
       "Entries that are not in the tree stay unless --delete is given. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. Entries excluded by this user's last sync of the directory are neither deleted nor replaced.",
       'Never writes or deletes outside the directory, and does not follow symbolic links inside it.',
@@ -33,20 +35,23 @@ export function addCheckoutCommand(program: Command): void {
     .option('--delete-excluded', 'allow --delete and --force to remove entries that the last sync excluded')
     .option('--force', 'overwrite entries that were created or edited locally')
     .option('--dry-run', 'print the changes without making them');
-  addExcludeOptions(command, 'neither write nor delete').action(withContext(checkout));
+  addExcludeOptions(addDeltaOption(command), 'neither write nor delete').action(withContext(checkout));
 }
 
 async function checkout(context: CommandContext, text: string, directory: string, flags: CheckoutFlags): Promise<void> {
   const { client, signal, clock } = context;
   const startedAt = clock.monotonic();
+  const meter = new TransferMeter(client, 'received');
   const tree = await treeOf(context, text);
   const reader = await TreeReader.open(withNodeCache(treeSource(client, signal)), tree);
   // Validate the whole tree first.
   for await (const _ of reader.items());
-  const sum = await checkoutInto(context, { tree, reader }, directory, flags);
+  const sum = await checkoutInto(context, { tree, reader }, directory, flags, meter.onReused);
   const seconds = (clock.monotonic() - startedAt) / 1000;
-  if (context.json) context.output.line(JSON.stringify({ tree: formatHash(tree), directory, ...sum, seconds }));
-  else context.log(summary(sum, seconds, flags));
+  const transfer = meter.counts();
+  if (context.json)
+    context.output.line(JSON.stringify({ tree: formatHash(tree), directory, ...sum, transfer, seconds }));
+  else context.log(summary(sum, meter, seconds, flags));
 }
 
 /** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */
@@ -64,9 +69,9 @@ function withNodeCache(source: NodeSource): NodeSource {
   };
 }
 
-function summary(sum: CheckoutSum, seconds: number, { dryRun }: CheckoutFlags): string {
+function summary(sum: CheckoutSum, meter: TransferMeter, seconds: number, { dryRun }: CheckoutFlags): string {
   const parts = [
-    `${sum.written} written (${formatBytes(sum.bytesWritten)})`,
+    `${sum.written} written (${dryRun ? formatBytes(sum.bytesWritten) : meter.describe(sum.bytesWritten)})`,
     `${sum.unchanged} unchanged`,
     ...(sum.modesChanged > 0 ? [`${sum.modesChanged} with mode updated`] : []),
     ...(sum.timesChanged > 0 ? [`${sum.timesChanged} with time updated`] : []),

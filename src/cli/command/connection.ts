@@ -16,6 +16,8 @@ export interface ConnectionFlags {
   readonly cert?: string;
   readonly key?: string;
   readonly compression?: string;
+  /** False with --no-delta, which only the commands that transfer files take. */
+  readonly delta?: boolean;
 }
 
 export interface Connection {
@@ -77,11 +79,11 @@ export async function connection(flags: ConnectionFlags): Promise<Connection> {
 
 /** The connection without a token or a password. */
 export async function anonymousConnection(flags: ConnectionFlags): Promise<Connection> {
-  const { server, ca, cert, key } = flags;
+  const { server, ca, cert, key, delta } = flags;
   const compression = compressionOf(flags);
   const [caPem, certPem, keyPem] = await Promise.all([ca ?? process.env.CAIRN_CA, cert, key].map(readPem));
   const urls = (server ?? process.env.CAIRN_SERVER ?? defaultServer).split(',').map((url) => url.trim());
-  return { url: urls[0]!, urls, options: { ca: caPem, cert: certPem, key: keyPem, compression } };
+  return { url: urls[0]!, urls, options: { ca: caPem, cert: certPem, key: keyPem, compression, delta } };
 }
 
 function compressionOf({ compression }: ConnectionFlags): CompressionMode {

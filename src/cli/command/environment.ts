@@ -7,7 +7,7 @@ export const environmentVariables: Readonly<Record<string, string>> = {
   CAIRN_CA: 'default for --ca',
   CAIRN_COMPRESSION: 'default for --compression',
   XDG_CONFIG_HOME: 'base directory of saved logins (default: ~/.config)',
-  XDG_CACHE_HOME: 'base directory of the sync and checkout caches (default: ~/.cache)',
+  XDG_CACHE_HOME: 'base directory of the caches of sync, checkout and put (default: ~/.cache)',
   'AWS_*': 'endpoint, region and credentials for s3:// URLs',
   'OTEL_*': 'OpenTelemetry trace export of the server',
 };

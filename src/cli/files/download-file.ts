@@ -1,5 +1,5 @@
 // Downloads a blob or a range into a regular file. With several jobs, ranges are fetched concurrently, and a whole blob
-// is verified before the file is renamed into place.
+// is verified before the file is renamed into place. With one job, the file that is replaced is the base of a delta.
 
 import type { FileHandle } from 'node:fs/promises';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
@@ -21,13 +21,14 @@ export interface FileDownload {
   readonly verify: boolean | undefined;
   readonly signal: AbortSignal;
   onBytes(count: number): void;
+  onReused(count: number): void;
 }
 
 export function downloadToFile(download: FileDownload): Promise<void> {
   const { digest, range, path, jobs, verify } = download;
   return writeWhole(path, async (file, temporary) => {
     try {
-      if (jobs === 1) await fetchPart(download, file, range);
+      if (jobs === 1) await fetchPart(download, file, range, path);
       else await fetchParts(download, file);
     } finally {
       await file.close();
@@ -60,10 +61,10 @@ async function fetchParts(download: FileDownload, file: FileHandle): Promise<voi
   if (failed.signal.aborted) throw failed.signal.reason;
 }
 
-async function fetchPart(download: FileDownload, file: FileHandle, part: ByteRange) {
-  const { client, digest, range, verify, signal, onBytes } = download;
+async function fetchPart(download: FileDownload, file: FileHandle, part: ByteRange, like?: string) {
+  const { client, digest, range, verify, signal, onBytes, onReused } = download;
   let at = part.start;
-  for await (const piece of client.get(digest, { start: at, length: part.end - at, verify, signal })) {
+  for await (const piece of client.get(digest, { start: at, length: part.end - at, verify, like, onReused, signal })) {
     for (let written = 0; written < piece.length; ) {
       const { bytesWritten } = await file.write(piece, written, piece.length - written, at - range.start + written);
       written += bytesWritten;

@@ -14,11 +14,11 @@ export interface WrittenPieces {
   readonly pieces: AsyncIterable<Uint8Array>;
 }
 
-/** A regular file is renamed into place only when it is complete. */
+/** A regular file is renamed into place only when it is complete. Resolves to whether the target is one. */
 export async function writePieces(
   { outputTo, startProgress }: Pick<CommandContext, 'outputTo' | 'startProgress'>,
   { path, label, bytes, pieces }: WrittenPieces,
-): Promise<void> {
+): Promise<boolean> {
   const into = await outputTo(path);
   const progress = startProgress(label, into);
   if (bytes !== undefined) progress.expect(bytes);
@@ -31,6 +31,7 @@ export async function writePieces(
   try {
     if (into === undefined) await writeWhole(path!, (file) => pipeline(watched, file.createWriteStream()));
     else for await (const piece of watched()) await into.bytes(piece);
+    return into === undefined;
   } finally {
     progress.stop();
   }

@@ -23,7 +23,7 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   for (let round = 1; ; round++) {
     const release = await holdParts(client, signal);
     try {
-      const result = await syncDirectory({ ...deps, asParts: true });
+      const result = await syncDirectory({ ...deps, name, asParts: true });
       const { tree } = result;
       if (last !== undefined && hashesEqual(last, tree)) return { result, named: undefined };
       try {

@@ -6,14 +6,14 @@
 // hashes (32) and flags (1); then the directory, paths and link targets as NUL-terminated text. Native byte order.
 
 import { readFileSync, statSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { isAbsolute, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, hashesEqual, hashHex, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
+import { cacheDirectory } from '../files/cache-directory.js';
 import { replacePrivateFile } from '../terminal/private-file.js';
 import type { FileStats } from './file-stats.js';
 import type { WalkedEntry } from './walk.js';
@@ -56,9 +56,12 @@ const flags = { file: 1, symlink: 2, directory: 3, kind: 3, executable: 4, reado
 
 /** The cache file for a directory, given its real path. */
 export function statCachePath(directory: string, env: NodeJS.ProcessEnv = process.env): string {
-  const { XDG_CACHE_HOME: home } = env;
-  const cache = home !== undefined && isAbsolute(home) ? home : join(homedir(), '.cache');
-  return join(cache, 'cairn', 'sync', `${hashHex(hashBytes(new TextEncoder().encode(directory)))}.memory`);
+  return join(cacheDirectory(env), 'sync', `${hashHex(hashBytes(new TextEncoder().encode(directory)))}.memory`);
+}
+
+/** The file, in the same format, in which checkouts record what they wrote into a directory. */
+export function checkoutRecordPath(directory: string): string {
+  return join(cacheDirectory(), 'checkout', basename(statCachePath(directory)));
 }
 
 /** Built lazily: most runs only compare paths sequentially. */

@@ -18,6 +18,7 @@ import {
   putMany,
 } from '../../client/blobs/put-many.js';
 import type { CairnClient } from '../../client/cairn-client.js';
+import type { ReuseOptions } from '../../client/transport/delta-calls.js';
 import { inRunsOf } from '../../client/transport/wire.js';
 import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { copyFile } from '../files/changed-file.js';
@@ -29,11 +30,12 @@ import { statFile } from './file-stats.js';
 import { isGone, keptEntries } from './kept-entries.js';
 import { ReliableTimes } from './reliable-times.js';
 import { StatCache, writeStatCache } from './stat-cache.js';
+import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
 import type { SyncReader } from './sync-reader.js';
 import { type WalkedEntry, type WalkOptions, walk } from './walk.js';
 
-export interface SyncDeps {
+export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOptions {
   readonly client: CairnClient;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -102,6 +104,7 @@ class SyncRun {
   readonly #memory: StatCache | undefined;
   readonly #reliableTimes: ReliableTimes;
   readonly #entries: SyncEntries;
+  readonly #bases: SyncBases;
   /** Files whose stats are unchanged but not reliable. */
   readonly #doubtful: Slot[] = [];
   #doubtfulBytes = 0;
@@ -122,6 +125,7 @@ class SyncRun {
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
     this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
     this.#entries = new SyncEntries(deps.directory, this.#memory, deps.times ?? false);
+    this.#bases = new SyncBases({ ...deps, last: deps.last ?? this.#memory?.tree });
   }
 
   async run(): Promise<SyncResult> {
@@ -259,14 +263,23 @@ class SyncRun {
         if (isPacked) {
           slots.push(slot);
           digests.push(digest);
-        } else yield putItem(slot, digest);
+        } else yield this.#putItem(slot, digest);
       }
       if (slots.length > 0) yield { slots, pack: { digests, envelope } };
     }
   }
 
   *#rememberedItems(): Generator<SlotItem> {
-    for (const slot of this.#entries.rememberedFiles()) yield putItem(slot, slot.item.digest);
+    for (const slot of this.#entries.rememberedFiles()) yield this.#putItem(slot, slot.item.digest);
+  }
+
+  #putItem(slot: Slot, digest: Digest): SlotItem {
+    return {
+      slot,
+      digest,
+      open: () => openFile(slot, digest),
+      like: () => this.#bases.find({ path: slot.path, digest }),
+    };
   }
 
   async #put(items: Iterable<SlotItem | SlotPack> | AsyncIterable<SlotItem | SlotPack>): Promise<void> {
@@ -278,10 +291,14 @@ class SyncRun {
       onPackOutcome: ({ slots, pack }, index, outcome) => this.#settle(slots[index], pack.digests[index]!, outcome),
       onPackEnd: ({ pack }) => this.deps.reader.recycle(pack.envelope),
       onSent: advance,
+      onReused: (bytes) => {
+        this.deps.onReused?.(bytes);
+        advance(bytes);
+      },
     };
     const { uploadedCount, uploadedBytes } = await (onPreview === undefined
       ? client.putMany(items, options)
-      : putMany(dryRunCalls(client, { asParts, copiesMin }), items, options));
+      : putMany(dryRunCalls(client, copiesMin), items, options));
     this.#blobsUploaded += uploadedCount;
     this.#bytesUploaded += uploadedBytes;
   }
@@ -407,18 +424,14 @@ class SyncRun {
   }
 }
 
-/** Calls for a dry run: they query for missing blobs and only pretend to upload. */
-function dryRunCalls(client: CairnClient, wishes: Pick<SyncDeps, 'asParts' | 'copiesMin'>): PutCalls {
+/** Calls for a dry run: they query for missing blobs and only pretend to upload. A collectable blob needs no upload. */
+function dryRunCalls(client: CairnClient, copiesMin: number | undefined): PutCalls {
   return {
-    missing: (digests, signal) => client.missing(digests, { signal, ...wishes }),
+    missing: (digests, signal) => client.missing(digests, { signal, asParts: true, copiesMin }),
     batchWrite: async ({ digests }) => digests.map(() => false),
     upload: async () => false,
     concurrency: async () => 1,
   };
-}
-
-function putItem(slot: Slot, digest: Digest): SlotItem {
-  return { slot, digest, open: () => openFile(slot, digest) };
 }
 
 function openFile({ absolute, path }: Slot, digest: Digest): BlobSource {

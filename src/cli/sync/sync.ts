@@ -12,6 +12,9 @@ import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
+import { treeOf } from '../command/tree-argument.js';
+import { addDeltaOption } from '../delta/delta-option.js';
+import { TransferMeter } from '../delta/transfer-meter.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
@@ -26,6 +29,7 @@ import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly name?: string;
+  readonly like?: string;
   readonly watch?: boolean;
   readonly dryRun?: boolean;
   readonly times?: boolean;
@@ -37,16 +41,18 @@ export function addSyncCommand(program: Command): void {
     summary: 'upload a directory as a tree',
     details: [
       'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1.',
+      'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory.',
     ],
     examples: ['cairn sync ./site --name site', 'cairn sync . --exclude node_modules --exclude .git --watch'],
   })
     .argument('<directory>', 'directory to upload')
     .option('--name <name>', 'store the tree as the next version of this name; see "cairn trees"')
+    .option('--like <tree>', 'send changed files as differences from this tree')
     .option('--times', 'record modification times, which checkout restores; this changes the digest')
     .option('--watch', 'keep running, and sync again whenever the directory changes')
     .option('--dry-run', 'print "upload path" for each file that would be uploaded, and store nothing')
     .option('--no-cache', 'hash every file, even if it appears unchanged since the last sync');
-  addReplicasOption(addExcludeOptions(command, 'skip')).action(withContext(sync));
+  addReplicasOption(addExcludeOptions(addDeltaOption(command), 'skip')).action(withContext(sync));
 }
 
 async function sync(context: CommandContext, name: string, flags: SyncFlags): Promise<void> {
@@ -59,8 +65,10 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   realDirectory(path);
   const copiesMin = minReplicasOf(flags);
   const excludes = await readExcludes(flags);
+  const like = flags.like === undefined ? undefined : await treeOf(context, flags.like);
   const reports = new SyncReports(context);
   const reader = new SyncReader();
+  let last: BlobHash | undefined;
   /** Resolves the path again for each run, because a watched directory may be replaced. */
   const parts = () => {
     const directory = realDirectory(path);
@@ -71,10 +79,11 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     const { times } = flags;
     return {
       ...{ client, clock, signal, reader, directory, memory, times, copiesMin, isExcluded },
+      // In a watch, later runs start from the previous one.
+      like: last === undefined ? like : undefined,
       ...{ onProblem, onChanged, onWarning },
     };
   };
-  let last: BlobHash | undefined;
   const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
     const isFirst = last === undefined;
     reports.beginRun();
@@ -122,9 +131,11 @@ async function syncOnce(
   const { last } = deps;
   const startedAt = context.clock.monotonic();
   const progress = context.startProgress('sync');
+  const meter = new TransferMeter(context.client, 'sent');
   try {
     const syncDeps = {
       ...deps,
+      onReused: meter.onReused,
       expect: (bytes: number) => progress.expect(bytes),
       advance: (bytes: number) => progress.advance(bytes),
     };
@@ -135,7 +146,7 @@ async function syncOnce(
     progress.stop();
     const { tree } = result;
     const isOld = last !== undefined && hashesEqual(last, tree);
-    if (!isOld) report(context, result, named, (context.clock.monotonic() - startedAt) / 1000);
+    if (!isOld) report(context, result, named, meter, (context.clock.monotonic() - startedAt) / 1000);
     return tree;
   } finally {
     progress.stop();
@@ -146,12 +157,20 @@ function report(
   { json, log, output }: CommandContext,
   result: SyncResult,
   named: NamedTree | undefined,
+  meter: TransferMeter,
   seconds: number,
 ): void {
   const { tree, files, bytes, blobsMissing, blobsUploaded, bytesUploaded, problems } = result;
   if (json) {
     output.line(
-      JSON.stringify({ ...result, tree: formatHash(tree), name: named?.name, version: named?.version, seconds }),
+      JSON.stringify({
+        ...result,
+        tree: formatHash(tree),
+        name: named?.name,
+        version: named?.version,
+        transfer: meter.counts(),
+        seconds,
+      }),
     );
     return;
   }
@@ -159,7 +178,7 @@ function report(
   const asVersion = named === undefined ? '' : `, as ${named.name}@${named.version}`;
   log(
     `sync ${files} ${files === 1 ? 'file' : 'files'} (${formatBytes(bytes)})${leftOut}: ` +
-      `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${formatBytes(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,
+      `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${meter.describe(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,
   );
   output.line(formatHash(tree));
 }

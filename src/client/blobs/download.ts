@@ -9,7 +9,7 @@ import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { BlobConnection } from '../transport/blob-connection.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 
-export async function* download(
+export function download(
   read: BlobConnection['read'],
   engine: HashEngine,
   digest: Digest,
@@ -18,10 +18,15 @@ export async function* download(
 ): AsyncGenerator<Uint8Array> {
   const pieces = resumed(read, digest, range, signal);
   const whole = range.start === 0 && range.end === digest.size;
-  if (!whole) {
-    yield* pieces;
-    return;
-  }
+  return whole ? verifiedWhole(pieces, engine, digest) : pieces;
+}
+
+/** Passes the pieces on, but throws `corrupt` instead of the last one unless they match the digest. */
+export async function* verifiedWhole(
+  pieces: AsyncIterable<Uint8Array>,
+  engine: HashEngine,
+  digest: Digest,
+): AsyncGenerator<Uint8Array> {
   const hasher = engine.createHasher();
   let ended = false;
   try {

@@ -14,6 +14,7 @@ import { limits } from '../../base/limits.js';
 import { checkSequence, digestArgument, isExactDigest, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
+import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';
 import { failingAsSource, sourceError, toCairnError } from '../transport/error-codes.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
 
@@ -21,6 +22,11 @@ export interface PutItem {
   readonly digest: Digest;
   /** Opens the content from the start. Called only if the server is missing the blob, and again for a retry. */
   open(): ContentInput | Promise<ContentInput>;
+  /**
+   * Returns stored content that resembles this one, so that only the differences are sent. Called only in Node, and only
+   * for a missing blob above 64 KiB. `open` is then called more than once.
+   */
+  like?(): BaseInput | undefined | Promise<BaseInput | undefined>;
 }
 
 /** Small blobs already encoded in wire format. Must fit in one BatchWrite. */
@@ -32,7 +38,9 @@ export type PutOutcome =
   | { readonly status: 'uploaded' | 'present' }
   | { readonly status: 'failed'; readonly error: CairnError };
 
-export interface PutManyOptions<Item extends PutItem, Pack extends PutPack = never> extends UploadOptions {
+export interface PutManyOptions<Item extends PutItem, Pack extends PutPack = never>
+  extends UploadOptions,
+    ReuseOptions {
   /** Called once for every item, in no particular order. */
   readonly onOutcome?: ((item: Item, outcome: PutOutcome) => void) | undefined;
   /** Like `onOutcome`, for each blob of a pack. */
@@ -57,6 +65,8 @@ export interface PutCalls {
   missing(digests: readonly Digest[], signal: AbortSignal | undefined): Promise<Digest[]>;
   batchWrite(pack: BlobPack, signal: AbortSignal | undefined): Promise<(boolean | CairnError)[]>;
   upload(digest: Digest, source: BlobSource, options: UploadOptions): Promise<boolean>;
+  /** Like `DeltaCalls.uploadBlob`. Undefined if delta transfers are off. */
+  readonly uploadDelta?: ((digest: Digest, upload: DeltaUpload) => Promise<boolean | undefined>) | undefined;
   concurrency(): Promise<number>;
 }
 
@@ -203,15 +213,25 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   async #putOne([item, ...others]: Duplicates<Item>): Promise<void> {
     if (item === undefined) return;
     try {
-      const source = await opened(item);
       const { onSent } = this.options;
       const how = { signal: this.#signal, onSent, reopen: () => opened(item) };
-      const existed = await this.calls.upload(item.digest, source, how);
+      const existed = (await this.#putDelta(item)) ?? (await this.calls.upload(item.digest, await opened(item), how));
       this.#stored([item, ...others], existed);
     } catch (error) {
       this.#fail(item, error);
       await this.#putOne(others);
     }
+  }
+
+  /** Resolves to undefined if the blob must be uploaded whole. */
+  async #putDelta(item: Item): Promise<boolean | undefined> {
+    const { uploadDelta } = this.calls;
+    if (uploadDelta === undefined || item.digest.size <= limits.batchedBlobBytesMax) return undefined;
+    const like = await item.like?.();
+    if (like === undefined) return undefined;
+    const { onSent, onReused } = this.options;
+    const open = () => opened(item);
+    return uploadDelta(item.digest, { bases: [baseArgument(like)], open, onSent, onReused, signal: this.#signal });
   }
 
   async #putBatch(batch: readonly Duplicates<Item>[]): Promise<void> {
@@ -306,9 +326,12 @@ async function* inGroups<Item extends PutItem, Pack extends PutPack>(
 function checkedItem<Item extends PutItem>(item: Item, index: number): Item {
   if (typeof item.open !== 'function')
     throw wrongType(`items[${index}].open`, 'a function that returns the bytes', item.open);
+  if (item.like !== undefined && typeof item.like !== 'function')
+    throw wrongType(`items[${index}].like`, 'a function that returns a digest', item.like);
   if (isExactDigest(item.digest)) return item;
-  const { digest, open }: PutItem = item;
-  return Object.assign({}, item, { digest: digestArgument(digest, `items[${index}].digest`), open: open.bind(item) });
+  const { digest, open, like }: PutItem = item;
+  const methods = { open: open.bind(item), like: like?.bind(item) };
+  return Object.assign({}, item, { digest: digestArgument(digest, `items[${index}].digest`), ...methods });
 }
 
 /** Splits items into batches that each fit in one BatchWrite. */

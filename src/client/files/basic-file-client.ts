@@ -14,6 +14,7 @@ import {
   isBytesInput,
   piecesArgument,
 } from '../content-argument.js';
+import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
 import type {
   FileDetails,
   FileEntry,
@@ -27,7 +28,9 @@ import { type FileCalls, filePath, jsonBody, query } from './http-call.js';
 import { PartBuffer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
 
-export interface UploadFileOptions {
+export interface UploadFileOptions extends ReuseOptions {
+  /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
+  readonly like?: BaseInput | undefined;
   readonly contentType?: string | undefined;
   /** With `fail`, an existing name throws `already_exists`. The default, `version`, adds a version. */
   readonly ifExists?: 'version' | 'fail' | undefined;

@@ -6,12 +6,16 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { type LocalBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { ordinaryFile, readFileFrom } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
+import { type BytesInput, bytesArgument, isBytesInput } from '../content-argument.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
+import type { ReuseOptions } from '../transport/delta-calls.js';
+import { totalTraffic } from '../transport/link.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
 import {
@@ -24,6 +28,7 @@ import {
 } from './checked-download.js';
 import { compressed } from './compressed-body.js';
 import { FileCache } from './file-cache.js';
+import { FileDeltas } from './file-deltas.js';
 import type { FileDetails, FileEntry, RebalanceStatus, UploadedFile } from './file-shapes.js';
 import { formOf, type NamedContent } from './form-body.js';
 import { filePath, jsonBody, query } from './http-call.js';
@@ -46,6 +51,14 @@ export interface FileClientOptions extends Credentials, Timeouts {
   readonly cacheSize?: number | undefined;
   /** Uses gzip for uploads and whole-file downloads. Off by default. */
   readonly compression?: CompressionMode | boolean | undefined;
+  /** `false` turns delta transfers off: content is always sent and fetched whole. */
+  readonly delta?: boolean | undefined;
+}
+
+export interface DownloadAllOptions extends ReuseOptions {
+  /** A local file that resembles this one, such as an earlier version. Only the chunks that it lacks are fetched. */
+  readonly like?: LocalFile | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The result of a chunk recovery. */
@@ -72,10 +85,12 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #random: Random;
   readonly #cache: FileCache<FileDetails>;
   readonly #compression: boolean;
+  /** Undefined if delta transfers are off. */
+  readonly #deltas: FileDeltas | undefined;
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor(
-    { enableCache = false, cacheSize = limits.fileCacheCountDefault, ...options }: FileClientOptions,
+    { enableCache = false, cacheSize = limits.fileCacheCountDefault, delta = true, ...options }: FileClientOptions,
     clock: Clock = systemClock,
     random: Random = systemRandom,
   ) {
@@ -105,11 +120,39 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     this.#random = random;
     this.#cache = cache;
     this.#compression = compression;
+    const { addresses } = options;
+    this.#deltas = delta ? new FileDeltas({ addresses, options, calls: caller, files: this }) : undefined;
+  }
+
+  /** Stores bytes, a string (as UTF-8) or a `Blob` under a name. Sends only what the latest version lacks. */
+  override async upload(
+    name: string,
+    content: BytesInput | Blob,
+    options: UploadFileOptions = {},
+  ): Promise<UploadedFile> {
+    const source = isBytesInput(content) ? bytesArgument(content, 'content') : content;
+    const [size, type] = source instanceof Blob ? [source.size, source.type || undefined] : [source?.byteLength];
+    const isLarge = size > limits.batchedBlobBytesMax;
+    const stored = isLarge
+      ? await this.#uploadDelta(name, size, () => source, { contentType: type, ...options })
+      : undefined;
+    return stored ?? super.upload(name, source, options);
+  }
+
+  /** Resolves to undefined if the whole content must be uploaded. */
+  async #uploadDelta(
+    ...[name, size, open, options]: Parameters<FileDeltas['upload']>
+  ): Promise<UploadedFile | undefined> {
+    const stored = await this.#deltas?.upload(stringArgument(name, 'name'), size, open, options);
+    if (stored === undefined) return undefined;
+    this.#cache.delete(stored.file_id);
+    options.onProgress?.(size);
+    return stored;
   }
 
   /**
-   * Stores content that can be reread from any offset. Resumes an interrupted upload if the checksums of its stored
-   * chunks match the start of this content.
+   * Stores content that can be reread from any offset. Sends only what the latest version lacks, if they are similar.
+   * Otherwise it resumes an interrupted upload if the checksums of its stored chunks match the start of this content.
    */
   async uploadResumable(
     name: string,
@@ -118,9 +161,16 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     options: UploadFileOptions = {},
   ): Promise<UploadedFile> {
     if (typeof read !== 'function') throw wrongType('read', 'a function', read);
+    const list = () => this.listUploadSessions({ pageSize: limits.filesPageCountMax });
+    // Started early, so that looking for an earlier version adds no round trip to a first upload.
+    const listed = [list()];
+    listed[0]!.catch(() => {});
+    const isLarge = size >= limits.deltaFileBytesMin;
+    const stored = isLarge ? await this.#uploadDelta(name, size, () => read(0), options) : undefined;
+    if (stored !== undefined) return stored;
     return resumableUpload({
       ...{ name, size, ifExists: options.ifExists ?? 'version', copiesMin: options.copiesMin, read },
-      list: () => this.listUploadSessions({ pageSize: limits.filesPageCountMax }),
+      list: () => listed.pop() ?? list(),
       create: () => this.createUploadSession(name, size, options),
       send: async (session) => {
         options.onProgress?.(session.uploadedSize);
@@ -264,11 +314,14 @@ export class FileClient extends BasicFileClient<ResumableSession> {
    */
   async *downloadAll(
     file: FileEntry & Pick<FileDetails, 'manifest'>,
-    { signal }: { readonly signal?: AbortSignal | undefined } = {},
+    { like, ...options }: DownloadAllOptions = {},
   ): AsyncGenerator<Uint8Array> {
     if (typeof file?.file_size !== 'number') throw wrongType('file', 'the result of info()', file);
     const { file_id: fileId, version, file_size: size } = file;
     if (size === 0) return;
+    const base = like === undefined || this.#deltas === undefined ? undefined : await openLocalBase(like, size);
+    if (base !== undefined) return yield* this.#downloadDelta(file, base, options);
+    const { signal } = options;
     const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag);
     const first = await open(0, undefined);
     try {
@@ -280,6 +333,32 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       yield* check(resumedDownload({ size, signal, open: async (start, tag) => unread.pop() ?? open(start, tag) }));
     } finally {
       first.body.destroy();
+    }
+  }
+
+  /** Closes `base`. */
+  async *#downloadDelta(
+    file: FileEntry & Pick<FileDetails, 'manifest'>,
+    base: LocalBase,
+    { onReused, signal: callerSignal }: DownloadAllOptions,
+  ): AsyncGenerator<Uint8Array> {
+    const { file_id: fileId, version, file_size: size } = file;
+    const { signal, release } = this.#caller.pending.link(callerSignal);
+    try {
+      const manifest = file.manifest ?? (await this.#manifestOf(file, signal));
+      if (manifest === undefined) return yield* this.downloadAll(file, { signal });
+      const hash = hashArgument(manifest, 'file.manifest');
+      const check = await openFileCheck({ root: hash }, this.#checkDeps(signal));
+      const rest = (from: number) =>
+        resumedDownload({
+          ...{ size: size - from, signal },
+          open: (start, tag) => this.#open(fileId, { version, start: from + start, signal }, tag),
+        });
+      const client = await this.#deltas!.client();
+      yield* check(client.download({ content: { kind: 'manifest', hash }, size, base, rest, onReused, signal }));
+    } finally {
+      release();
+      await base.close();
     }
   }
 
@@ -338,12 +417,14 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /** Returns the bytes that this client has sent and received so far, as they went over the wire. */
   traffic(): Traffic {
-    return this.#caller.traffic.total();
+    const all = [this.#caller.traffic.total(), this.#deltas?.traffic()];
+    return totalTraffic(all.filter((traffic) => traffic !== undefined));
   }
 
   /** Closes all connections. Pending calls reject with `canceled`. */
   close(): void {
     this.#caller.close();
+    this.#deltas?.close();
   }
 }
 

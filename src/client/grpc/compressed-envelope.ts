@@ -32,10 +32,14 @@ async function gzipEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
   return shorter.length < envelope.length ? shorter : envelope;
 }
 
-/** Follows the link's decisions. `request` is the only envelope of the request, or undefined for a stream. */
-export function zstdCompression(link: Link, request: Uint8Array | undefined): CallCompression {
-  const wantsAll = link.compressesResponses;
-  const isWorthIt = ({ length }: Uint8Array) => length >= limits.responseCompressBytesMin && link.compressesRequests;
+/**
+ * Follows the link's decisions. `request` is the only envelope of the request, or undefined for a stream. A delta is
+ * compressed unless the link has proved fast: it is often too short to measure, and costs little next to its planning.
+ */
+export function zstdCompression(link: Link, request: Uint8Array | undefined, isDelta = false): CallCompression {
+  const wantsAll = link.compressesResponses || (isDelta && !link.down.isFast);
+  const compressesRequests = () => link.compressesRequests || (isDelta && !link.up.isFast && link.hasZstd === true);
+  const isWorthIt = ({ length }: Uint8Array) => length >= limits.responseCompressBytesMin && compressesRequests();
   // A stream announces zstd even on a fast link, so that it can begin to compress at any message. It needs a server that
   // is known to support it, because a stream cannot always be repeated after a refusal.
   const announces = request === undefined ? link.hasZstd === true : isWorthIt(request);

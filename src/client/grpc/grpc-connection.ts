@@ -12,6 +12,7 @@ import type { Call } from '../transport/blob-connection.js';
 import { authorizationOf, type ConnectOptions } from '../transport/connect-options.js';
 import { Link } from '../transport/link.js';
 import {
+  carriesDelta,
   idleTimeoutOf,
   isIdempotent,
   isServerStreaming,
@@ -120,7 +121,7 @@ export class GrpcConnection implements GrpcCalls {
     const { link } = this.known;
     if (link.mode === 'never') return noCompression;
     if (this.options.compression === true && isWorthCompressing(method)) return gzipCompression;
-    return zstdCompression(link, envelopes instanceof Uint8Array ? envelopes : undefined);
+    return zstdCompression(link, envelopes instanceof Uint8Array ? envelopes : undefined, carriesDelta(method));
   }
 
   #headersOf(method: string, protocol: Protocol): OutgoingHttpHeaders {

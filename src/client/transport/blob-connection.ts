@@ -3,6 +3,7 @@
 import type { BlobSource } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
+import type { DeltaCalls } from './delta-calls.js';
 
 /**
  * Makes a unary call to `/package.Service/Method` and returns the response message. `check` may throw for a response
@@ -30,8 +31,17 @@ export interface UploadOptions {
   readonly copiesMin?: number | undefined;
 }
 
+export interface Deltas<Calls extends DeltaCalls = DeltaCalls> {
+  /** False if the user has turned delta transfers off. Blobs are still promoted. */
+  readonly isEnabled: boolean;
+  /** Loads the client on first use. */
+  client(): Promise<Calls>;
+}
+
 export interface BlobConnection {
   readonly call: Call;
+  /** Undefined in browsers and between nodes. */
+  readonly deltas?: Deltas | undefined;
   /** Resolves to whether the blob already existed. Throws `digest_mismatch` for wrong content, or the source's error. */
   upload(digest: Digest, source: BlobSource | Blob, options: UploadOptions): Promise<boolean>;
   /** Streams a range from one response, unverified. Leaving the loop cancels the call. */

@@ -43,6 +43,8 @@ export interface ConnectOptions extends Credentials, Timeouts {
    * means `auto`, with gzip for all calls that carry names and text.
    */
   readonly compression?: CompressionMode | boolean | undefined;
+  /** `false` turns delta transfers off: content is always sent and fetched whole. */
+  readonly delta?: boolean | undefined;
 }
 
 /** Builds the `authorization` header. Throws `invalid_argument` if `user` has no password or contains a colon. */

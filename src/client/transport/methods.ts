@@ -3,13 +3,13 @@
 /** Methods that change nothing, or at most extend a lease. */
 const reads =
   /\/(Get|List|Find|Extend|Stat|Check|Diff|Count|Range|Negotiate|Download|BatchRead|Read|StreamRead|Watch)\w*$/;
-const idempotentWrites = /\/(Upload|BatchWrite|StopStream)$/;
+const idempotentWrites = /\/(Upload|BatchWrite|Promote|StopStream)$/;
 /** Methods that transfer blobs or run full scans. */
 const long =
-  /\/(Download|Read|ReadSlice|StreamRead|Upload|Write|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
+  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
 const watches = /\/Watch\w*$/;
 const streams =
-  /\/(Download|ReadSlice|StreamRead|Watch\w*|HoldParts|CollectParts|MeasureNames|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold)$/;
+  /\/(Download|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|MeasureNames|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold)$/;
 
 /** Services that carry names and text, which compress well, unlike blobs and digests. */
 const texts = /\.(Tree|Account|Meta|Member|Cluster|Event)Service\//;
@@ -36,6 +36,11 @@ export function idleTimeoutOf(method: string): 'short' | 'long' | 'never' {
 
 export function mayStartEmpty(method: string): boolean {
   return idleTimeoutOf(method) === 'never' && !respondsImmediately.test(method);
+}
+
+/** True for the methods that carry the new chunks of a delta. */
+export function carriesDelta(method: string): boolean {
+  return /\.DeltaService\/(Assemble|ReadRanges)$/.test(method);
 }
 
 export function isWorthCompressing(method: string): boolean {

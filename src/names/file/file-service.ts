@@ -57,6 +57,8 @@ export interface UploadOptions {
   readonly expectedSize?: number | undefined;
   /** The minimum number of replicas of every chunk; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
+  /** Makes a retry safe: adds no version if the latest is newer than this one and has the same content. */
+  readonly skipsIfEqualAfter?: number | undefined;
   /** Aborts the upload with `canceled`, without creating a version. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -83,7 +85,7 @@ export class FileService {
   async upload(
     name: string,
     source: Uint8Array | AsyncIterable<Uint8Array>,
-    { ifExists = 'version', when, contentType, expectedSize, copiesMin, signal }: UploadOptions = {},
+    { ifExists = 'version', when, contentType, expectedSize, copiesMin, skipsIfEqualAfter, signal }: UploadOptions = {},
   ): Promise<StoredFile> {
     checkFileName(name);
     checkContentType(contentType);
@@ -99,7 +101,15 @@ export class FileService {
       // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
       const chunks = await firstChunksOfNew(store, manifest, builder);
       throwIfCanceled(signal);
-      const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount });
+      const info = await this.#catalog.add({
+        name,
+        manifest,
+        contentType,
+        ifExists,
+        when,
+        deletedCount,
+        skipsIfEqualAfter,
+      });
       return { chunks, ...info };
     } catch (error) {
       retention.release(referrer);
@@ -116,14 +126,19 @@ export class FileService {
   async addStored(
     name: string,
     root: BlobHash,
-    { ifExists = 'version', when, contentType, signal }: Omit<UploadOptions, 'expectedSize' | 'copiesMin'> = {},
+    {
+      ifExists = 'version',
+      when,
+      contentType,
+      signal,
+    }: Omit<UploadOptions, 'expectedSize' | 'copiesMin' | 'skipsIfEqualAfter'> = {},
   ): Promise<FileInfo> {
     checkFileName(name);
     checkContentType(contentType);
     const { store, retention } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
-    return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, skipsIfEqual: true });
+    return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, skipsIfEqualAfter: 0 });
   }
 
   /** Resolves when all chunks and the manifest are durable. */

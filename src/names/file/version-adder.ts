@@ -46,8 +46,8 @@ export interface NewVersion {
    * unchanged, no chunk can have been deleted, and the check for missing chunks is skipped.
    */
   readonly deletedCount?: number | undefined;
-  /** Adds no version if the latest has the same manifest. */
-  readonly skipsIfEqual?: true | undefined;
+  /** Adds no version if the latest is newer than this one and has the same manifest. */
+  readonly skipsIfEqualAfter?: number | undefined;
 }
 
 /**
@@ -79,7 +79,7 @@ export class VersionAdder {
     // Checking the blobs of a large file can be slow, and must not delay a batch.
     const isLarge = added.manifest.chunkCount > limits.manifestRowsCountMax;
     // These options need the existing file, which a batch does not read.
-    const needsFile = added.when !== undefined || added.extra !== undefined || added.skipsIfEqual;
+    const needsFile = added.when !== undefined || added.extra !== undefined || added.skipsIfEqualAfter !== undefined;
     if (isLarge || needsFile) return this.#addAlone(added);
     // Rewrite under-replicated blobs now, so that the batch's own check does not have to wait for that.
     const { deletedCount } = this.deps.retention;
@@ -153,7 +153,7 @@ export class VersionAdder {
         const found = await this.#find(added);
         if (
           found !== undefined &&
-          added.skipsIfEqual &&
+          found.row.latest.version > (added.skipsIfEqualAfter ?? Number.POSITIVE_INFINITY) &&
           hashesEqual(found.row.latest.manifest.root, added.manifest.root)
         ) {
           return fileInfo(found.row, found.row.latest);

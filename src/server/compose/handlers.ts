@@ -154,6 +154,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: deps.retentionCalls,
     scrub: deps.scrub,
+    delta: { files },
     keepPath: disk && ((hash: BlobHash) => disk.paths.keep(hash)),
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,

@@ -65,6 +65,7 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     scrub: undefined,
     // Nodes of older releases ask for a path whenever they open a blob, and never use it.
     keepPath: async () => undefined,
+    delta: undefined,
     readersElsewhere: undefined,
     completeTrees: undefined,
   };

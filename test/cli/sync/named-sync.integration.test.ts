@@ -108,7 +108,7 @@ it('collects the blobs of a removed name, but holds those of a sync in progress'
 it('stores standalone blobs without a name, even if they were collectable', async () => {
   const deps = partsOf('both', ['a', 'b']);
   const { result } = await syncWithName(deps, 'both', undefined);
-  expect(await syncDirectory(deps)).toMatchObject({ tree: result.tree, blobsUploaded: 3 });
+  expect(await syncDirectory(deps)).toMatchObject({ tree: result.tree, blobsUploaded: 0 });
   await (await client.namedTrees()).delete('both');
   await all((await client.retention()).collect());
   expect((await client.checkTree(result.tree)).complete).toBe(true);

@@ -41,7 +41,7 @@ export function writeOptionsOf(first: UploadRequest | undefined): Pick<WriteOpti
 
 /** The chunks of an upload. `failure` is the error in its messages or its connection, if any. */
 export interface ChunkSource extends AsyncIterable<Uint8Array> {
-  readonly failure: unknown;
+  readonly failure?: unknown;
 }
 
 export async function writeUpload(
@@ -69,13 +69,17 @@ export function declaredDigest(first: UploadRequest | undefined): Digest {
   }
   const { digest: message, range } = first.payload.value;
   const digest = fromDigestMessage(message);
-  if (digest.size > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
-  }
+  refuseOversized(digest);
   const whole =
     range === undefined || (range.start === 0n && (range.length ?? message?.sizeBytes) === message?.sizeBytes);
   if (!whole) throw new CairnError('invalid_argument', 'partial uploads are not supported: send the whole blob');
   return digest;
+}
+
+export function refuseOversized({ size }: Digest): void {
+  if (size > limits.blobBytesMax) {
+    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  }
 }
 
 async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, statOptions: StatOptions): Promise<void> {

@@ -12,6 +12,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { DeltaService } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
@@ -48,7 +49,8 @@ const ofMethods: MessageLimitTable = new Map([
   ...limitEntries(lists, blobs.findMissing, blobs.batchRead, blobs.stat, blobs.delete, blobs.checkDelete),
   ...limitEntries(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
   ...limitEntries(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
-  ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite),
+  ...limitEntries(lists, DeltaService.method.promote),
+  ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite, DeltaService.method.assemble),
   ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes),
   ...limitEntries(dataMessage, StorageService.method.write, StorageService.method.streamWrite),
   ...limitEntries(dataMessage, StreamService.method.publish, StreamService.method.appendRecords),

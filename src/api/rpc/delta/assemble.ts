@@ -1,0 +1,145 @@
+// DeltaService.Assemble: builds a blob or a file version from ranges of a base and bytes from the client, and stores it
+// like any other upload. Each message is validated before any of its steps runs. The size of the base bounds how much
+// a request can make the server read and write beyond what the client sends.
+
+import type { Digest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { checkExpected } from '../../../base/expected-blob.js';
+import { limits } from '../../../base/limits.js';
+import { type ByteRange, resolveRange } from '../../../base/range.js';
+import { PieceReader } from '../../../format/delta/piece-reader.js';
+import type {
+  AssembleRequest,
+  AssembleRequest_Header,
+  AssembleResponse_Result,
+} from '../../../gen/cairn/v1/delta_service_pb.js';
+import { createHasher } from '../../../lib/blake3/hasher.js';
+import type { FileService } from '../../../names/file/file-service.js';
+import { fromDigestMessage } from '../blobs/digest-message.js';
+import { refuseTooMany } from '../blobs/missing-digests.js';
+import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
+import { untilAborted } from '../call/until-aborted.js';
+import { appendRange, type ContentDeps, findContent, type StoredContent } from './stored-content.js';
+
+export interface AssembleDeps extends ContentDeps, UploadDeps {
+  readonly files: Pick<FileService, 'upload'>;
+}
+
+type Assembled = Partial<Pick<AssembleResponse_Result, 'keptUntilMs' | 'copies' | 'fileId' | 'version'>>;
+
+export async function assemble(
+  deps: AssembleDeps,
+  requests: AsyncIterable<AssembleRequest>,
+  signal: AbortSignal,
+): Promise<Assembled> {
+  const messages = untilAborted(requests, signal);
+  const header = headerOf((await messages.next()).value);
+  const digest = fromDigestMessage(header.digest);
+  refuseOversized(digest);
+  const content = assembled(messages, await findContent(deps, header.base, signal), digest);
+  const { file, asPart } = header;
+  const copiesMin = header.copiesMin || undefined;
+  if (file === undefined) {
+    const { keptUntilMs, copies } = await writeUpload(deps, digest, content, {
+      ...{ signal, copiesMin },
+      collectable: asPart || undefined,
+    });
+    return { keptUntilMs, copies };
+  }
+  const { fileId, version } = await deps.files.upload(file.name, verified(content, digest), {
+    ...{ signal, copiesMin, contentType: file.contentType },
+    ifExists: file.failIfExists ? 'fail' : 'version',
+    skipsIfEqualAfter: Number(file.knownVersion),
+  });
+  return { fileId, version: BigInt(version) };
+}
+
+function headerOf(first: AssembleRequest | undefined): AssembleRequest_Header {
+  if (first?.header !== undefined && first.steps.length === 0 && first.data.length === 0) return first.header;
+  throw new CairnError('invalid_argument', 'the first message must have a header and nothing else');
+}
+
+/** Runs the steps of all messages. */
+async function* assembled(
+  messages: AsyncIterable<AssembleRequest>,
+  base: StoredContent,
+  digest: Digest,
+): AsyncGenerator<Uint8Array> {
+  const check = new StepCheck(base.size, digest);
+  for await (const message of messages) {
+    const copied = new PieceReader(base.read(check.copiesOf(message)));
+    try {
+      let dataAt = 0;
+      for (const { length, baseStart } of message.steps) {
+        if (baseStart !== undefined) yield* copied.take(Number(length));
+        else {
+          yield message.data.subarray(dataAt, dataAt + Number(length));
+          dataAt += Number(length);
+        }
+      }
+    } finally {
+      await copied.close();
+    }
+  }
+}
+
+/** Validates the messages of one call, in order. */
+class StepCheck {
+  #contentBytes = 0;
+  #copiedBytes = 0;
+
+  constructor(
+    private readonly baseBytes: number,
+    private readonly digest: Digest,
+  ) {}
+
+  /** Returns the ranges of the base that the message copies. */
+  copiesOf({ header, steps, data }: AssembleRequest): ByteRange[] {
+    if (header !== undefined || steps.length === 0) throw invalid('every later message must have steps and no header');
+    refuseTooMany(steps.length, limits.deltaStepsCountMax, 'steps');
+    const copies: ByteRange[] = [];
+    let dataBytes = 0;
+    for (const { length, baseStart } of steps) {
+      if (length === 0n) throw invalid('a step must not be empty');
+      this.#contentBytes += Number(length);
+      refuseExcess(this.digest, this.#contentBytes);
+      if (baseStart === undefined) dataBytes += Number(length);
+      else appendRange(copies, this.#copy(baseStart, length));
+    }
+    if (dataBytes !== data.length) throw invalid(`the steps take ${dataBytes} bytes of data, not ${data.length}`);
+    return copies;
+  }
+
+  #copy(start: bigint, length: bigint): ByteRange {
+    const { deltaCopyBytesMin, deltaCopyFactorMax } = limits;
+    const range = resolveRange(this.baseBytes, start, length);
+    if (length < deltaCopyBytesMin && this.#contentBytes < this.digest.size) {
+      throw invalid(`only the last step may copy fewer than ${deltaCopyBytesMin} bytes`);
+    }
+    this.#copiedBytes += Number(length);
+    if (this.#copiedBytes > deltaCopyFactorMax * this.baseBytes) {
+      throw new CairnError('too_large', `the copies must not exceed ${deltaCopyFactorMax} times the size of the base`);
+    }
+    return range;
+  }
+}
+
+/** Throws `digest_mismatch` instead of ending, if the content has another digest. A blob store checks this itself. */
+async function* verified(content: AsyncIterable<Uint8Array>, digest: Digest): AsyncGenerator<Uint8Array> {
+  const hasher = createHasher();
+  let hasEnded = false;
+  try {
+    for await (const piece of content) {
+      hasher.update(piece);
+      yield piece;
+    }
+    hasEnded = true;
+    checkExpected(digest, hasher.digest());
+  } finally {
+    if (!hasEnded) hasher.discard();
+  }
+}
+
+function invalid(message: string): CairnError {
+  return new CairnError('invalid_argument', message);
+}

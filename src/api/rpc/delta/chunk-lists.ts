@@ -1,0 +1,69 @@
+// Computes pages of chunk lists on demand, and keeps the recent ones in memory. A page is bounded in bytes and in time,
+// and only a few are computed concurrently. Content is immutable, so a cached page is never stale; the caller checks
+// that the content still exists.
+
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
+import type { Clock } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { listChunks } from '../../../format/delta/chunk-list.js';
+import type { StoredContent } from './stored-content.js';
+
+export interface PageRequest {
+  readonly content: StoredContent;
+  readonly averageBytes: number;
+  readonly start: number;
+  readonly signal: AbortSignal;
+}
+
+export class ChunkLists {
+  /** Least recently used first. */
+  readonly #pages = new Map<string, Uint8Array>();
+  #bytes = 0;
+  readonly #computing = new Semaphore(limits.chunkListConcurrencyMax);
+
+  constructor(
+    private readonly clock: Pick<Clock, 'monotonic'>,
+    private readonly bytesMax: number = limits.chunkListCacheBytesMax,
+  ) {}
+
+  /** Returns the rows of the chunks from `start` on. Throws `timeout` if not even one could be read in time. */
+  async page(request: PageRequest): Promise<Uint8Array> {
+    const key = `${request.averageBytes} ${request.start} ${request.content.key}`;
+    // Another call may compute the page while this one waits.
+    const compute = async () => this.#cached(key) ?? this.#remember(key, await this.#compute(request));
+    return this.#cached(key) ?? this.#computing.run(compute);
+  }
+
+  async #compute({ content, averageBytes, start, signal }: PageRequest): Promise<Uint8Array> {
+    throwIfCanceled(signal);
+    const { size } = content;
+    const deadline = this.clock.monotonic() + limits.chunkListPageMilliseconds;
+    const isEnough = (bytes: number) =>
+      start + bytes < size && (bytes >= limits.chunkListPageBytes || this.clock.monotonic() > deadline);
+    const { rows } = await listChunks(content.read([{ start, end: size }]), { averageBytes, signal, isEnough });
+    if (rows.length === 0 && start < size) throw new CairnError('timeout', 'reading the content takes too long');
+    return rows;
+  }
+
+  #cached(key: string): Uint8Array | undefined {
+    const rows = this.#pages.get(key);
+    if (rows === undefined) return undefined;
+    this.#pages.delete(key);
+    this.#pages.set(key, rows);
+    return rows;
+  }
+
+  #remember(key: string, rows: Uint8Array): Uint8Array {
+    if (this.#pages.has(key)) return rows;
+    this.#pages.set(key, rows);
+    this.#bytes += rows.length + limits.chunkListEntryBytes;
+    for (const [oldest, { length }] of this.#pages) {
+      if (this.#bytes <= this.bytesMax) break;
+      this.#pages.delete(oldest);
+      this.#bytes -= length + limits.chunkListEntryBytes;
+    }
+    return rows;
+  }
+}

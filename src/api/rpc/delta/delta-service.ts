@@ -1,0 +1,80 @@
+// cairn.v1.DeltaService: transfers that skip the data that the receiver already has.
+
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { type ByteRange, resolveRange } from '../../../base/range.js';
+import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
+import type { DeltaService, ReadRangesRequest } from '../../../gen/cairn/v1/delta_service_pb.js';
+import { authorize } from '../../auth/principal.js';
+import { toDigestMessage } from '../blobs/digest-message.js';
+import { refuseTooMany } from '../blobs/missing-digests.js';
+import { callStateKey, principalKey } from '../call/call-state.js';
+import { nodeRequestKey } from '../call/peer.js';
+import { untilDone } from '../call/until-done.js';
+import { type AssembleDeps, assemble } from './assemble.js';
+import { ChunkLists } from './chunk-lists.js';
+import { type PromoteDeps, promote } from './promote.js';
+import { appendRange, findContent } from './stored-content.js';
+
+export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<typeof DeltaService> {
+  const { clock } = deps;
+  const lists = new ChunkLists(clock);
+  return {
+    async listChunks({ content: message, averageBytes, start: first }, { signal }) {
+      checkAverage(averageBytes);
+      const content = await findContent(deps, message, signal);
+      const { start } = resolveRange(content.size, first, undefined);
+      return { chunks: await lists.page({ content, averageBytes, start, signal }), sizeBytes: BigInt(content.size) };
+    },
+
+    async *readRanges(request, { signal }) {
+      const content = await findContent(deps, request.content, signal);
+      for await (const piece of content.read(rangesOf(request, content.size))) {
+        for (let start = 0; start < piece.length; start += limits.downloadMessageBytesMax) {
+          yield { data: piece.subarray(start, start + limits.downloadMessageBytesMax) };
+        }
+      }
+    },
+
+    async *assemble(requests, context) {
+      authorize(context.values.get(principalKey), 'read');
+      const work = assemble(deps, requests, context.signal);
+      if (isFullDuplex(context)) for await (const isDone of untilDone(work, clock)) if (!isDone) yield {};
+      yield { result: await work };
+    },
+
+    async *promote(request, { signal, values }) {
+      authorize(values.get(principalKey), 'read');
+      const work = promote(deps, request, { signal, held: values.get(callStateKey)?.held });
+      for await (const isDone of untilDone(work, clock)) if (!isDone) yield {};
+      yield { result: { missing: (await work).map(toDigestMessage) } };
+    },
+  };
+}
+
+function checkAverage(averageBytes: number): void {
+  if (averageBytes < limits.deltaChunkBytesMin) {
+    throw new CairnError('invalid_argument', `average_bytes must be at least ${limits.deltaChunkBytesMin}`);
+  }
+  fastCdcSizes(averageBytes);
+}
+
+/** The order keeps one call from reading more than the content. */
+function rangesOf({ ranges }: ReadRangesRequest, size: number): ByteRange[] {
+  refuseTooMany(ranges.length, limits.deltaStepsCountMax, 'ranges');
+  const resolved: ByteRange[] = [];
+  for (const { start, length } of ranges) {
+    const range = resolveRange(size, start, length);
+    if (range.start < (resolved.at(-1)?.end ?? 0)) {
+      throw new CairnError('invalid_argument', 'the ranges must be ascending, and must not overlap');
+    }
+    appendRange(resolved, range);
+  }
+  return resolved;
+}
+
+/** An HTTP/1.1 proxy may stop forwarding a request once its response has started. */
+function isFullDuplex({ values }: HandlerContext): boolean {
+  return values.get(nodeRequestKey)?.httpVersion.startsWith('1.') !== true;
+}

@@ -1,0 +1,90 @@
+// A blob or a file version as the subject of a delta transfer. Nothing stays open between reads, so content that is
+// deleted during a transfer fails the next read.
+
+import { yieldTurn } from '../../../base/async/interruptible.js';
+import { type BlobHash, formatHash, hashKey, toDigest, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import type { ByteRange } from '../../../base/range.js';
+import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
+import type { StoredContent as ContentMessage } from '../../../gen/cairn/v1/delta_service_pb.js';
+import { readFile } from '../../../names/file/read-file.js';
+import { ReadAhead } from '../../flow/read-ahead.js';
+import { untilCanceled } from '../blobs/blob-blocks.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
+import { openRange } from '../blobs/download.js';
+
+export type ContentDeps = Pick<BlobDeps, 'store' | 'budget' | 'clock'>;
+
+export interface StoredContent {
+  /** Equal keys imply equal bytes. */
+  readonly key: string;
+  readonly size: number;
+  /** Yields the ranges, which must be within the content. Releases its resources as soon as the call is canceled. */
+  read(ranges: readonly ByteRange[]): AsyncGenerator<Uint8Array>;
+}
+
+type Source = Omit<StoredContent, 'key'>;
+
+/** Throws `not_found` if there is no such blob or manifest, and `invalid_argument` for a malformed message. */
+export async function findContent(
+  deps: ContentDeps,
+  message: ContentMessage | undefined,
+  signal: AbortSignal,
+): Promise<StoredContent> {
+  const kind = message?.kind;
+  if (kind?.case === undefined) throw new CairnError('invalid_argument', 'expected a blob or a manifest');
+  const hash = toHash(kind.value);
+  const [found] = await deps.store.stat([hash]);
+  if (found === undefined) throw new CairnError('not_found', `there is no ${kind.case} ${formatHash(hash)}`);
+  const source =
+    kind.case === 'blob' ? blobSource(deps, hash, found.size, signal) : await fileSource(deps, hash, signal);
+  return {
+    key: `${kind.case} ${hashKey(hash)}`,
+    size: source.size,
+    async *read(ranges) {
+      for await (const piece of source.read(ranges)) {
+        yield piece;
+        // A store that serves from memory would otherwise never let other calls run.
+        await yieldTurn(signal);
+      }
+    },
+  };
+}
+
+function blobSource({ store, budget, clock }: ContentDeps, hash: BlobHash, size: number, signal: AbortSignal): Source {
+  return {
+    size,
+    async *read(ranges) {
+      const { handle } = await openRange(store, { digest: toDigest(hash, size) });
+      const blocks = new ReadAhead(handle, ranges, signal, { budget, clock });
+      const close = () => blocks.settle().then(() => handle.close());
+      yield* untilCanceled({ next: () => blocks.next(), close }, signal);
+    },
+  };
+}
+
+async function fileSource({ store, budget, clock }: ContentDeps, root: BlobHash, signal: AbortSignal): Promise<Source> {
+  const { bytes, chunkCount } = await loadManifestNode(store, root).catch((cause: unknown) => {
+    if (!(cause instanceof CairnError) || cause.code !== 'corrupt') throw cause;
+    throw new CairnError('not_found', `${formatHash(root)} is not a file manifest`, { cause });
+  });
+  const manifest = { root, bytes, chunkCount };
+  async function* read(ranges: readonly ByteRange[]): AsyncGenerator<Uint8Array, undefined> {
+    for (const range of ranges) yield* readFile({ store, budget, clock, manifest, range, signal });
+  }
+  return {
+    size: bytes,
+    read(ranges) {
+      const pieces = read(ranges);
+      const next = async () => (await pieces.next()).value;
+      return untilCanceled({ next, close: async () => void (await pieces.return(undefined)) }, signal);
+    },
+  };
+}
+
+/** Appends a range, or extends the last one if they touch, so that no block is read twice. */
+export function appendRange(ranges: ByteRange[], range: ByteRange): void {
+  const last = ranges.at(-1);
+  if (last?.end === range.start) ranges[ranges.length - 1] = { start: last.start, end: range.end };
+  else ranges.push(range);
+}

@@ -1,0 +1,47 @@
+// Guesses which removed file a new one was renamed from, using only names and digests. A wrong guess costs a comparison
+// of chunk lists.
+
+import { posix } from 'node:path';
+import { digestKey } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import type { FileItem } from '../../format/tree/tree-item.js';
+
+export type TreeFile = Pick<FileItem, 'path' | 'digest'>;
+
+export class RenameFinder {
+  /** Largest first. */
+  readonly removed: readonly TreeFile[];
+  readonly #byContent: ReadonlyMap<string, TreeFile>;
+  readonly #byName = new Map<string, TreeFile[]>();
+
+  constructor(removed: readonly TreeFile[]) {
+    this.removed = removed.toSorted((a, b) => b.digest.size - a.digest.size);
+    this.#byContent = new Map(removed.map((file) => [digestKey(file.digest), file]));
+    for (const file of this.removed) {
+      const name = posix.basename(file.path);
+      const namesakes = this.#byName.get(name) ?? [];
+      if (namesakes.length < limits.renameCandidatesCountMax) namesakes.push(file);
+      this.#byName.set(name, namesakes);
+    }
+  }
+
+  /** Prefers equal content, then the same base name, then the same extension, and among those the closest size. */
+  find({ path, digest }: TreeFile): TreeFile | undefined {
+    const largest = this.removed.slice(0, limits.renameCandidatesCountMax);
+    const sameExtension = largest.filter((file) => posix.extname(file.path) === posix.extname(path));
+    return (
+      this.#byContent.get(digestKey(digest)) ??
+      closestInSize(this.#byName.get(posix.basename(path)) ?? [], digest.size) ??
+      closestInSize(sameExtension, digest.size) ??
+      closestInSize(largest, digest.size)
+    );
+  }
+}
+
+/** Ignores files of less than half or more than twice the size. */
+function closestInSize(files: readonly TreeFile[], size: number): TreeFile | undefined {
+  const distance = ({ digest }: TreeFile) => Math.abs(Math.log2(digest.size / size));
+  let closest: TreeFile | undefined;
+  for (const file of files) if (distance(file) < (closest === undefined ? 1 : distance(closest))) closest = file;
+  return closest;
+}

@@ -1,0 +1,105 @@
+// The client of DeltaService. It loads the protobuf runtime and the chunker, so it is imported only once a transfer has
+// a base. Every method falls back quietly, also if the server is too old to offer the service.
+
+import { createClient } from '@connectrpc/connect';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
+import type { Digest } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
+import { createHasher } from '../../lib/blake3/hasher.js';
+import { transportOver } from '../grpc/connect-transport.js';
+import type { GrpcCalls } from '../grpc/grpc-connection.js';
+import { streamed } from '../transport/called.js';
+import type { DeltaCalls, DeltaUpload } from '../transport/delta-calls.js';
+import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
+import type { DeltaServiceClient } from './compare-chunks.js';
+import { type DeltaDownload, downloadDelta } from './delta-download.js';
+import { piecesOf, planUpload, resultOf, sendDelta } from './delta-upload.js';
+import { orFallBack } from './fall-back.js';
+
+export interface DeltaFile {
+  readonly name: string;
+  readonly size: number;
+  readonly contentType: string | undefined;
+  readonly failIfExists: boolean;
+  /** The latest version before this upload, or 0. */
+  readonly knownVersion: number;
+}
+
+export class DeltaClient implements DeltaCalls {
+  readonly #service: DeltaServiceClient;
+
+  /** The caller closes the connection. */
+  constructor(calls: GrpcCalls) {
+    this.#service = createClient(DeltaService, transportOver(calls));
+  }
+
+  uploadBlob(...[digest, upload]: Parameters<DeltaCalls['uploadBlob']>): Promise<boolean | undefined> {
+    const send = async () => {
+      const plan = await planUpload(this.#service, digest.size, upload);
+      if (plan === undefined) return undefined;
+      try {
+        await sendDelta(this.#service, plan, { digest, asPart: upload.asParts ?? false }, upload);
+        return false;
+      } catch (error) {
+        if (errorCode(error) === 'already_exists') return true;
+        throw error;
+      }
+    };
+    return orFallBack(send(), upload.signal);
+  }
+
+  /** Like `uploadBlob`, but stores a file version and returns it. */
+  uploadFile(
+    { name, size, contentType, failIfExists, knownVersion }: DeltaFile,
+    upload: DeltaUpload,
+  ): Promise<{ readonly fileId: string; readonly version: number } | undefined> {
+    const send = async () => {
+      const { plan, digest } = await this.#planAndHash(size, upload);
+      if (plan === undefined) return undefined;
+      const file = { name, failIfExists, knownVersion: BigInt(knownVersion), ...(contentType && { contentType }) };
+      const { fileId, version } = await sendDelta(this.#service, plan, { digest, file }, upload);
+      return { fileId, version: Number(version) };
+    };
+    return orFallBack(send(), upload.signal);
+  }
+
+  /** Hashes the content in the pass that lists its chunks. */
+  async #planAndHash(size: number, upload: DeltaUpload) {
+    const hasher = createHasher();
+    const ended = new AbortController();
+    async function* hashed(): AsyncGenerator<Uint8Array> {
+      for await (const piece of piecesOf(upload.open)) {
+        // A pass that is no longer needed may still deliver a piece.
+        throwIfCanceled(ended.signal);
+        hasher.update(piece);
+        yield piece;
+      }
+    }
+    try {
+      const plan = await planUpload(this.#service, size, { ...upload, open: hashed });
+      return { plan, digest: hasher.digest() };
+    } catch (error) {
+      hasher.discard();
+      throw error;
+    } finally {
+      ended.abort();
+    }
+  }
+
+  download(download: DeltaDownload): AsyncGenerator<Uint8Array> {
+    return downloadDelta(this.#service, download);
+  }
+
+  async promote(...[digests, { copiesMin = 0, signal }]: Parameters<DeltaCalls['promote']>): Promise<Digest[]> {
+    const missing: Digest[] = [];
+    for (const run of inRunsOf(digests, limits.batchItemsCountMax)) {
+      const request = { digests: run.map(encodeDigest), copiesMin };
+      const responses = streamed((options) => this.#service.promote(request, options), signal);
+      const result = await orFallBack(resultOf(responses), signal);
+      missing.push(...(result?.missing.map(decodeDigest) ?? run));
+    }
+    return missing;
+  }
+}

@@ -1,0 +1,86 @@
+// Delta transfers for the file client. They use RPCs on connections of their own, which are opened on first use. If the
+// address serves only HTTP, the transfer falls back like any other that fails.
+
+import { hashesEqual } from '../../base/digest.js';
+import { type ContentInput, sourceArgument } from '../content-argument.js';
+import type { DeltaClient } from '../delta/delta-client.js';
+import { orFallBack } from '../delta/fall-back.js';
+import type { ClientTransport } from '../node-transport.js';
+import type { ConnectOptions, Traffic } from '../transport/connect-options.js';
+import { baseArgument, type StoredContent } from '../transport/delta-calls.js';
+import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
+import type { StoredChunk, UploadedFile } from './file-shapes.js';
+import { type FileCalls, filePath, query } from './http-call.js';
+
+export interface FileDeltasDeps {
+  readonly addresses: readonly string[];
+  readonly options: ConnectOptions;
+  readonly calls: FileCalls;
+  readonly files: Pick<BasicFileClient, 'find' | 'info'>;
+}
+
+export class FileDeltas {
+  #transport: ClientTransport | undefined;
+
+  constructor(private readonly deps: FileDeltasDeps) {}
+
+  async client(): Promise<DeltaClient> {
+    const { openNodeTransport } = await import('../node-transport.js');
+    const urls = this.deps.addresses.map((address) => (address.includes('://') ? address : `http://${address}`));
+    // The plain transfer that follows a failure has its own retries.
+    this.#transport ??= openNodeTransport(urls, { ...this.deps.options, retryCount: 0 });
+    return this.#transport.deltas!.client();
+  }
+
+  /** Returns undefined if the caller must upload the whole content. */
+  upload(
+    name: string,
+    size: number,
+    open: () => ContentInput,
+    { like, contentType, ifExists, copiesMin, onReused, signal: callerSignal }: UploadFileOptions,
+  ): Promise<UploadedFile | undefined> {
+    const given = like === undefined ? [] : [baseArgument(like)];
+    return this.deps.calls.pending.run(callerSignal, async (signal) => {
+      const latest = await orFallBack(this.#latest(name, signal), signal);
+      const failIfExists = ifExists === 'fail';
+      const bases = latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
+      if (bases.length === 0 || (failIfExists && latest !== undefined)) return undefined;
+      const stored = await (await this.client()).uploadFile(
+        { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0 },
+        { bases, open: () => sourceArgument(open(), 'content'), copiesMin, onReused, signal },
+      );
+      return stored && this.#describe(stored.fileId, stored.version, signal);
+    });
+  }
+
+  async #latest(name: string, signal: AbortSignal): Promise<{ version: number; base: StoredContent } | undefined> {
+    const { files } = this.deps;
+    const found = await files.find(name);
+    if (found === undefined || signal.aborted) return undefined;
+    const { version, manifest } = await files.info(found.file_id);
+    return manifest === undefined ? undefined : { version, base: baseArgument({ manifest }) };
+  }
+
+  /** Returns what a plain upload responds with. */
+  async #describe(fileId: string, version: number, signal: AbortSignal): Promise<UploadedFile> {
+    const path = `${filePath(fileId)}/chunks${query({ version })}`;
+    const [info, { chunks }] = await Promise.all([
+      this.deps.files.info(fileId, { version }),
+      this.deps.calls.data<{ chunks: StoredChunk[] }>({ method: 'GET', path, isIdempotent: true, signal }),
+    ]);
+    const { file_id, file_name, file_size, created_at, modified_at, chunk_count } = info;
+    return { file_id, file_name, file_size, version, created_at, modified_at, chunks, chunk_count };
+  }
+
+  traffic(): Traffic | undefined {
+    return this.#transport?.traffic();
+  }
+
+  close(): void {
+    this.#transport?.close();
+  }
+}
+
+function isSame(a: StoredContent, b: StoredContent): boolean {
+  return a.kind === b.kind && hashesEqual(a.hash, b.hash);
+}

@@ -1,0 +1,48 @@
+// The calls with which the blob client avoids sending what the server already has. Only Node's transport offers them.
+
+import type { BlobSource } from '../../base/blob-store.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { type HashInput, hashArgument } from '../arguments.js';
+
+/** A stored blob, or a file version given by its manifest digest, that probably resembles the content of an upload. */
+export type BaseInput = HashInput | { readonly manifest: HashInput };
+
+export interface StoredContent {
+  readonly kind: 'blob' | 'manifest';
+  readonly hash: BlobHash;
+}
+
+export interface ReuseOptions {
+  /** Called with a number of bytes that a delta transfer did not have to move. */
+  readonly onReused?: ((bytes: number) => void) | undefined;
+}
+
+export interface DeltaUpload extends ReuseOptions {
+  /** The base that shares the most with the content is used. */
+  readonly bases: readonly StoredContent[];
+  /** Opens the content from the start. Called more than once. */
+  open(): BlobSource | Promise<BlobSource>;
+  readonly copiesMin?: number | undefined;
+  readonly onSent?: ((bytes: number) => void) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface DeltaCalls {
+  /**
+   * Stores a blob by sending only what a base lacks, and resolves to whether it already existed. Resolves to undefined
+   * if that is not worthwhile or fails, and the caller must then upload the whole blob. Throws only `canceled`.
+   */
+  uploadBlob(
+    digest: Digest,
+    upload: DeltaUpload & { readonly asParts?: boolean | undefined },
+  ): Promise<boolean | undefined>;
+  /** Makes collectable blobs standalone. Returns those that must be uploaded instead. Throws only `canceled`. */
+  promote(digests: readonly Digest[], options: Pick<DeltaUpload, 'copiesMin' | 'signal'>): Promise<readonly Digest[]>;
+}
+
+/** Throws `invalid_argument` for an invalid digest. */
+export function baseArgument(base: BaseInput): StoredContent {
+  return typeof base === 'object' && base !== null && 'manifest' in base
+    ? { kind: 'manifest', hash: hashArgument(base.manifest, 'like.manifest') }
+    : { kind: 'blob', hash: hashArgument(base, 'like') };
+}

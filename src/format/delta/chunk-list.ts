@@ -1,0 +1,120 @@
+// The chunk list by which a delta transfer compares two contents: one row for each FastCDC chunk, with its length (32
+// bits, little-endian) and the first 16 bytes of its BLAKE3 hash. Rows stay packed, so a list takes about 0.1 % of its
+// content's size in memory and on the wire.
+
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { concatBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { hashBytes } from '../../lib/blake3/hasher.js';
+import { StreamCutter } from '../chunk/cutter.js';
+import { FastCdcCutter, fastCdcSizes } from '../chunk/fastcdc.js';
+
+const lengthBytes = 4;
+const rowBytes = lengthBytes + 16;
+
+export class ChunkList {
+  readonly count: number;
+  /** The total length of the chunks. */
+  readonly bytes: number = 0;
+  readonly #view: DataView;
+
+  /** Throws `corrupt` for an incomplete row or an impossible length. */
+  constructor(readonly rows: Uint8Array) {
+    if (rows.length % rowBytes !== 0) throw new CairnError('corrupt', 'a chunk list ends inside a row');
+    this.count = rows.length / rowBytes;
+    this.#view = new DataView(rows.buffer, rows.byteOffset, rows.length);
+    const { max } = fastCdcSizes(limits.cdcAverageBytesMax);
+    for (let index = 0; index < this.count; index++) {
+      const length = this.lengthOf(index);
+      if (length === 0 || length > max) throw new CairnError('corrupt', `a chunk list has a chunk of ${length} bytes`);
+      this.bytes += length;
+    }
+  }
+
+  lengthOf(index: number): number {
+    return this.#view.getUint32(index * rowBytes, true);
+  }
+
+  /** 32 bits of a chunk's hash, for hash tables. */
+  keyOf(index: number): number {
+    return this.#view.getUint32(index * rowBytes + lengthBytes, true);
+  }
+
+  isSameChunk(index: number, other: ChunkList, otherIndex: number): boolean {
+    for (let at = 0; at < rowBytes; at += 4) {
+      if (this.#view.getUint32(index * rowBytes + at) !== other.#view.getUint32(otherIndex * rowBytes + at))
+        return false;
+    }
+    return true;
+  }
+
+  /** Whether the bytes are whole chunks of this list, starting with chunk `first`. */
+  matches(first: number, bytes: Uint8Array): boolean {
+    for (let index = first, at = 0; at < bytes.length; at += this.lengthOf(index++)) {
+      if (index >= this.count) return false;
+      const row = rowOf(bytes.subarray(at, at + this.lengthOf(index)));
+      if (row.some((byte, i) => byte !== this.rows[index * rowBytes + i])) return false;
+    }
+    return true;
+  }
+}
+
+/** The average chunk size for a transfer of `size` bytes. It grows with very large content, which bounds the list. */
+export function averageChunkBytes(size: number): number {
+  let average: number = limits.deltaChunkBytesMin;
+  while (average < limits.cdcAverageBytesMax && size / average > limits.deltaChunksCountMax) average *= 2;
+  return average;
+}
+
+export interface ListChunksOptions {
+  readonly averageBytes: number;
+  readonly signal?: AbortSignal | undefined;
+  /** Called with the number of bytes read so far. If it returns true, the list ends with the last complete chunk. */
+  readonly isEnough?: (bytes: number) => boolean;
+}
+
+/** Chunks a stream, which may reuse its buffer. Yields to the event loop after each slice. */
+export async function listChunks(
+  pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  { averageBytes, signal, isEnough }: ListChunksOptions,
+): Promise<ChunkList> {
+  const sizes = fastCdcSizes(averageBytes);
+  const cutter = new StreamCutter(new FastCdcCutter(sizes));
+  /** The start of a chunk that continues in the next slice. */
+  const open = new Uint8Array(sizes.max);
+  let openBytes = 0;
+  const append = (bytes: Uint8Array) => {
+    open.set(bytes, openBytes);
+    openBytes += bytes.length;
+    return open.subarray(0, openBytes);
+  };
+  const packed: Uint8Array[] = [];
+  let readBytes = 0;
+  for await (const piece of pieces) {
+    for (let at = 0; at < piece.length; at += limits.uploadSliceBytes) {
+      const slice = piece.subarray(at, at + limits.uploadSliceBytes);
+      const rows: Uint8Array[] = [];
+      for (const { bytes, ends } of cutter.push(slice)) {
+        const chunk = ends && openBytes === 0 ? bytes : append(bytes);
+        if (!ends) continue;
+        rows.push(rowOf(chunk));
+        openBytes = 0;
+      }
+      if (rows.length > 0) packed.push(concatBytes(rows));
+      readBytes += slice.length;
+      if (isEnough?.(readBytes)) return new ChunkList(concatBytes(packed));
+      await yieldTurn(signal);
+    }
+  }
+  const last = append(cutter.rest());
+  if (last.length > 0) packed.push(rowOf(last));
+  return new ChunkList(concatBytes(packed));
+}
+
+function rowOf(chunk: Uint8Array): Uint8Array {
+  const row = new Uint8Array(rowBytes);
+  for (let i = 0; i < lengthBytes; i++) row[i] = chunk.length >>> (8 * i);
+  row.set(hashBytes(chunk).subarray(0, rowBytes - lengthBytes), lengthBytes);
+  return row;
+}

@@ -1,0 +1,88 @@
+// Plans how to build a target from a base, given only their chunk lists. Uploads and downloads use the same plan: the
+// receiver copies what its base has, and the rest is transferred. A plan always stays within the limits of Assemble.
+
+import { limits } from '../../base/limits.js';
+import type { ChunkList } from './chunk-list.js';
+
+/** Consecutive chunks of the target. */
+export interface DeltaStep {
+  /** The index of the first chunk in the target's list. */
+  readonly chunk: number;
+  /** The offset in the target. */
+  readonly start: number;
+  readonly length: number;
+  /** The offset of the same bytes in the base; undefined if they must be transferred. */
+  readonly baseStart: number | undefined;
+}
+
+export interface Delta {
+  /** They cover the target in order. None exceeds `deltaStepBytesMax`, unless it is a single chunk. */
+  readonly steps: readonly DeltaStep[];
+  readonly copiedBytes: number;
+}
+
+export function planDelta(base: ChunkList, target: ChunkList): Delta {
+  const index = new BaseIndex(base);
+  const steps: DeltaStep[] = [];
+  let copiedBytes = 0;
+  let found: number | undefined;
+  for (let chunk = 0, start = 0; chunk < target.count; start += target.lengthOf(chunk++)) {
+    const length = target.lengthOf(chunk);
+    const mayCopy = copiedBytes + length <= limits.deltaCopyFactorMax * base.bytes;
+    found = mayCopy ? index.find(target, chunk, found === undefined ? 0 : found + 1) : undefined;
+    if (found !== undefined) copiedBytes += length;
+    append(steps, { chunk, start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
+  }
+  return { steps, copiedBytes };
+}
+
+/** Whether reusing this many bytes justifies a delta, which costs more processor time than a plain transfer. */
+export function isWorthADelta(reusedBytes: number, targetBytes: number): boolean {
+  return reusedBytes > 0 && reusedBytes * limits.deltaRatioMax >= targetBytes;
+}
+
+/** Extends the last step if the new one continues it. */
+function append(steps: DeltaStep[], step: DeltaStep): void {
+  const last = steps.at(-1);
+  const continues =
+    last !== undefined &&
+    last.length + step.length <= limits.deltaStepBytesMax &&
+    step.baseStart === (last.baseStart === undefined ? undefined : last.baseStart + last.length);
+  if (continues) steps[steps.length - 1] = { ...last, length: last.length + step.length };
+  else steps.push(step);
+}
+
+/** An open-addressing hash table of the base's distinct chunks, in typed arrays. */
+class BaseIndex {
+  /** A chunk's index plus one, or 0 for a free slot. */
+  readonly #slots: Uint32Array;
+  readonly #starts: Float64Array;
+
+  constructor(private readonly base: ChunkList) {
+    this.#slots = new Uint32Array(2 * base.count + 1);
+    this.#starts = new Float64Array(base.count);
+    for (let chunk = 0, start = 0; chunk < base.count; start += base.lengthOf(chunk++)) {
+      this.#starts[chunk] = start;
+      this.#slots[this.#slotOf(base, chunk)] ||= chunk + 1;
+    }
+  }
+
+  /** Returns the index of an equal chunk. Trying `preferred` first keeps a run of identical chunks in one copy. */
+  find(list: ChunkList, chunk: number, preferred: number): number | undefined {
+    if (preferred < this.base.count && this.base.isSameChunk(preferred, list, chunk)) return preferred;
+    const entry = this.#slots[this.#slotOf(list, chunk)]!;
+    return entry === 0 ? undefined : entry - 1;
+  }
+
+  startOf(chunk: number): number {
+    return this.#starts[chunk]!;
+  }
+
+  /** The slot that has an equal chunk, or else the free slot for it. */
+  #slotOf(list: ChunkList, chunk: number): number {
+    for (let slot = list.keyOf(chunk) % this.#slots.length; ; slot = (slot + 1) % this.#slots.length) {
+      const entry = this.#slots[slot]!;
+      if (entry === 0 || this.base.isSameChunk(entry - 1, list, chunk)) return slot;
+    }
+  }
+}
