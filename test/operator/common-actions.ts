@@ -4,6 +4,8 @@
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
+import type { SavedSpace } from '../../src/client/services/retention-client.js';
+import { textBytes, withInsertion } from '../support/text-bytes.js';
 import { interfaces, type PublicInterface } from './interfaces.js';
 import type { Item, Ledger } from './ledger.js';
 import type { Operator, Setup } from './operator.js';
@@ -137,6 +139,24 @@ export const commonActions: Actions<Setup> = {
   async 'collect garbage'(operator) {
     await operator.traffic({ writes: 2, deletes: 6 });
     await operator.run(['gc']);
+  },
+
+  async 'store similar blobs, and kill all servers while they convert them'(operator) {
+    const { random } = operator;
+    const original = textBytes(random, 2_500_000);
+    const similar = [original, withInsertion(original, 'one'), withInsertion(original, 'two')];
+    const names = ['blob', 'tree', 'file', 'pin', 'git-lfs object', 'cache key'];
+    for (const bytes of similar) await operator.write(interfaceNamed(random.pick(names)), bytes);
+    const converting = operator.attempt(['gc']);
+    await sleep(random.below(500));
+    await operator.stop(operator.setup.servers, 'SIGKILL');
+    await operator.start(...operator.setup.servers);
+    await converting;
+    await operator.untilHealthy();
+    await operator.until('the blobs are converted', async () => {
+      const { space } = JSON.parse(await operator.run(['gc', '--json'])) as { space: SavedSpace };
+      return space.obstacles.length === 0 && space.logicalBytes - space.storedBytes > 0.4 * original.length;
+    });
   },
 
   async 'back up, prune, and restore elsewhere'(operator) {

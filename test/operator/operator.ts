@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Condition } from '../../src/base/health.js';
 import { type Finished, type RunOptions, runCairn } from '../support/cairn-process.js';
 import type { SeededRandom } from '../support/random.js';
+import { textBytes, withInsertion } from '../support/text-bytes.js';
 import { blake3Of, interfaces, type PublicInterface } from './interfaces.js';
 import { type Item, Ledger, type Tolerance } from './ledger.js';
 import { ServerProcess } from './server-process.js';
@@ -77,7 +78,9 @@ export class Operator<S extends Setup = Setup> {
   }
 
   allFlagsOf(server: ServerProcess): string[] {
-    return [...this.setup.flagsOf(server), '--gateway', this.gateways.join(), ...this.flags];
+    // With these, the servers keep converting blobs in the background during every action. Release 0.2.0 cannot.
+    const saving = ['--chunking', 'fastcdc:128KiB', ...(server.program === undefined ? ['--cold-after', '1s'] : [])];
+    return [...this.setup.flagsOf(server), '--gateway', this.gateways.join(), ...saving, ...this.flags];
   }
 
   async start(...servers: readonly ServerProcess[]): Promise<void> {
@@ -215,7 +218,12 @@ export class Operator<S extends Setup = Setup> {
     const { random } = this;
     if (this.#contents.length > 0 && random.chance(0.5)) return random.pick(this.#contents.slice(-12));
     const sizeMax = random.pick([100, 5000, 5000, 300_000, 300_000, 1_300_000]);
-    this.#contents.push(random.bytes(random.between(sizeMax / 2, sizeMax)));
+    const size = random.between(sizeMax / 2, sizeMax);
+    // Some contents compress, and the largest often share most of their chunks with an earlier one.
+    const similar = this.#contents.findLast(({ length }) => length > 600_000);
+    if (similar !== undefined && size > 600_000 && random.chance(0.5)) {
+      this.#contents.push(withInsertion(similar, `edit ${this.#contents.length}`));
+    } else this.#contents.push(random.chance(0.5) ? textBytes(random, size) : random.bytes(size));
     return this.#contents.at(-1)!;
   }
 

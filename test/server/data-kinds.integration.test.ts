@@ -12,6 +12,7 @@ import { dataKinds } from '../../src/server/data-kinds.js';
 import type { DataKind } from '../../src/store/gc/data-kind.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
+import { textBytes } from '../support/text-bytes.js';
 
 const password = 'correct horse';
 let work: string;
@@ -155,9 +156,11 @@ const samples: Readonly<Record<string, Sample>> = {
   },
 };
 
-const kindNames = dataKinds.all.map(({ name }) => name).sort();
+/** Derived kinds are not copied or evicted by themselves, and have the last test. */
+const ownKinds = dataKinds.all.filter(({ isDerived }) => !isDerived);
+const kindNames = ownKinds.map(({ name }) => name).sort();
 const kindsThat = (has: (kind: DataKind) => unknown) =>
-  dataKinds.all
+  ownKinds
     .filter(has)
     .map(({ name }) => name)
     .sort();
@@ -312,5 +315,45 @@ it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fail
     await server.ok('scrub', '--now');
     await server.ok('gc');
     expect(await wholeKinds(server)).toEqual(kindNames);
+  });
+});
+
+it('chunks stay and go with their blob, and a backup and a move copy only those that a file needs too', async () => {
+  expect(dataKinds.all.filter(({ isDerived }) => isDerived).map(({ name }) => name)).toEqual(['chunks']);
+  const flags = ['--chunking', 'fastcdc:128KiB'];
+  const [alone, shared] = [1, 2].map((seed) => textBytes(seededRandom(seed), 1_500_000).toString()) as [string, string];
+  const [place, file] = [join(work, 'chunked place'), join(work, 'input/shared')];
+  await writeFile(file, shared);
+  const names: string[] = [];
+  let chunks: string[] = [];
+  const expectCopy = async (server: Server) => {
+    expect((await blobsAt(server)).filter((blob) => chunks.includes(blob))).toEqual([]);
+    expect(await server.ok('file', 'get', 'shared')).toBe(shared);
+    for (const [index, content] of [alone, shared].entries())
+      expect(await server.ok('get', names[index]!)).toBe(content);
+  };
+  await withServer('chunked', flags, async (server) => {
+    names.push(/blake3:\w+/.exec(await server.http('POST', '/blobs', alone))![0]);
+    await server.ok('gc');
+    chunks = (await blobsAt(server)).filter((blob) => blob !== names[0]);
+    expect(chunks.length).toBeGreaterThan(5);
+    for (const why of (await server.ok('why', ...chunks)).trimEnd().split('\n'))
+      expect(why).toContain(`the chunked blob ${names[0]}`);
+    expect((await server.run('rm', ...chunks)).stdout).not.toContain('blake3:');
+    names.push(/blake3:\w+/.exec(await server.http('POST', '/blobs', shared))![0]);
+    await server.ok('gc');
+    await server.ok('file', 'put', file);
+    await server.ok('backup', place);
+  });
+  await runCairn(['restore', place, '--data', join(work, 'chunked restored')]);
+  await withServer('chunked restored', flags, expectCopy);
+  await cp(join(work, 'chunked'), join(work, 'chunked source'), { recursive: true });
+  await withServer('chunked source', flags, (source) =>
+    withServer('chunked target', flags, (target) => source.ok('move', target.url).then(() => expectCopy(target))),
+  );
+  await withServer('chunked', [...flags, '--max-size', '1100KiB', '--keep', '1s'], async (server) => {
+    const left = async () => (await blobsAt(server)).filter((blob) => blob === names[0] || chunks.includes(blob));
+    await expect.poll(left, { interval: 500 }).toEqual([]);
+    expect(await server.ok('file', 'get', 'shared')).toBe(shared);
   });
 });

@@ -1,0 +1,273 @@
+// Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
+
+import { mkdtemp, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { formatHash } from '../../src/base/digest.js';
+import type { SavedSpace } from '../../src/client/services/retention-client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { withDirectory } from '../support/local-store.js';
+import { RaftProcesses } from '../support/raft-processes.js';
+import { seededRandom } from '../support/random.js';
+import { compileRelease, findRelease } from '../support/released-program.js';
+import { describeWith } from '../support/shared.js';
+import { textBytes, withInsertion } from '../support/text-bytes.js';
+
+const chunking = ['--chunking', 'fastcdc:128KiB'];
+const first = textBytes(seededRandom(1), 4_000_000);
+const second = withInsertion(first);
+const small = textBytes(seededRandom(2), 20_000);
+const all = [first, second, small];
+const logicalBytes = first.length + second.length + small.length;
+
+const nameOf = (bytes: Uint8Array) => formatHash(digestBlob(bytes).hash);
+
+async function ok(server: string | undefined, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runCairn(args, { server });
+  expect(code, `${args.join(' ')}: ${stdout}${stderr}`).toBe(0);
+  return stdout;
+}
+
+async function put(url: string, ...blobs: Uint8Array[]): Promise<void> {
+  for (const body of blobs) expect((await fetch(`${url}/blobs`, { method: 'POST', body })).ok).toBe(true);
+}
+
+async function expectWhole(url: string, blobs: readonly Buffer[]): Promise<void> {
+  for (const bytes of blobs) {
+    const read = async (headers = {}) =>
+      Buffer.from(await (await fetch(`${url}/blobs/${nameOf(bytes)}`, { headers })).arrayBuffer());
+    expect((await read()).equals(bytes)).toBe(true);
+    expect((await read({ range: 'bytes=1000-14999' })).equals(bytes.subarray(1000, 15_000))).toBe(true);
+  }
+}
+
+const gc = async (url: string, ...flags: string[]) =>
+  (JSON.parse(await ok(url, 'gc', '--json', ...flags)) as { space: SavedSpace }).space;
+const usage = async (url: string) =>
+  JSON.parse((await runCairn(['status', '--json'], { server: url })).stdout) as Record<string, number>;
+const isPresent = async (url: string, bytes: Uint8Array) =>
+  (await runCairn(['missing'], { server: url, input: `${nameOf(bytes)}\n` })).stdout === '';
+
+async function largeFiles(data: string): Promise<string[]> {
+  const entries = await readdir(join(data, 'large'), { recursive: true, withFileTypes: true });
+  return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
+}
+
+async function bytesOnDisk(data: string): Promise<number> {
+  const sizes = await Promise.all((await largeFiles(data)).map((path) => stat(path).catch(() => ({ size: 0 }))));
+  return sizes.reduce((sum, { size }) => sum + size, 0);
+}
+
+async function withServer(data: string, flags: readonly string[], body: (url: string) => Promise<void>): Promise<void> {
+  const server = await startCairnServer(['--data', data, ...chunking, ...flags]);
+  await body(server.url).finally(() => server.stop());
+}
+
+describe('one server', () => {
+  it('converts on `cairn gc`, serves through workers, reports both sizes, and frees the chunks of deleted blobs', () =>
+    withDirectory((data) =>
+      withServer(data, ['--workers', '1'], async (url) => {
+        await put(url, ...all);
+        const { savedBytes, storedBytes, ...space } = await gc(url);
+        expect(space).toEqual({ logicalBytes, keptPathBytes: 0, obstacles: [] });
+        expect(storedBytes).toBeLessThan(0.33 * logicalBytes);
+        expect(savedBytes).toBe(logicalBytes - storedBytes);
+        expect(await bytesOnDisk(data)).toBeLessThanOrEqual(storedBytes);
+        await expectWhole(url, all);
+        expect(await usage(url)).toMatchObject({ bytes: logicalBytes, stored_bytes: storedBytes });
+        expect(await ok(url, 'status')).toMatch(/blobs of 7\.6 MiB in 2\.\d MiB/);
+        expect(await ok(url, 'du')).toMatch(/^7\.6 MiB\t2\.\d MiB\tstore/m);
+        await ok(url, 'rm', nameOf(first));
+        await gc(url);
+        await expectWhole(url, [second]);
+        await ok(url, 'rm', nameOf(second));
+        await expect.poll(() => largeFiles(data)).toEqual([]);
+        await expect.poll(() => usage(url)).toMatchObject({ blobs: 1, bytes: small.length });
+      }),
+    ));
+
+  it('converts cold blobs in the background, and shares their chunks with a file', () =>
+    withDirectory((directory) =>
+      withServer(join(directory, 'data'), ['--cold-after', '1s'], async (url) => {
+        await writeFile(join(directory, 'file'), first);
+        await ok(url, 'file', 'put', join(directory, 'file'));
+        await put(url, second);
+        await expect.poll(async () => (await usage(url)).stored_bytes).toBeLessThan(0.65 * first.length);
+        await expectWhole(url, [second]);
+      }),
+    ));
+
+  it.each([
+    { flags: ['--no-compression-at-rest'], least: 0.5, most: 0.6 },
+    { flags: ['--no-chunk-sharing'], least: 0.45, most: 0.6 },
+    { flags: ['--no-compression-at-rest', '--no-chunk-sharing'], least: 1, most: 1 },
+  ])('saves only what $flags leave', ({ flags, least, most }) =>
+    withDirectory((data) =>
+      withServer(data, flags, async (url) => {
+        await put(url, ...all);
+        const { storedBytes } = await gc(url);
+        expect(storedBytes).toBeGreaterThanOrEqual(least * logicalBytes);
+        expect(storedBytes).toBeLessThanOrEqual(most * logicalBytes);
+      }),
+    ),
+  );
+
+  it('expands a blob for `cairn path`, and keeps the file until the operator forgets the paths', () =>
+    withDirectory(async (data) => {
+      let path = '';
+      await withServer(data, [], async (url) => {
+        await put(url, first);
+        await gc(url);
+        path = (await ok(url, 'path', nameOf(first))).trim();
+      });
+      await withServer(data, [], async (url) => {
+        expect(await gc(url)).toMatchObject({ keptPathBytes: first.length, storedBytes: first.length });
+        expect((await readFile(path)).equals(first)).toBe(true);
+        expect((await gc(url, '--forget-paths')).storedBytes).toBeLessThan(0.6 * first.length);
+        await expect(readFile(path)).rejects.toMatchObject({ code: 'ENOENT' });
+        await expectWhole(url, [first]);
+      });
+    }));
+
+  it('marks every blob that has a damaged chunk, and clears the marks when one of them is stored again', () =>
+    withDirectory(async (data) => {
+      await withServer(data, [], async (url) => {
+        await put(url, first);
+        await gc(url);
+      });
+      const ofFirst = await largeFiles(data);
+      await withServer(data, [], async (url) => {
+        await put(url, second);
+        await gc(url);
+      });
+      // At most two chunks of the first blob differ in the second.
+      for (const path of ofFirst.slice(0, 3)) {
+        const file = await open(path, 'r+');
+        await file.write('damage', 1000).finally(() => file.close());
+      }
+      expect((await runCairn(['fsck', '--data', data])).stdout).toMatch(/referenced by the chunked blob blake3:/);
+      await withServer(data, [], async (url) => {
+        await expect(expectWhole(url, [first])).rejects.toThrow();
+        await runCairn(['scrub', '--now'], { server: url });
+        await expect.poll(() => isPresent(url, second)).toBe(false);
+        expect(await isPresent(url, first)).toBe(false);
+        await put(url, first);
+        await gc(url);
+        await expect.poll(() => isPresent(url, second)).toBe(true);
+        await expectWhole(url, [first, second]);
+        await ok(url, 'status');
+      });
+    }));
+
+  it('keeps chunked blobs when the metadata is lost, and the operator trusts the new one', () =>
+    withDirectory(async (data) => {
+      await withServer(data, [], async (url) => {
+        await put(url, ...all);
+        await gc(url);
+      });
+      await rm(join(data, 'meta'), { recursive: true });
+      await withServer(data, [], async (url) => {
+        expect(await ok(url, 'gc', '--trust-metadata')).toContain('deleted 0 blobs');
+        await expectWhole(url, all);
+      });
+      await ok(undefined, 'fsck', '--data', data);
+    }));
+});
+
+describe('a cluster', () => {
+  it('converts every replica, survives the loss of a node, and frees the chunks everywhere', () =>
+    withDirectory(async (directory) => {
+      const group = await RaftProcesses.start(directory, 3, { flags: [...chunking, '--workers', '1'] });
+      try {
+        const [url] = group.urls as [string];
+        const replaced = group.names[2]!;
+        await put(url, ...all);
+        await expect.poll(async () => (await gc(url)).obstacles).toEqual([]);
+        const space = await gc(url);
+        expect(space.logicalBytes).toBe(3 * logicalBytes);
+        expect(space.storedBytes).toBeLessThan(0.33 * space.logicalBytes);
+        for (const each of group.urls) await expectWhole(each, all);
+
+        await group.kill(replaced);
+        for (const each of group.urls) await expectWhole(each, all);
+        await group.startEmpty(replaced);
+        await expect.poll(() => gc(url), { interval: 1000 }).toEqual({ ...space, savedBytes: 0 });
+        await expectWhole(group.urlOf(replaced)!, all);
+
+        await ok(url, 'rm', nameOf(first), nameOf(second));
+        await gc(url);
+        for (const name of group.names) await expect.poll(() => largeFiles(join(directory, name))).toEqual([]);
+      } finally {
+        await group.stop();
+      }
+    }));
+
+  it('reads chunks that are on other nodes', () =>
+    withDirectory(async (directory) => {
+      const group = await RaftProcesses.start(directory, 5, { flags: chunking });
+      try {
+        const [url] = group.urls as [string];
+        await put(url, first, second);
+        await expect.poll(async () => (await gc(url)).storedBytes).toBeLessThan(0.33 * 3 * logicalBytes);
+        await group.kill(group.names[4]!);
+        for (const each of group.urls) await expectWhole(each, [first, second]);
+      } finally {
+        await group.stop();
+      }
+    }));
+});
+
+describeWith('next to release 0.2.0', 'the history of releases', findRelease('0.2.0'), (version) => {
+  let releaseDirectory: string;
+  let program: string;
+  beforeAll(async () => {
+    releaseDirectory = await mkdtemp(join(tmpdir(), 'cairn-release-'));
+    program = await compileRelease(version, releaseDirectory);
+  });
+  afterAll(() => rm(releaseDirectory, { recursive: true }));
+  const startOld = (data: string) => startCairnServer(['--data', data], { program, ownProcess: true });
+
+  it('keeps the paths that it handed out, and locks it out only with the first conversion', () =>
+    withDirectory(async (data) => {
+      const old = await startOld(data);
+      await put(old.url, first);
+      const path = (await ok(old.url, 'path', nameOf(first))).trim();
+      await old.stop();
+      await withServer(data, [], (url) => put(url, second));
+      const again = await startOld(data);
+      await expectWhole(again.url, [first, second]).finally(() => again.stop());
+      await withServer(data, [], async (url) => {
+        await put(url, small);
+        expect((await gc(url)).keptPathBytes).toBeGreaterThanOrEqual(first.length);
+        expect((await readFile(path)).equals(first)).toBe(true);
+      });
+      await expect(startOld(data)).rejects.toThrow('was written by a newer Cairn');
+    }));
+
+  it('converts nothing in a cluster until all its servers are upgraded', () =>
+    withDirectory(async (directory) => {
+      const group = await RaftProcesses.start(directory, 3, { program, flags: chunking });
+      const upgrade = async (name: string) => {
+        await group.kill(name, 'SIGTERM');
+        group.program = undefined;
+        await group.start(name);
+      };
+      try {
+        for (const name of group.names.slice(0, 2)) await upgrade(name);
+        const url = group.urlOf(group.names[0]!)!;
+        await put(url, first);
+        const mixed = await gc(url);
+        expect(mixed.obstacles).toEqual([expect.stringContaining(`upgrade ${group.names[2]}`)]);
+        expect(mixed.storedBytes).toBe(mixed.logicalBytes);
+        await upgrade(group.names[2]!);
+        await expect
+          .poll(async () => (await gc(url, '--forget-paths')).storedBytes)
+          .toBeLessThan(0.6 * 3 * first.length);
+        for (const each of group.urls) await expectWhole(each, [first]);
+      } finally {
+        await group.stop();
+      }
+    }));
+});
