@@ -67,7 +67,7 @@ export class ChunkClaims {
         if (status !== 'own') continue;
         const current = await store.manifestOf(blob);
         if (current !== undefined && hashesEqual(current.root, root)) continue;
-        if (await store.needsChunks(blob, root)) isSettled = false;
+        if (await store.needsChunks(blob, root, claim.writer)) isSettled = false;
         else await this.#remove(claim);
       }
       return isSettled;

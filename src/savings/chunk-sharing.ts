@@ -3,9 +3,10 @@
 // A crash before the last step leaves the blob as it was, and chunks that the collector deletes.
 
 import { createHash } from 'node:crypto';
+import { allDone } from '../base/async/all-done.js';
 import { TaskGroup } from '../base/async/task-group.js';
 import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore, WriteOptions } from '../base/blob-store.js';
+import type { BlobStore, NamedBlob, WriteOptions } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
@@ -122,9 +123,11 @@ export class ChunkSharing {
     const written = builderReferrer(backend.chunks, builder);
     const holds = [store.hold(written)];
     try {
-      const digest = await this.#storeChunks(source, builder, pause, async (chunk, bytes) => {
-        const [held] = await store.stat([chunk.hash], { intent: 'hold', copiesMin });
-        if (held === undefined) await write(bytes, { expect: chunk });
+      const digest = await this.#storeChunks(source, builder, pause, async (batch) => {
+        const hashes = batch.map(({ digest }) => digest.hash);
+        const held = await store.stat(hashes, { intent: 'hold', copiesMin });
+        const missing = batch.filter((_, index) => held[index] === undefined);
+        await allDone(missing.map(({ digest, bytes }) => write(bytes, { expect: digest })));
       });
       const manifest = await builder.finish();
       holds.push(store.hold(manifestsReferrer(backend.chunks, [manifest.root])));
@@ -137,17 +140,23 @@ export class ChunkSharing {
     }
   }
 
-  /** Returns the digest of the whole blob, or throws `digest_mismatch`. */
+  /** Stores chunks in batches, which share a commit. Returns the digest of the whole blob, or throws `digest_mismatch`. */
   async #storeChunks(
     { pieces, lengths, expect }: Source,
     builder: ManifestBuilder,
     pause: Pause,
-    storeChunk: (digest: Digest, bytes: Uint8Array) => Promise<void>,
+    storeBatch: (batch: readonly NamedBlob[]) => Promise<void>,
   ): Promise<Digest> {
     const cutter = lengths
       ? new ListedCutter(lengths)
       : createCutter({ kind: 'fastcdc', averageBytes: this.averageBytes });
-    const writes = new TaskGroup(limits.chunkWritesInFlightCountMax);
+    const writes = new TaskGroup(limits.sharedChunkBatchesConcurrencyMax);
+    let batch: NamedBlob[] = [];
+    const flush = () => {
+      const full = batch;
+      batch = [];
+      return writes.start(() => storeBatch(full));
+    };
     const hasher = createHasher();
     try {
       for await (const bytes of wholeChunks(pieces, cutter)) {
@@ -155,9 +164,12 @@ export class ChunkSharing {
         const digest = digestBlob(bytes);
         // The builder holds the chunk from here on, before the store is asked for it.
         await builder.add({ digest, sha256: new Uint8Array(createHash('sha256').update(bytes).digest()) });
-        await writes.start(() => storeChunk(digest, bytes));
+        const batchBytes = batch.reduce((sum, chunk) => sum + chunk.digest.size, digest.size);
+        if (batch.length > 0 && batchBytes > limits.sharedChunkBatchBytesMax) await flush();
+        batch.push({ digest, bytes });
         await pause();
       }
+      await flush();
       await writes.drain();
     } catch (error) {
       hasher.discard();

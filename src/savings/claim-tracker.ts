@@ -52,6 +52,7 @@ export class ClaimTracker {
     this.#unsubscribe = this.deps.backend.store.subscribe({
       onUnchunked: (hash) => this.scheduleRelease(hash),
       onDamaged: () => this.scheduleCheck(),
+      onMissedChanges: () => this.#checkTimer.set(limits.firstClaimCheckMilliseconds),
     });
     this.#checkTimer.set(limits.firstClaimCheckMilliseconds);
   }

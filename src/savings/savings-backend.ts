@@ -21,6 +21,10 @@ export interface SavingsBackend {
   readonly chunks: ChunkSource;
   /** Allows the conversion of a blob whose path a program may know. Undefined if blobs have no paths. */
   readonly forgetPath?: ((hash: BlobHash) => Promise<void>) | undefined;
+  /** Why the store itself allows no conversions now, if it can have such a reason. */
+  readonly obstacle?: (() => string | undefined) | undefined;
+  /** For a store that pays for each commit: how many blobs, of up to which size, a pass compresses for one. */
+  readonly compressionBatch?: { readonly countMax: number; readonly blobBytesMax: number } | undefined;
   writerStatus(writer: string): WriterStatus;
   /** Whether this server does the background work. Of the servers that share a bucket, only one does. */
   worksInBackground(): boolean;

@@ -78,7 +78,7 @@ export class Savings implements NodeSavings {
 
   async #obstacleTo(conversion: Conversion): Promise<string | undefined> {
     const { backend, obstacle, isMetadataTrusted } = this.deps;
-    const general = await obstacle();
+    const general = (await obstacle()) ?? backend.obstacle?.();
     if (general !== undefined || conversion === 'compress') return general;
     if (!isMetadataTrusted()) return 'chunk sharing is suspended until the metadata is trusted';
     const replicas = backend.replicas();

@@ -127,7 +127,8 @@ export class SpaceSaver {
   async #convertAll(conversion: Conversion, blobs: readonly StoredBlob[], options: PassOptions, tally: Tally) {
     const { backend, sharing } = this.deps;
     const large = new TaskGroup(conversion === 'share' ? 1 : limits.compressionsConcurrencyMax);
-    const small = new TaskGroup(limits.smallCompressionsConcurrencyMax);
+    const batch = conversion === 'compress' ? backend.compressionBatch : undefined;
+    const small = new TaskGroup(batch?.countMax ?? limits.smallCompressionsConcurrencyMax);
     const isCandidate = (blob: StoredBlob) =>
       conversion === 'share' ? sharing.isCandidate(blob) : blob.encoding === undefined && isCompressibleSize(blob.size);
     try {
@@ -137,7 +138,7 @@ export class SpaceSaver {
         else if (!blob.isChunk && backend.store.uses.idleSeconds(blob.hash) < options.idleSecondsMin) {
           tally.isUnfinished = true;
         } else {
-          const group = blob.size > limits.packedBlobBytesMax ? large : small;
+          const group = blob.size > (batch?.blobBytesMax ?? limits.packedBlobBytesMax) ? large : small;
           await group.start(() => this.#convert(conversion, blob, options.pause, tally));
         }
       }

@@ -73,6 +73,14 @@ export const bucketLimits = {
   bucketScrubReadBytes: 8 * mib,
   /** Concurrent key record reads per call. Each may fetch a MiB. */
   bucketKeyRecordsConcurrencyMax: 32,
+  /** A blob up to this size is compressed in memory, and shares an object if its frames are small enough. */
+  bucketCompressedInMemoryBytesMax: 4 * mib,
+  /** Such blobs that a pass compresses for one commit, and how many of them are read and compressed concurrently. */
+  bucketCompressionsCountMax: 256,
+  bucketCompressionsConcurrencyMax: 8,
+  /** How long a node waits for the others to report that they no longer read a chunked blob, and how often it checks. */
+  bucketChunkedReadsWaitMilliseconds: 2500,
+  bucketChunkedReadsPollMilliseconds: 100,
   /** Blobs per delete batch. */
   bucketDeleteBatchCountMax: 4096,
   /** Page size of the object cache on the local disk. */

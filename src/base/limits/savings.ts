@@ -32,6 +32,9 @@ export const savingsLimits = {
   sharedChunkAverageBytesMin: 128 * kib,
   /** Smallest chunk, other than the last, in a client's splice. With smaller ones the server cuts the blob itself. */
   splicedChunkBytesMin: 16 * kib,
+  /** The chunks that a conversion looks up and stores together, and how many such batches are in flight. */
+  sharedChunkBatchBytesMax: 4 * mib,
+  sharedChunkBatchesConcurrencyMax: 2,
   /** Chunk claims in the metadata. Beyond this number, large blobs are only compressed. */
   chunkClaimsCountMax: 1_000_000,
   /** Blobs that wait for a check of their claims. Beyond this number, the server checks all claims. */

@@ -3,6 +3,7 @@
 import { BatchingStore } from '../../base/batching-store.js';
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/evictor.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
@@ -17,13 +18,8 @@ export function bucketBackend(
   { store, knownMetadata }: OpenedBucket,
 ): Backend {
   return {
-    ...{
-      blobs: new BatchingStore(store),
-      nodeStore: store,
-      disk: undefined,
-      replication: undefined,
-      savings: undefined,
-    },
+    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: undefined, replication: undefined },
+    savings: bucketSavings(store),
     keyRecords: keyRecordsOf(store.keyRecords),
     gc: {
       twoPhaseDelete: () => store,
@@ -43,7 +39,23 @@ export function bucketBackend(
   };
 }
 
-/** One server evicts for all. Only live bytes count, since the packer reclaims dead ones in the background. */
+/** Any server may convert any blob, and claims the chunks under its session. */
+export function bucketSavings({ encodings }: BucketStore): SavingsBackend {
+  return {
+    store: encodings,
+    chunks: encodings.chunks,
+    obstacle: () => encodings.obstacle,
+    compressionBatch: {
+      countMax: limits.bucketCompressionsCountMax,
+      blobBytesMax: limits.bucketCompressedInMemoryBytesMax,
+    },
+    writerStatus: (writer) => (encodings.isPeer(writer) ? 'peer' : 'own'),
+    worksInBackground: () => encodings.isCoordinator,
+    replicas: () => undefined,
+  };
+}
+
+/** One server evicts for all. Only the stored bytes of live blobs count, since the packer reclaims dead ones in the background. */
 function evictableBucket(store: BucketStore): EvictableStore {
   return {
     list: (options) => store.list(options),

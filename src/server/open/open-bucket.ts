@@ -90,7 +90,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
-      ...{ findHeld, use, isGuest, adoptsBucket },
+      ...{ findHeld, use, isGuest, adoptsBucket, compressesChunks: config.compressionAtRest },
       report: (level, message, details) => logger[level](details, message),
     });
     closers.add(() => store.close());

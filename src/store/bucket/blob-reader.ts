@@ -1,27 +1,38 @@
-// Opens a blob at the location in its row and reads it through the read cache. Every read verifies the checksums of the
-// blocks it touches. On a mismatch it refetches from the bucket; only a second failure counts as damage.
+// Opens a blob at the location in its row, in any stored form, and reads it through the read cache. Every read verifies
+// the checksums of the blocks it touches. On a mismatch it refetches from the bucket; only a second failure counts as
+// damage.
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
-import { assert, CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
-import type { ByteRange } from '../../base/range.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { RecordReader } from '../../lib/log/record-reader.js';
+import { ChunkedBlob } from '../cas/encoding/chunked-blob.js';
+import { CompressedBlob } from '../cas/encoding/compressed-blob.js';
+import type { ChunkSource } from '../cas/encoding/encodable-store.js';
+import { FileFrames, packedFrames } from '../cas/encoding/stored-frames.js';
+import { type BlobContent, type DamageReporter, LocalHandle } from '../cas/files/blob-handles.js';
 import { LargeFile } from '../cas/files/large-file.js';
 import { blobRecordBytes, decodeBlobRecord } from '../cas/rows/blob-records.js';
-import type { BlobRow } from '../cas/rows/blob-table.js';
-import { decodeLargeObjectRecord } from './format/large-object.js';
+import { decodeLargeObjectRecord, type LargeObject, largeObjectBytes } from './format/large-object.js';
 import { objectChecksum } from './format/log-object.js';
-import type { LogObject, ObjectRows } from './log/object-rows.js';
+import type { ObjectRows, Placed } from './log/object-rows.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
+
+export interface OpenAtRowDeps {
+  readonly cache: ObjectCache;
+  readonly chunks: ChunkSource;
+  /** Called once, when the handle is closed. */
+  readonly release: () => void;
+  readonly damaged: DamageReporter;
+}
 
 /** A blob opened at one location. */
 interface OpenedBlob {
   readonly digest: Digest;
-  /** The names of the objects that hold its record and bytes. */
-  readonly objects: readonly string[];
-  read(range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array>;
-  close(): Promise<void>;
+  readonly content: BlobContent;
+  /** The name of its large object, if it has one. */
+  readonly large?: string;
 }
 
 /** Whether the error means a corrupt or missing object. */
@@ -29,12 +40,51 @@ export function isLoss(error: unknown): boolean {
   return ['corrupt', 'not_found'].includes(errorCode(error));
 }
 
-export async function openAtRow(
-  cache: ObjectCache,
-  object: LogObject,
-  hash: BlobHash,
-  row: BlobRow,
-): Promise<OpenedBlob> {
+export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Placed): Promise<BlobHandle> {
+  const { cache, release, damaged } = deps;
+  const record = await openRecord(cache, placed);
+  const { digest, content, large } = placed.row.large ? openLarge(deps, record) : openPacked(deps, record, placed);
+  expectHash(digest, hash);
+  /** The handle retries after `corrupt`, and must then read from the bucket. */
+  const onFailed = (cause: unknown): never => {
+    if (!isLoss(cause)) throw cause;
+    cache.forget(placed.object.name);
+    if (large !== undefined) cache.forget(large);
+    throw new CairnError('corrupt', `${formatHash(hash)} cannot be read`, { cause });
+  };
+  const uncaching: BlobContent = {
+    read: (range, scratch) => content.read(range, scratch).catch(onFailed),
+    ...(content.readCompressed && { readCompressed: (range) => content.readCompressed!(range).catch(onFailed) }),
+    close() {
+      release();
+      return content.close();
+    },
+  };
+  return new LocalHandle(digest, uncaching, { damaged: (error) => damaged((error as Error).cause) });
+}
+
+function openLarge({ cache }: OpenAtRowDeps, record: RecordReader): OpenedBlob {
+  const large = decodeLargeObjectRecord(record);
+  const { digest, name } = large;
+  const deps = { digest, record, file: cache.fileOf(name, largeObjectBytes(large), false), closeFile: async () => {} };
+  if (large.storedSize !== undefined) {
+    return { digest, content: new CompressedBlob(digest, new FileFrames(deps)), large: name };
+  }
+  const content = new LargeFile(deps);
+  content.remember();
+  return { digest, content, large: name };
+}
+
+function openPacked({ chunks }: OpenAtRowDeps, record: RecordReader, placed: Placed): OpenedBlob {
+  const blob = decodeBlobRecord(record);
+  if (blob?.kind === 'chunked') return { digest: blob.digest, content: new ChunkedBlob({ ...blob, chunks }) };
+  if (blob?.kind !== 'packed') throw unexpectedRecord(placed);
+  const { digest, frameStarts } = blob;
+  return { digest, content: frameStarts ? new CompressedBlob(digest, packedFrames(record, frameStarts)) : record };
+}
+
+/** The record holds no resource, so the caller need not close it. */
+function openRecord(cache: ObjectCache, { object, row }: Placed): Promise<RecordReader> {
   const source = {
     saltChecksum: objectChecksum(object.name),
     file: cache.fileOf(object.name, object.bytes, true),
@@ -42,101 +92,58 @@ export async function openAtRow(
     acquire() {},
     release: async () => {},
   };
-  const record = await RecordReader.open(source, row.offset, blobRecordBytes(row));
-  if (row.large) {
-    const large = decodeLargeObjectRecord(record);
-    expectHash(large.digest.hash, hash);
-    const file = new LargeFile({
-      digest: large.digest,
-      file: cache.fileOf(large.object, large.digest.size, false),
-      record,
-      closeFile: async () => {},
-    });
-    file.remember();
-    return {
-      ...{ digest: large.digest, objects: [object.name, large.object] },
-      read: (range, scratch) => file.read(range, scratch),
-      close: () => file.close(),
-    };
-  }
-  const blob = decodeBlobRecord(record);
-  if (blob?.kind !== 'packed')
-    throw new CairnError('corrupt', `${object.name} has an unexpected record at ${row.offset}`);
-  expectHash(blob.digest.hash, hash);
-  return {
-    ...{ digest: blob.digest, objects: [object.name] },
-    read: (range, scratch) => record.read(range, scratch),
-    close: () => record.close(),
-  };
+  return RecordReader.open(source, row.offset, blobRecordBytes(row));
 }
 
-/** The name of the blob's large object. Undefined if the blob is packed, absent, or its record is unreadable. */
+/** The manifest in a chunked blob's record. Undefined if the record is unreadable. */
+export function manifestAt(cache: ObjectCache, hash: BlobHash, placed: Placed): Promise<Manifest | undefined> {
+  return decodeRecordAt(cache, placed, (record) => {
+    const blob = decodeBlobRecord(record);
+    if (blob?.kind !== 'chunked') throw unexpectedRecord(placed);
+    expectHash(blob.digest, hash);
+    return blob.manifest;
+  });
+}
+
+/** The object that a large blob's record points to. Undefined if the record is unreadable. */
+export function largeObjectAt(cache: ObjectCache, hash: BlobHash, placed: Placed): Promise<LargeObject | undefined> {
+  return decodeRecordAt(cache, placed, (record) => {
+    const large = decodeLargeObjectRecord(record);
+    expectHash(large.digest, hash);
+    return large;
+  });
+}
+
+/** The blob's large object. Undefined if the blob has none, is absent, or its record is unreadable. */
 export async function findLargeObject(
   cache: ObjectCache,
   rows: ObjectRows,
   hash: BlobHash,
-): Promise<string | undefined> {
+): Promise<LargeObject | undefined> {
   const row = rows.catalog.find(hash);
   const object = row?.large ? rows.object(row.segment) : undefined;
-  if (row === undefined || object === undefined) return undefined;
+  return row && object && largeObjectAt(cache, hash, { object, row });
+}
+
+async function decodeRecordAt<T>(
+  cache: ObjectCache,
+  placed: Placed,
+  decode: (record: RecordReader) => T,
+): Promise<T | undefined> {
   try {
-    const { objects, close } = await openAtRow(cache, object, hash, row);
-    await close();
-    return objects[1];
+    return decode(await openRecord(cache, placed));
   } catch (error) {
-    if (isLoss(error)) return undefined;
-    throw error;
+    if (!isLoss(error)) throw error;
+    cache.forget(placed.object.name);
+    return undefined;
   }
 }
 
-function expectHash(found: BlobHash, hash: BlobHash): void {
-  if (!hashesEqual(found, hash))
-    throw new CairnError('corrupt', `the record of ${formatHash(hash)} belongs to another blob`);
+function unexpectedRecord({ object, row }: Placed): CairnError {
+  return new CairnError('corrupt', `${object.name} has an unexpected record at ${row.offset}`);
 }
 
-export interface BucketHandleDeps {
-  readonly opened: OpenedBlob;
-  readonly cache: Pick<ObjectCache, 'forget'>;
-  /** Called once, when the handle is closed. */
-  readonly release: () => void;
-  /** Records damage in the bucket. Returns the error to throw to the reader. */
-  readonly damaged: (error: unknown) => Promise<CairnError>;
-}
-
-export class BucketHandle implements BlobHandle {
-  readonly digest: Digest;
-  readonly localPath = undefined;
-  #closing: Promise<void> | undefined;
-
-  constructor(private readonly deps: BucketHandleDeps) {
-    this.digest = deps.opened.digest;
-  }
-
-  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    const { opened, cache, damaged } = this.deps;
-    const { start, end } = range;
-    assert(this.#closing === undefined, 'a closed blob is not read');
-    assert(start >= 0 && start <= end && end <= this.digest.size, 'the range is inside the blob');
-    assert(end - start <= limits.readBytesMax, 'a read is within readBytesMax');
-    if (start === end) return new Uint8Array(0);
-    try {
-      return await opened.read(range, scratch);
-    } catch (error) {
-      if (!isLoss(error)) throw error;
-      for (const object of opened.objects) cache.forget(object);
-    }
-    try {
-      return await opened.read(range, scratch);
-    } catch (error) {
-      throw isLoss(error) ? await damaged(error) : error;
-    }
-  }
-
-  close(): Promise<void> {
-    if (this.#closing === undefined) {
-      this.deps.release();
-      this.#closing = this.deps.opened.close();
-    }
-    return this.#closing;
-  }
+function expectHash(found: Digest, hash: BlobHash): void {
+  if (hashesEqual(found.hash, hash)) return;
+  throw new CairnError('corrupt', `the record of ${formatHash(hash)} belongs to another blob`);
 }

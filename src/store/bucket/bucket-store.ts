@@ -25,6 +25,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import type { ListableKeyRecords } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
+import { BucketEncodings } from './bucket-encodings.js';
 import type { PreparedDelete } from './delete/deletions.js';
 import { type Difference, noDifference } from './format/commit-log-rows.js';
 import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-session.js';
@@ -32,7 +33,7 @@ import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
 import type { CacheReads } from './read-cache/object-cache.js';
 
-export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord'> {
+export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord' | 'encodings'> {
   /** Releases the store's resources after the last session. */
   readonly shutDown: () => Promise<void>;
 }
@@ -40,15 +41,24 @@ export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord'> {
 export class BucketStore implements BlobStore {
   /** Key records outlive the blobs they point to. */
   readonly keyRecords: ListableKeyRecords;
+  readonly encodings: BucketEncodings;
   readonly #keyRecordListeners = new Listeners<[Digest]>();
   readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when the session is ready to serve requests. */
   #session: Promise<LiveSession>;
   #current: LiveSession | undefined;
+  /** The current session, or else the previous one. */
+  #latest: LiveSession | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(private readonly deps: BucketStoreDeps) {
     this.keyRecords = this.#delegateKeyRecords();
+    this.encodings = new BucketEncodings({
+      current: () => this.#current?.encodings,
+      latest: () => this.#latest!.encodings,
+      call: (work) => this.#call(({ encodings }) => work(encodings)),
+      change: (work) => this.#change(({ encodings }) => work(encodings)),
+    });
     this.#session = this.#begin();
   }
 
@@ -79,7 +89,7 @@ export class BucketStore implements BlobStore {
     let session: LiveSession | undefined;
     let hasEnded = false;
     const onKeyRecord = (keyRecord: Digest) => this.#keyRecordListeners.emit(keyRecord);
-    session = await LiveSession.open({ ...this.deps, onKeyRecord }, () => {
+    session = await LiveSession.open({ ...this.deps, onKeyRecord, encodings: this.encodings }, () => {
       hasEnded = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
     });
@@ -88,6 +98,7 @@ export class BucketStore implements BlobStore {
       throw new CairnError('unavailable', "this node's session expired during startup");
     }
     this.#current = session;
+    this.#latest = session;
     return session;
   }
 
@@ -105,7 +116,9 @@ export class BucketStore implements BlobStore {
     for (;;) {
       if (this.#closing !== undefined) throw closed();
       try {
-        return await this.#join();
+        const session = await this.#join();
+        this.encodings.onMissedChanges();
+        return session;
       } catch (err) {
         report('warn', 'cannot open a bucket session; retrying', { err });
         await sleep(clock, limits.bucketRetryMilliseconds.most);
@@ -163,6 +176,7 @@ export class BucketStore implements BlobStore {
   }
 
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    this.encodings.uses.touch(hash);
     return this.#call(({ store }) => store.open(hash));
   }
 
@@ -275,9 +289,9 @@ export class BucketStore implements BlobStore {
     });
   }
 
-  /** The total size of all blobs on the coordinator, which runs eviction; 0 on other nodes. */
+  /** The stored size of all blobs on the coordinator, which runs eviction; 0 on other nodes. */
   get bytesToWatch(): number {
-    return this.#current?.isCoordinator ? this.#current.bytes : 0;
+    return this.#current?.isCoordinator ? this.encodings.space.storedBytes : 0;
   }
 
   close(): Promise<void> {

@@ -10,6 +10,8 @@ import { type Random, uniqueName } from '../../base/random.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { present, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { BlobUses } from '../cas/encoding/blob-uses.js';
+import type { ChunkSource, EncodingListener } from '../cas/encoding/encodable-store.js';
 import type { TemporaryFiles } from '../cas/files/temporary-files.js';
 import { BlobTable } from '../cas/rows/blob-table.js';
 import { Catalog } from '../cas/rows/catalog.js';
@@ -39,12 +41,13 @@ import {
 } from './format/commit-log-rows.js';
 import { logName } from './format/log-names.js';
 import { encodeLogObject } from './format/log-object.js';
+import { ChunkedReads } from './log/chunked-reads.js';
 import { CommitLog } from './log/commit-log.js';
 import { CommitWriter } from './log/commit-writer.js';
 import { GenerationFence } from './log/generation-fence.js';
 import { endOfSession, Heartbeat } from './log/heartbeat.js';
 import { InlineObjects } from './log/inline-objects.js';
-import { ObjectRows } from './log/object-rows.js';
+import { ObjectRows, type RowEvents } from './log/object-rows.js';
 import { OpenReads } from './log/open-reads.js';
 import type { KnownRows, SavedRows } from './log/saved-rows.js';
 import { SessionChanges } from './log/session-changes.js';
@@ -55,8 +58,12 @@ import { Orphans } from './maintenance/orphans.js';
 import { Packer } from './maintenance/packer.js';
 import { Rebuilder } from './maintenance/rebuilder.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
+import { SessionEncodings } from './session-encodings.js';
 import { SessionKeyRecords } from './session-key-records.js';
 import { SessionStore } from './session-store.js';
+import { BlobItems } from './write/blob-items.js';
+import { EncodedFormat } from './write/encoded-format.js';
+import { SessionCommits } from './write/session-commits.js';
 
 export interface LiveSessionDeps {
   readonly kv: KvStore;
@@ -82,6 +89,10 @@ export interface LiveSessionDeps {
   readonly isMetadataInBucket?: boolean | undefined;
   /** Called like a listener of `ListableKeyRecords.onWritten`. */
   readonly onKeyRecord: (keyRecord: Digest) => void;
+  /** Compresses the chunks that the server cuts from blobs before it uploads them. */
+  readonly compressesChunks?: boolean | undefined;
+  /** The part of compression and chunk sharing that outlives a session. */
+  readonly encodings: EncodingListener & { readonly uses: Pick<BlobUses, 'touch'>; readonly chunks: ChunkSource };
   readonly clock: Clock;
   readonly random: Random;
   readonly report: StoreReport;
@@ -94,6 +105,7 @@ export interface CheckOptions extends ScrubOptions {
 export class LiveSession {
   readonly store: SessionStore;
   readonly keyRecords: SessionKeyRecords;
+  readonly encodings: SessionEncodings;
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
   readonly fence: GenerationFence;
@@ -112,6 +124,7 @@ export class LiveSession {
   readonly #orphans: Orphans;
   readonly #lost: LostObjects;
   readonly #inline: InlineObjects;
+  readonly #chunkedReads: ChunkedReads;
   #upkeep: Promise<unknown> | undefined;
 
   private constructor(
@@ -121,7 +134,7 @@ export class LiveSession {
     known: KnownRows,
     onSessionLost: () => void,
   ) {
-    const { kv, objects, cache, clock, random, report } = deps;
+    const { kv, objects, cache, temporary, encodings, clock, random, report } = deps;
     this.#id = id;
     const { memory, index, usage, objects: knownObjects, revision } = known;
     this.#index = index;
@@ -131,7 +144,7 @@ export class LiveSession {
       this.#stopping.abort();
       onSessionLost();
     };
-    const commits = new CommitQueue();
+    const queue = new CommitQueue();
     const catalog = new Catalog({
       ...{ memory, index, usage, indexedTo: revision < 0 ? undefined : { segment: revision, offset: 0 } },
       saveChangesMin: limits.tableSaveChangesMin,
@@ -140,21 +153,33 @@ export class LiveSession {
     });
     const onStored = (stored: Digest) => {
       // With an expired lease, other nodes may have deleted the blob without this node's vote.
-      if (this.#heartbeat.isValid) commits.announce(stored);
+      if (this.#heartbeat.isValid) queue.announce(stored);
     };
     const keyRecordCommits = new CommitQueue();
     const onKeyRecord = (written: Digest) => {
       deps.onKeyRecord(written);
       keyRecordCommits.announce(written);
     };
-    this.#rows = new ObjectRows(catalog, { onStored, onKeyRecord }, { objects: knownObjects, revision });
+    const reads = new OpenReads(() => this.#commitLog.applied);
+    const chunkedReads = new ChunkedReads({ kv, clock, reads, session: id });
+    this.#chunkedReads = chunkedReads;
+    const events: RowEvents = {
+      ...{ onStored, onKeyRecord },
+      onWritten: (hash) => encodings.uses.touch(hash),
+      onUnchunked(hash, at) {
+        chunkedReads.onUnchunked(hash, at);
+        encodings.onUnchunked(hash);
+      },
+      // One check of the chunked blobs marks them for all nodes.
+      onDamaged: () => void (this.isCoordinator && encodings.onDamaged()),
+    };
+    this.#rows = new ObjectRows(catalog, events, { objects: knownObjects, revision });
     this.#commitLog = new CommitLog({
       ...{ kv, objects, clock, random, rows: this.#rows, session: id, onSessionLost: over },
       onEnded: (session) => void (deps.use && session !== id && inheritLeases(deps.use, objects, session)),
       onPrepared: (pending) => void twoPhaseDelete.vote(pending),
       onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
-    const reads = new OpenReads(() => this.#commitLog.applied);
     const changes = new SessionChanges({ kv, clock, random, session: id, onSessionLost: over });
     const progress = { applied: () => this.#commitLog.applied, confirmedChange: () => changes.confirmed };
     this.#heartbeat = new Heartbeat(
@@ -180,31 +205,30 @@ export class LiveSession {
       clock,
       session: id,
     });
-    const isStoring = (hash: BlobHash) => this.store.isStoring(hash);
     const twoPhaseDelete = new TwoPhaseDelete({
-      ...{ commitLog: this.#commitLog, changes, writer, session: id, isStoring, findHeld: deps.findHeld },
+      ...{ commitLog: this.#commitLog, changes, writer, session: id, findHeld: deps.findHeld },
+      isStoring: (hash) => commits.isStoring(hash),
+      whenConverted: (hashes) => commits.whenConverted(hashes),
       findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
     this.#deadObjects = new DeadObjects({ kv, objects, commitLog: this.#commitLog, fence });
     this.deletions = new Deletions({
       ...{ commitLog: this.#commitLog, rows: this.#rows, twoPhaseDelete, deadObjects: this.#deadObjects },
-      largeObjectOf: (hash) => findLargeObject(cache, this.#rows, hash),
+      largeObjectOf: async (hash) => (await findLargeObject(cache, this.#rows, hash))?.name,
     });
+    const found = { kv, objects, cache, commitLog: this.#commitLog, rows: this.#rows };
+    const want = (hash: BlobHash) => deps.use?.want(hash);
+    const format = new EncodedFormat(found);
+    const items = new BlobItems({ objects, temporary, session: id, compressesChunks: deps.compressesChunks === true });
+    const writing = { ...found, heartbeat: this.#heartbeat, writer, twoPhaseDelete, queue, reads, want };
+    const commits: SessionCommits = new SessionCommits({ ...writing, format, deadObjects: this.#deadObjects });
     this.store = new SessionStore({
-      ...{ session: id, objects, cache, temporary: deps.temporary, commitLog: this.#commitLog, rows: this.#rows },
-      ...{
-        heartbeat: this.#heartbeat,
-        writer,
-        twoPhaseDelete,
-        deletions: this.deletions,
-        reads,
-        commits,
-        deadObjects: this.#deadObjects,
-        report,
-      },
-      fence,
+      ...{ ...writing, temporary, items, commits, deletions: this.deletions, fence, chunks: encodings.chunks, report },
       onLost: () => this.#onLost(),
-      want: (hash) => deps.use?.want(hash),
+    });
+    this.encodings = new SessionEncodings({
+      ...{ ...writing, session: id, store: this.store, items, commits, format, fence, chunkedReads },
+      reclaim: () => this.#reclaim(),
     });
     this.keyRecords = new SessionKeyRecords({
       ...{ commitLog: this.#commitLog, rows: this.#rows, store: this.store, writer, commits: keyRecordCommits },
@@ -217,11 +241,10 @@ export class LiveSession {
     });
     this.#changes = changes;
     this.#writer = writer;
-    const found = { kv, objects, cache, commitLog: this.#commitLog, rows: this.#rows };
     this.#orphans = new Orphans({ ...found, deadObjects: this.#deadObjects });
     this.#lost = new LostObjects({ ...found, writer, report });
     this.rebuilder = new Rebuilder({
-      ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, store: this.store },
+      ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, commits },
       deletions: this.deletions,
     });
     const { remarksMin = limits.bucketRemarksCountMin } = deps;
@@ -292,10 +315,6 @@ export class LiveSession {
     return this.#commitLog.isCoordinator;
   }
 
-  get bytes(): number {
-    return this.#rows.catalog.usage.bytes;
-  }
-
   get damagedCount(): number {
     return this.#rows.catalog.usage.damaged;
   }
@@ -340,6 +359,7 @@ export class LiveSession {
   async #begin(): Promise<void> {
     this.#heartbeat.start();
     await this.#commitLog.load();
+    this.#chunkedReads.begin(this.#commitLog.applied);
     this.deps.use?.begin(this.#commitLog.servers.length > 0);
     this.#commitLog.follow();
     await this.fence.open();
@@ -376,6 +396,8 @@ export class LiveSession {
         async () => {
           if (endedCount < this.#commitLog.endedCount) {
             endedCount = this.#commitLog.endedCount;
+            // The session may have left chunk claims behind, or it was a rebuild that added chunked blobs.
+            if (this.isCoordinator) this.deps.encodings.onMissedChanges();
             sweepAt = Math.min(sweepAt, clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds);
           }
           if (!this.fence.isCurrent) return;
@@ -404,6 +426,17 @@ export class LiveSession {
   async runMaintenance(): Promise<void> {
     while (await this.#packer.packSome());
     await this.#sweep();
+    await this.#deleteDeadObjects();
+  }
+
+  /** See `EncodableStore.reclaim`. The periodic maintenance deletes the objects that other nodes may still read. */
+  async #reclaim(): Promise<void> {
+    if (!this.fence.isTrusted) return;
+    await this.#packer.reclaim();
+    await this.#deleteDeadObjects();
+  }
+
+  async #deleteDeadObjects(): Promise<void> {
     // Publish the read watermark. Twice, since a heartbeat that is already in flight may carry an old one.
     for (let i = 0; i < 2; i++) await this.#heartbeat.beat();
     await this.#deadObjects.clean();

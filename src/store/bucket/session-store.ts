@@ -2,20 +2,20 @@
 // while the session's lease is valid, because no node deletes a blob without this node's vote. A miss is reported only
 // after catching up with the commit log.
 
-import type {
-  BlobHandle,
-  BlobSource,
-  BlobStat,
-  BlobStore,
-  Collectable,
-  DeleteOptions,
-  ListOptions,
-  NamedBlob,
-  StatOptions,
-  StoreUsage,
-  WriteManyOptions,
-  WriteOptions,
-  WriteResult,
+import {
+  type BlobHandle,
+  type BlobSource,
+  type BlobStat,
+  type BlobStore,
+  type DeleteOptions,
+  type ListOptions,
+  type NamedBlob,
+  type StatOptions,
+  type StoreUsage,
+  storeUsage,
+  type WriteManyOptions,
+  type WriteOptions,
+  type WriteResult,
 } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
@@ -25,24 +25,19 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { writeEach } from '../../base/write-each.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
-import { blockCount } from '../../lib/log/block-checksums.js';
-import type { ObjectStore } from '../../lib/object-store/object-store.js';
+import type { ChunkSource } from '../cas/encoding/encodable-store.js';
 import { emptyHandle } from '../cas/files/blob-handles.js';
 import { isEmptyBlob } from '../cas/files/open-blob.js';
 import type { TemporaryFiles } from '../cas/files/temporary-files.js';
-import { packedBlobRecord } from '../cas/rows/blob-records.js';
 import type { BlobRow } from '../cas/rows/blob-table.js';
 import { isHidden } from '../cas/rows/table-slot.js';
 import type { StoreReport } from '../cas/store-report.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
 import { type Committer, writeSource } from '../cas/writes/write-source.js';
-import { BucketHandle, findLargeObject, isLoss, openAtRow } from './blob-reader.js';
-import type { DeadObjects } from './delete/dead-objects.js';
+import { isLoss, openAtRow } from './blob-reader.js';
 import type { Deletions } from './delete/deletions.js';
 import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
-import { largeObjectName, largeObjectRecord } from './format/large-object.js';
-import type { LogItem } from './format/log-object.js';
 import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
 import type { GenerationFence } from './log/generation-fence.js';
@@ -51,11 +46,12 @@ import type { ObjectRows } from './log/object-rows.js';
 import type { OpenReads } from './log/open-reads.js';
 import type { Access } from './log/pending-deletes.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
+import type { BlobItems } from './write/blob-items.js';
+import type { SessionCommits } from './write/session-commits.js';
 
 export interface SessionStoreDeps {
-  readonly session: string;
-  readonly objects: ObjectStore;
   readonly cache: ObjectCache;
+  readonly chunks: ChunkSource;
   readonly temporary: TemporaryFiles;
   readonly commitLog: CommitLog;
   readonly rows: ObjectRows;
@@ -64,8 +60,9 @@ export interface SessionStoreDeps {
   readonly twoPhaseDelete: TwoPhaseDelete;
   readonly deletions: Deletions;
   readonly reads: OpenReads;
-  readonly deadObjects: DeadObjects;
-  readonly commits: CommitQueue;
+  readonly items: BlobItems;
+  readonly commits: SessionCommits;
+  readonly queue: Pick<CommitQueue, 'whenStored'>;
   readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded'>;
   /** Called when an object is found missing. Never rejects. */
   readonly onLost: () => Promise<void>;
@@ -77,7 +74,6 @@ export interface SessionStoreDeps {
 export class SessionStore implements Omit<BlobStore, 'close'> {
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
   readonly #committer: Committer;
-  #lastObject = 0;
 
   constructor(private readonly deps: SessionStoreDeps) {
     this.#committer = {
@@ -94,12 +90,12 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     refuseMoreReplicas(1, options);
-    const { rows, heartbeat, fence } = this.deps;
+    const { rows, heartbeat, fence, twoPhaseDelete } = this.deps;
     const access: Access = options.intent ? 'rely' : 'read';
     if (access === 'rely') fence.refuseSuperseded();
     if (!heartbeat.isValid && access === 'read') await heartbeat.tryToRenew();
     for (let isCaughtUp = false; ; ) {
-      const waiting = this.#untilReleased(hashes, access);
+      const waiting = twoPhaseDelete.untilReleased(hashes, access);
       if (waiting !== undefined) {
         await waiting;
         continue;
@@ -124,27 +120,29 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     await commitLog.catchUp();
   }
 
-  /** Undefined if no pending delete blocks the blobs. The caller must then read their rows without yielding. */
-  #untilReleased(hashes: readonly BlobHash[], from: Access): Promise<void> | undefined {
-    const { commitLog, twoPhaseDelete } = this.deps;
-    return commitLog.pendingDeletes.blocking(hashes, from).length === 0
-      ? undefined
-      : twoPhaseDelete.awaitRelease(hashes, from);
+  open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    return this.#open(hash, undefined, 'read');
   }
 
-  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : this.#open(hash, undefined);
+  /** Ignores pending deletes, so that the server's own reads do not withdraw a blob from one. */
+  openStored(hash: BlobHash): Promise<BlobHandle | undefined> {
+    return this.#open(hash, undefined, undefined);
   }
 
   openKeyRecord(key: BlobHash): Promise<BlobHandle | undefined> {
-    return this.#open(key, true);
+    return this.#open(key, true, 'read');
   }
 
-  async #open(hash: BlobHash, keyRecord: BlobRow['keyRecord']): Promise<BlobHandle | undefined> {
-    const { commitLog, rows } = this.deps;
+  async #open(
+    hash: BlobHash,
+    keyRecord: true | undefined,
+    access: Access | undefined,
+  ): Promise<BlobHandle | undefined> {
+    if (!keyRecord && isEmptyBlob(hash)) return emptyHandle(emptyDigest);
+    const { commitLog, rows, twoPhaseDelete } = this.deps;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
-      const waiting = this.#untilReleased([hash], 'read');
+      const waiting = access && twoPhaseDelete.untilReleased([hash], access);
       if (waiting !== undefined) {
         await waiting;
         continue;
@@ -170,13 +168,13 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
-    const { cache, rows, reads } = this.deps;
+    const { cache, chunks, rows, reads } = this.deps;
     const object = rows.object(row.segment);
     if (object === undefined) throw new CairnError('corrupt', "the blob's object is no longer registered");
     const release = reads.begin();
     try {
-      const place = await openAtRow(cache, object, hash, row);
-      return new BucketHandle({ opened: place, cache, release, damaged: (error) => this.damaged(hash, row, error) });
+      const damaged = (error: unknown) => this.damaged(hash, row, error);
+      return await openAtRow({ cache, chunks, release, damaged }, hash, { object, row });
     } catch (error) {
       release();
       if (isLoss(error)) cache.forget(object.name);
@@ -211,7 +209,9 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     refuseMoreReplicas(1, options);
-    if (!(source instanceof Uint8Array) || source.length > limits.sharedObjectBlobBytesMax) {
+    const isChunk = options.collectable === 'chunk';
+    const inMemoryMax = isChunk ? limits.bucketCompressedInMemoryBytesMax : limits.sharedObjectBlobBytesMax;
+    if (!(source instanceof Uint8Array) || source.length > inMemoryMax) {
       return writeSource(this.#committer, this.deps.temporary, source, options);
     }
     if (options.signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: options.signal.reason });
@@ -235,7 +235,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
     const row = this.deps.rows.catalog.find(hash);
-    const stopWaiting = this.deps.commits.whenStored(hash, callback);
+    const stopWaiting = this.deps.queue.whenStored(hash, callback);
     const isPresent = row !== undefined && !isHidden(row, { intent: 'keep' });
     const mayAcknowledge =
       this.deps.heartbeat.isValid && this.deps.commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
@@ -244,92 +244,16 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
+    const { fence, commits, items, temporary } = this.deps;
     const { digest } = spooled;
     try {
-      this.deps.fence.refuseSuperseded();
+      fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      const itemOf = () => this.#itemOf(spooled, collectable && this.deps.rows.staysCollectable(digest.hash));
-      return result(digest, await this.#store(digest, collectable, itemOf));
+      return result(digest, await commits.store(digest.hash, collectable, (flag) => items.ofWrite(spooled, flag)));
     } finally {
-      await dropSpooled(this.deps.temporary, spooled);
+      await dropSpooled(temporary, spooled);
     }
-  }
-
-  /** Returns whether the blob already existed. */
-  async #store(digest: Digest, collectable: Collectable | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
-    const { commits, rows, heartbeat, writer, cache, deadObjects, commitLog } = this.deps;
-    const { hash } = digest;
-    // Nothing may yield between the last check here and `tryBegin`.
-    for (;;) {
-      const waiting = this.#untilFree(hash);
-      if (waiting !== undefined) {
-        await waiting;
-        continue;
-      }
-      this.deps.want(hash);
-      const { catalog } = rows;
-      if (!(collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash))) break;
-      if (heartbeat.isValid) return true;
-      await heartbeat.beat();
-    }
-    commits.tryBegin(hash);
-    try {
-      const item = await itemOf();
-      // Looked up last, since another node may have stored the blob during the upload.
-      const replaced = await findLargeObject(cache, rows, hash);
-      const wasPresent = await writer.append(item);
-      if (replaced !== undefined) deadObjects.add([replaced], commitLog.applied);
-      return wasPresent;
-    } finally {
-      commits.end(hash);
-    }
-  }
-
-  /** Undefined if the blob has no delete or commit in flight and the queue has space. The caller must not yield then. */
-  #untilFree(hash: BlobHash): Promise<void> | undefined {
-    const { commits, writer } = this.deps;
-    return this.#untilReleased([hash], 'rely') ?? commits.settled(hash) ?? writer.waitForSpace();
-  }
-
-  /** Appends the item even if the blob already exists. */
-  async importEntry(hash: BlobHash, item: LogItem): Promise<void> {
-    const { commits, writer } = this.deps;
-    for (let waiting = this.#untilFree(hash); waiting !== undefined; waiting = this.#untilFree(hash)) await waiting;
-    commits.tryBegin(hash);
-    try {
-      await writer.append(item);
-    } finally {
-      commits.end(hash);
-    }
-  }
-
-  async #itemOf(spooled: Spooled, collectable: Collectable | undefined): Promise<LogItem> {
-    const { digest } = spooled;
-    const { hash, size } = digest;
-    if (spooled.kind === 'packed') {
-      return {
-        entry: { kind: 'packed', hash, size, collectable },
-        record: packedBlobRecord(hash, spooled.bytes, collectable),
-      };
-    }
-    const { file, checksums } = spooled;
-    if (size <= limits.sharedObjectBlobBytesMax) {
-      const bytes = new Uint8Array(size);
-      await file.read(bytes, 0);
-      return { entry: { kind: 'packed', hash, size, collectable }, record: packedBlobRecord(hash, bytes, collectable) };
-    }
-    assert(checksums.length === 4 * blockCount(size), 'every block has a checksum');
-    const { session, objects } = this.deps;
-    const object = largeObjectName(session, ++this.#lastObject, digest);
-    await objects.putLarge(object, size, async function* (start, end) {
-      for (let at = start; at < end; at += limits.readBytesMax) {
-        const piece = new Uint8Array(Math.min(limits.readBytesMax, end - at));
-        await file.read(piece, at);
-        yield piece;
-      }
-    });
-    return { entry: { kind: 'large', hash, size, collectable }, record: largeObjectRecord(digest, object, checksums) };
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
@@ -343,13 +267,8 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async usage(): Promise<StoreUsage> {
-    const { blobs, bytes } = this.deps.rows.catalog.usage;
-    return { blobs, bytes };
-  }
-
-  /** Whether this node is storing the blob right now. */
-  isStoring(hash: BlobHash): boolean {
-    return this.deps.commits.settled(hash) !== undefined;
+    const { blobs, logicalBytes, storedBytes } = this.deps.rows.catalog.usage;
+    return storeUsage(blobs, logicalBytes, storedBytes);
   }
 }
 

@@ -7,10 +7,11 @@ import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
-import { beatPrefix, decodeNumber, nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
+import { nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
 import { sessionOf } from '../format/log-names.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
+import { readWatermark } from '../log/heartbeat.js';
 
 export interface DeadObjectsDeps {
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
@@ -59,10 +60,7 @@ export class DeadObjects {
       ({ key }) => ofAll || commitLog.maintains(sessionOf(nameAfter(replacedPrefix, key))),
     );
     if (replaced.length + this.#discarded.length === 0) return;
-    const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
-    // A session never reads objects that died before it began.
-    const read = items.map(({ value, createRevision }) => Math.max(decodeNumber(value), createRevision));
-    const oldest = Math.min(...read);
+    const oldest = await readWatermark(kv);
     const isFree = ({ revision }: { readonly revision: number }) => revision <= oldest;
     const free = this.#discarded.filter(isFree);
     const freeRows = replaced.filter(isFree);

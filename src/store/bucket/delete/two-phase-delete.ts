@@ -9,6 +9,9 @@
 //
 // Marking reachable blobs takes time, so a client that wants a prepared blob need not wait for it: the blob is
 // withdrawn from the delete.
+//
+// A conversion neither vetoes a delete nor undoes it. A node starts none for a prepared blob, and votes only after those
+// in flight have ended, so they precede the delete in the commit log.
 
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -35,6 +38,8 @@ export interface TwoPhaseDeleteDeps {
   readonly session: string;
   /** Whether this node is storing the blob right now. */
   readonly isStoring: (hash: BlobHash) => boolean;
+  /** Resolves when the conversions of these blobs that are being committed have ended. Undefined if there are none. */
+  readonly whenConverted: (hashes: readonly BlobHash[]) => Promise<unknown> | undefined;
   /** Returns the collectable blobs that this node's clients hold. Called once no new hold can be taken on them. */
   readonly findHeld: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
   /** Returns the blobs that this node's clients have leased, or used in the last `seconds`. */
@@ -75,14 +80,31 @@ export class TwoPhaseDelete {
   }
 
   async #findRetained({ kind, unusedSeconds }: DeleteTerms, hashes: readonly BlobHash[]): Promise<BlobHash[]> {
-    if (kind === 'all') return [];
     const stored = hashes.filter(this.deps.isStoring);
+    const converting = this.deps.whenConverted(hashes);
+    if (converting !== undefined) await converting;
+    if (kind === 'all') return [];
     if (kind === 'unused') return [...stored, ...this.deps.findUsed(hashes, unusedSeconds)];
     return kind === 'ordered' ? stored : [...stored, ...(await this.deps.findHeld(hashes))];
   }
 
-  /** Resolves when no pending delete blocks this access to the blobs. Withdraws them from deletes that allow it. */
-  async awaitRelease(hashes: readonly BlobHash[], from: Access): Promise<void> {
+  /**
+   * Undefined if no pending delete blocks this access to the blobs; the caller must then read their rows without
+   * yielding. Otherwise withdraws them from the deletes that allow it, and resolves when none blocks them.
+   */
+  untilReleased(hashes: readonly BlobHash[], from: Access): Promise<void> | undefined {
+    const isBlocked = this.deps.commitLog.pendingDeletes.blocking(hashes, from).length > 0;
+    return isBlocked ? this.#awaitRelease(hashes, from) : undefined;
+  }
+
+  /** Like `untilReleased` for a caller that would rely on the blob, but leaves the deletes as they are. */
+  untilDecided(hash: BlobHash): Promise<void> | undefined {
+    const { commitLog } = this.deps;
+    const isReleased = () => commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
+    return isReleased() ? undefined : commitLog.until(isReleased, limits.bucketPendingDeleteTimeoutMilliseconds);
+  }
+
+  async #awaitRelease(hashes: readonly BlobHash[], from: Access): Promise<void> {
     const { commitLog } = this.deps;
     for (const pending of commitLog.pendingDeletes.blocking(hashes, from)) {
       if (pending.terms.kind !== 'all') await this.#withdrawBlobs(pending, hashes);
@@ -207,8 +229,8 @@ export class TwoPhaseDelete {
       return [];
     }
     const items = left.map((hash) => ({ entry: { kind: 'deleted', hash } as const }));
-    const existed = await writer.commit(items, change);
-    return existed && left.filter((_, i) => existed[i]);
+    const applied = await writer.commit(items, change);
+    return applied && left.filter((_, i) => applied[i]!.wasPresent);
   }
 }
 

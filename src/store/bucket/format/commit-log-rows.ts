@@ -88,16 +88,18 @@ export interface Session {
   readonly node: string;
   /** A guest has no clients and only does maintenance. */
   readonly isGuest: boolean;
+  /** False for releases before 0.3.0, which cannot read compressed or chunked blobs. */
+  readonly readsEncoded: boolean;
 }
 
-export function encodeSession({ state, node, isGuest }: Session): Uint8Array {
-  return textKey(`${state} ${node}${isGuest ? ' guest' : ''}`);
+export function encodeSession({ state, node, isGuest }: Omit<Session, 'readsEncoded'>): Uint8Array {
+  return textKey(`${state} ${node} ${isGuest ? 'guest' : 'server'} encoded`);
 }
 
 export function decodeSession(value: Uint8Array): Session {
-  const [state, node, role] = decoder.decode(value).split(' ') as [string, string | undefined, string | undefined];
+  const [state, node, role, ...capabilities] = decoder.decode(value).split(' ');
   if ((state !== 'loading' && state !== 'ready') || node === undefined) throw damaged('session');
-  return { state, node, isGuest: role === 'guest' };
+  return { state, node, isGuest: role === 'guest', readsEncoded: capabilities.includes('encoded') };
 }
 
 /** Counts of objects on which the bucket and the metadata disagree. */

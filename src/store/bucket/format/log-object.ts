@@ -1,7 +1,7 @@
 // The format of log objects, each written by one commit or one pack (docs/reference/formats.md). An object is a
 // sequence of records (see `lib/log/record.ts`), salted with its name. The first record is the table of contents. It
 // lists all other records and the entries that have none, such as deletions, so a node that follows the log reads only
-// that record.
+// that record. It has version 2 only if it has an entry that releases before 0.3.0 would misread.
 
 import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
@@ -17,6 +17,7 @@ import {
   recordHeadBytes,
   recordHeaderBytes,
 } from '../../../lib/log/record.js';
+import { type Encoding, encodings, storedUnit } from '../../cas/rows/table-slot.js';
 
 /** One entry in a table of contents, about a blob or a key record. */
 export type Entry =
@@ -26,6 +27,11 @@ export type Entry =
       readonly hash: BlobHash;
       readonly size: number;
       readonly collectable: Collectable | undefined;
+      readonly encoding?: Encoding | undefined;
+      /** As in `BlobRow`. */
+      readonly storedSize?: number | undefined;
+      /** In commits: the record is another form of a blob that exists, and no client has written it. */
+      readonly isConversion?: true | undefined;
       /** The record's offset in the object. */
       readonly offset: number;
     }
@@ -37,12 +43,16 @@ export type Entry =
     }
   /** Marks the copy at this location as damaged. */
   | { readonly kind: 'damaged'; readonly hash: BlobHash; readonly object: string; readonly offset: number }
-  /** In packs: the current flags of a blob stored in another object. Replaces the entries that had set them. */
+  /**
+   * In packs: the current flags of a blob stored in another object. Replaces the entries that had set them. In commits
+   * only its hint has an effect.
+   */
   | {
       readonly kind: 'elsewhere';
       readonly hash: BlobHash;
       readonly collectable: Collectable | undefined;
       readonly damaged: true | undefined;
+      readonly encoding?: 'incompressible' | undefined;
     };
 
 /** An entry that has a record in the object. */
@@ -54,6 +64,12 @@ export interface LogItem {
   readonly entry: Unplaced<Entry>;
   /** Present for a blob or a key record. */
   readonly record?: NewRecord | undefined;
+}
+
+/** An item that stores a blob. */
+export interface BlobItem extends LogItem {
+  readonly entry: Unplaced<PlacedEntry>;
+  readonly record: NewRecord;
 }
 
 export interface ObjectHead {
@@ -70,16 +86,39 @@ export interface EncodedObject {
 }
 
 const contentsType = 8;
-const contentsVersion = 1;
+const [plainVersion, encodedVersion] = [1, 2];
 const metaBytes = 16;
 const entryBytes = 48;
 const kinds: readonly Entry['kind'][] = ['packed', 'large', 'deleted', 'damaged', 'elsewhere', 'keyRecord'];
 const placedKinds: readonly (Entry['kind'] | undefined)[] = ['packed', 'large', 'keyRecord'];
 const collectableFlag = 1;
 const damagedFlag = 2;
+const chunkFlag = 4;
+const conversionFlag = 8;
+const encodingShift = 4;
 
 export function isPlaced(entry: Entry): entry is PlacedEntry {
   return 'size' in entry;
+}
+
+/** Whether the entry is about a compressed blob, a chunked blob or a shared chunk, which older releases do not know. */
+export function isEncoded(entry: LogItem['entry']): boolean {
+  if (!('collectable' in entry)) return false;
+  return entry.collectable === 'chunk' || entry.encoding === 'compressed' || entry.encoding === 'chunked';
+}
+
+function flagsOf(entry: LogItem['entry']): number {
+  if (!('collectable' in entry)) return 0;
+  return (
+    (entry.collectable ? collectableFlag : 0) |
+    (entry.collectable === 'chunk' ? chunkFlag : 0) |
+    (entry.kind === 'elsewhere' ? (entry.damaged ? damagedFlag : 0) : entry.isConversion ? conversionFlag : 0) |
+    (encodings.indexOf(entry.encoding) << encodingShift)
+  );
+}
+
+export function hintOf(encoding: Encoding | undefined): 'incompressible' | undefined {
+  return encoding === 'incompressible' ? encoding : undefined;
 }
 
 /** The initial value of the checksums of an object's records. */
@@ -115,13 +154,12 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
     const at = entryBytes * i;
     payload.set(entry.hash, at);
     payload[at + 38] = kinds.indexOf(entry.kind);
-    payload[at + 39] =
-      ('collectable' in entry && entry.collectable ? collectableFlag : 0) |
-      (entry.kind === 'elsewhere' && entry.damaged ? damagedFlag : 0);
+    payload[at + 39] = flagsOf(entry);
     const number = entry.kind === 'deleted' ? entry.knowing : 'size' in entry ? entry.size : undefined;
     payload.writeUIntLE(number ?? 0, at + 32, 6);
     payload.writeUInt32LE(entry.kind === 'damaged' ? entry.offset : offsets[i]!, at + 40);
     if (entry.kind === 'damaged') payload.writeUInt32LE(indexOf(entry.object), at + 44);
+    if ('size' in entry && entry.storedSize) payload.writeUInt32LE(entry.storedSize / storedUnit(entry.size), at + 44);
   }
   const meta = Buffer.alloc(metaBytes);
   meta.writeBigUInt64LE(BigInt(head.revision), 0);
@@ -135,7 +173,8 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
     encodeRecordHead(view, offset, record, checksum, offset);
     bytes.set(record.payload, offset + recordHeadBytes(record.meta.length, record.payload.length));
   };
-  put({ type: contentsType, version: contentsVersion, meta, payload }, 0);
+  const version = items.some(({ entry }) => isEncoded(entry)) ? encodedVersion : plainVersion;
+  put({ type: contentsType, version, meta, payload }, 0);
   for (const [i, { record }] of items.entries()) if (record !== undefined) put(record, offsets[i]!);
   return { bytes, contents: bytes.subarray(0, contentsBytes) };
 }
@@ -168,7 +207,7 @@ export class Contents implements ObjectHead {
     ) {
       throw new CairnError('corrupt', `${name} does not start with a valid table of contents`);
     }
-    if (header.version !== contentsVersion) {
+    if (header.version !== plainVersion && header.version !== encodedVersion) {
       throw new CairnError('failed_precondition', `${name} was written by a newer Cairn`);
     }
     const payload = bytes.subarray(headBytes, headBytes + header.payloadBytes);
@@ -200,19 +239,31 @@ export class Contents implements ObjectHead {
     // Copied, so that a retained hash does not pin the whole payload.
     const hash = toHash(new Uint8Array(bytes.subarray(at, at + hashLength)));
     const kind = kinds[bytes[at + 38]!];
-    const collectable = (bytes[at + 39]! & collectableFlag) !== 0 || undefined;
+    const flags = bytes[at + 39]!;
+    const collectable = (flags & chunkFlag) !== 0 ? 'chunk' : (flags & collectableFlag) !== 0 || undefined;
+    const encoding = encodings[(flags >>> encodingShift) & 3];
     const offset = bytes.readUInt32LE(at + 40);
     switch (kind) {
       case 'packed':
       case 'large':
-      case 'keyRecord':
-        return { kind, hash, size: bytes.readUIntLE(at + 32, 6), collectable, offset };
+      case 'keyRecord': {
+        const size = bytes.readUIntLE(at + 32, 6);
+        const storedSize = encoding === 'compressed' ? bytes.readUInt32LE(at + 44) * storedUnit(size) : undefined;
+        const isConversion = (flags & conversionFlag) !== 0 || undefined;
+        return { kind, hash, size, collectable, encoding, storedSize, isConversion, offset };
+      }
       case 'deleted':
         return { kind, hash, knowing: bytes.readUIntLE(at + 32, 6) || undefined };
       case 'damaged':
         return { kind, hash, object: this.#names[bytes.readUInt32LE(at + 44)] ?? '', offset };
       case 'elsewhere':
-        return { kind, hash, collectable, damaged: (bytes[at + 39]! & damagedFlag) !== 0 || undefined };
+        return {
+          kind,
+          hash,
+          collectable,
+          damaged: (flags & damagedFlag) !== 0 || undefined,
+          encoding: hintOf(encoding),
+        };
       default:
         throw new CairnError('failed_precondition', 'a log object has an entry that only a newer Cairn can read');
     }

@@ -1,16 +1,18 @@
 // Pairs a bucket with its metadata by a store id that both hold. A bucket whose metadata is different or lost is
-// refused before anything in it is changed.
+// refused before anything in it is changed. The object with the id also names the format, which keeps older releases
+// out of a bucket with compressed or chunked blobs.
 
 import { CairnError } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
-import { absent, prefixRange, textKey } from '../../../meta/keys.js';
+import { absent, keyText, prefixRange, textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import { commitLogPrefix, lastChangeKey, storeIdKey } from './commit-log-rows.js';
 import { logFolder, sessionOf } from './log-names.js';
 
 const storeObject = 'CAIRN';
+const [plainFormat, encodedFormat] = ['1', '2'];
 
 export interface StoreIdDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
@@ -24,7 +26,7 @@ export interface StoreIdDeps {
 /** Initializes a new store if neither side has an id. Fails with `failed_precondition` if they do not match. */
 export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
   const { kv, objects, random, report, adoptsBucket = false } = deps;
-  const found = await readBucketId(objects);
+  const found = (await readStoreObject(objects))?.id;
   const known = await kv.get(storeIdKey);
   if (known === undefined) {
     if (!adoptsBucket && (found !== undefined || (await findSession(objects, async () => true)))) {
@@ -49,7 +51,7 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
     );
   }
   const hasObjects = (await kv.range(prefixRange(textKey(`${commitLogPrefix}log/`)), { limit: 1 })).items.length > 0;
-  const write = () => objects.put(storeObject, [textKey(`CAIRN bucket\nstore ${id}\nformat 1\n`)]);
+  const write = () => writeStoreObject(objects, id, plainFormat);
   if (!hasObjects) {
     await write();
     return id;
@@ -64,6 +66,14 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
   report('error', `the bucket has lost its object ${storeObject}: remove any lifecycle rule that expires objects`, {});
   await write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
   return id;
+}
+
+/** Makes releases before 0.3.0 refuse the bucket at startup. */
+export async function markAsEncoded({ kv, objects }: Pick<StoreIdDeps, 'kv' | 'objects'>): Promise<void> {
+  if ((await readStoreObject(objects))?.format === encodedFormat) return;
+  const known = await kv.get(storeIdKey);
+  if (known === undefined) throw new CairnError('unavailable', "the metadata no longer has the bucket's store id");
+  await writeStoreObject(objects, keyText(known.value), encodedFormat);
 }
 
 /** Whether any log object was written by a session that passes the test. */
@@ -87,14 +97,18 @@ export async function refuseWithoutBucket(kv: Pick<KvStore, 'get'>): Promise<voi
   throw new CairnError('failed_precondition', message);
 }
 
+function writeStoreObject(objects: Pick<ObjectStore, 'put'>, id: string, format: string): Promise<void> {
+  return objects.put(storeObject, [textKey(`CAIRN bucket\nstore ${id}\nformat ${format}\n`)]);
+}
+
 /** Undefined where there is no store yet. */
-async function readBucketId(objects: Pick<ObjectStore, 'get'>): Promise<string | undefined> {
+async function readStoreObject(objects: Pick<ObjectStore, 'get'>) {
   const bytes = await objects.get(storeObject);
   if (bytes === undefined) return undefined;
   const [, id, format] =
     /^CAIRN bucket\nstore ([0-9a-f]{32})\nformat (\d+)\n/.exec(Buffer.from(bytes).toString()) ?? [];
   if (id === undefined)
     throw new CairnError('failed_precondition', `the bucket has an object ${storeObject} that Cairn did not write`);
-  if (format !== '1') throw new CairnError('failed_precondition', 'the bucket was written by a newer Cairn');
-  return id;
+  if (format === plainFormat || format === encodedFormat) return { id, format };
+  throw new CairnError('failed_precondition', 'the bucket was written by a newer Cairn');
 }

@@ -30,14 +30,13 @@ import {
   sessionKey,
 } from '../format/commit-log-rows.js';
 import { Contents, encodeLogObject } from '../format/log-object.js';
-import type { ObjectRows } from './object-rows.js';
+import type { Applied, ObjectRows } from './object-rows.js';
 import { type PendingDelete, PendingDeletes } from './pending-deletes.js';
 
 /** Observes the commit of an object that this node wrote. */
 export interface CommitObserver {
   readonly contents: Uint8Array;
-  /** See `ObjectRows.commit`. */
-  onEntry(wasPresent: boolean): void;
+  onEntry(applied: Applied): void;
   /** Called after the last `onEntry`. */
   onApplied(): void;
 }
@@ -107,6 +106,11 @@ export class CommitLog {
   /** All live sessions, including this one. */
   get sessions(): string[] {
     return [...this.#sessions.keys()];
+  }
+
+  /** The names of the nodes, guests included, that cannot read compressed or chunked blobs. */
+  get olderNodes(): string[] {
+    return [...this.#sessions.values()].flatMap(({ node, readsEncoded }) => (readsEncoded ? [] : [node]));
   }
 
   isLive(session: string): boolean {
@@ -435,7 +439,7 @@ export class CommitLog {
     assert(contents !== undefined, 'the contents of every new object were fetched');
     const { rows } = this.deps;
     const observer = this.#observers.get(row.name);
-    if (row.packedAt === undefined) rows.commit(row, revision, contents, (wasPresent) => observer?.onEntry(wasPresent));
+    if (row.packedAt === undefined) rows.commit(row, revision, contents, observer?.onEntry);
     else rows.pack(row, contents);
     this.#observers.delete(row.name);
     observer?.onApplied();

@@ -3,6 +3,7 @@
 // Their order does not matter, because callers never have two appends for one blob in flight.
 
 import { type Clock, nextTurn } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { textKey } from '../../../meta/keys.js';
@@ -12,6 +13,7 @@ import { encodeLogObject, itemBytes, type LogItem } from '../format/log-object.j
 import type { ObjectCache } from '../read-cache/object-cache.js';
 import type { CommitLog } from './commit-log.js';
 import type { InlineObjects } from './inline-objects.js';
+import type { Applied } from './object-rows.js';
 import type { Change, SessionChanges } from './session-changes.js';
 
 export interface CommitWriterDeps {
@@ -26,7 +28,7 @@ export interface CommitWriterDeps {
 
 interface Waiting {
   readonly item: LogItem;
-  resolve(wasPresent: boolean): void;
+  resolve(applied: Applied): void;
   reject(error: unknown): void;
 }
 
@@ -39,6 +41,10 @@ export class CommitWriter {
   #isPlanned = false;
   #hasAlarm = false;
   #waitingForSpace: (() => void)[] = [];
+  /** Commits that have failed with an unknown outcome, and how many of them `settle` has covered. */
+  #uncertainCount = 0;
+  #settledCount = 0;
+  #settling: Promise<void> | undefined;
 
   constructor(private readonly deps: CommitWriterDeps) {}
 
@@ -47,8 +53,8 @@ export class CommitWriter {
     return this.#lastObject;
   }
 
-  /** Resolves with the item's result from `ObjectRows.commit`. The record's bytes must not change until then. */
-  append(item: LogItem): Promise<boolean> {
+  /** Resolves when the item is applied. The record's bytes must not change until then. */
+  append(item: LogItem): Promise<Applied> {
     return new Promise((resolve, reject) => {
       this.#queue.push({ item, resolve, reject });
       this.#queueBytes += itemBytes(item);
@@ -60,6 +66,26 @@ export class CommitWriter {
   waitForSpace(): Promise<void> | undefined {
     if (this.#queueBytes < limits.bucketQueueBytesMax) return undefined;
     return new Promise((resolve) => this.#waitingForSpace.push(resolve));
+  }
+
+  /**
+   * Undefined if this node's rows reflect all its commits that have failed. Otherwise the promise resolves when each of
+   * them has been applied or can no longer take effect, and the caller must check again.
+   */
+  settle(): Promise<void> | undefined {
+    if (this.#settledCount === this.#uncertainCount) return undefined;
+    this.#settling ??= this.#settle().finally(() => {
+      this.#settling = undefined;
+    });
+    return this.#settling;
+  }
+
+  async #settle(): Promise<void> {
+    const count = this.#uncertainCount;
+    // A later change fences off all earlier ones.
+    await this.deps.changes.make({ success: [] });
+    await this.deps.commitLog.catchUp();
+    this.#settledCount = count;
   }
 
   get #isFull(): boolean {
@@ -96,8 +122,8 @@ export class CommitWriter {
     this.#inFlight++;
     this.#lastBegun = this.deps.clock.monotonic();
     try {
-      const existed = (await this.commit(batch.map(({ item }) => item)))!;
-      for (const [i, { resolve }] of batch.entries()) resolve(existed[i]!);
+      const applied = (await this.commit(batch.map(({ item }) => item)))!;
+      for (const [i, { resolve }] of batch.entries()) resolve(applied[i]!);
     } catch (error) {
       for (const { reject } of batch) reject(error);
     } finally {
@@ -124,24 +150,25 @@ export class CommitWriter {
   }
 
   /**
-   * Writes the items as one object and registers it in one transaction with the given change. Returns each item's
-   * result from `ObjectRows.commit`, or undefined if a compare failed and nothing changed. After `unavailable` the
-   * outcome is unknown.
+   * Writes the items as one object and registers it in one transaction with the given change. Returns what each
+   * item has done, or undefined if a compare failed and nothing changed. After `unavailable` the outcome is unknown.
    */
   async commit(
     items: readonly LogItem[],
     { compares, success = [] }: Partial<Change> = {},
-  ): Promise<readonly boolean[] | undefined> {
+  ): Promise<readonly Applied[] | undefined> {
     const { objects, inline, cache, commitLog, changes, session } = this.deps;
+    // An object with a revision after the session's end could make a rebuild ignore later deletions.
+    if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
     const name = logName(session, `${++this.#lastObject}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision: commitLog.applied, replaces: [] }, items);
     const isStored = await inline.put(name, { bytes, contents });
     cache.keep(name, bytes);
-    const existed: boolean[] = [];
+    const applied: Applied[] = [];
     let isApplied = false;
     commitLog.expect(name, {
       contents,
-      onEntry: (wasPresent) => void existed.push(wasPresent),
+      onEntry: (entry) => void applied.push(entry),
       onApplied: () => {
         isApplied = true;
       },
@@ -166,7 +193,10 @@ export class CommitWriter {
       }
       await commitLog.until(() => isApplied);
       if (!isStored) inline.add(name);
-      return existed;
+      return applied;
+    } catch (error) {
+      this.#uncertainCount++;
+      throw error;
     } finally {
       commitLog.removeObserver(name);
     }

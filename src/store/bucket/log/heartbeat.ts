@@ -54,6 +54,14 @@ export function endOfSession(session: string): Operation[] {
   ];
 }
 
+/** The earliest revision whose objects a session other than `except` may still read. */
+export async function readWatermark(kv: Pick<KvStore, 'range'>, except?: string): Promise<number> {
+  const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
+  const counted = items.filter(({ key }) => nameAfter(beatPrefix, key) !== except);
+  // A session never reads objects that died before it began.
+  return Math.min(...counted.map(({ value, createRevision }) => Math.max(decodeNumber(value), createRevision)));
+}
+
 export class Heartbeat {
   readonly #stopping = new AbortController();
   readonly #heard = new Map<string, Heard>();

@@ -7,7 +7,7 @@ import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { Catalog } from '../../cas/rows/catalog.js';
 import type { ObjectRow } from '../format/commit-log-rows.js';
-import { type Contents, type Entry, isPlaced, type PlacedEntry } from '../format/log-object.js';
+import { type Contents, type Entry, hintOf, isPlaced, type PlacedEntry } from '../format/log-object.js';
 
 export interface LogObject {
   readonly name: string;
@@ -23,14 +23,39 @@ export interface LogObject {
   readonly isPack: boolean;
 }
 
+/** A record, and the object that holds it. */
+export interface Placed {
+  readonly object: LogObject;
+  readonly row: BlobRow;
+}
+
+/** What a committed entry has done. */
+export interface Applied {
+  /** A standalone write does not count a collectable copy as present, and no write counts a damaged one. */
+  readonly wasPresent: boolean;
+  /** The blob's record before the entry, if that points to a large object. */
+  readonly large: Placed | undefined;
+}
+
+/** Reports what any node has committed. */
+export interface RowEvents {
+  /** A client has stored a standalone blob. */
+  onStored(stored: Digest): void;
+  /** Likewise for key records, with the key as the hash. */
+  onKeyRecord(written: Digest): void;
+  /** A client has stored a blob of any kind. This and the following events are not reported while loading. */
+  onWritten(hash: BlobHash): void;
+  /** A chunked record was deleted or replaced at this revision. */
+  onUnchunked(hash: BlobHash, revision: number): void;
+  onDamaged(): void;
+}
+
 export class ObjectRows {
   readonly catalog: Catalog;
   readonly #byNumber = new Map<number, LogObject>();
   readonly #byName = new Map<string, LogObject>();
-  /** Called for each standalone blob that any node stores. */
-  readonly #onStored: (stored: Digest) => void;
-  /** Likewise for key records, with the key as the hash. */
-  readonly #onKeyRecord: (written: Digest) => void;
+  readonly #events: RowEvents;
+  #isLoading = false;
   #lastNumber = 0;
   /** The revision of the checkpoint that this node started from; -1 without one. */
   readonly #knownTo: number;
@@ -42,12 +67,11 @@ export class ObjectRows {
   /** `known` describes the checkpoint that the catalog was loaded from. */
   constructor(
     catalog: Catalog,
-    { onStored, onKeyRecord }: { onStored(stored: Digest): void; onKeyRecord(written: Digest): void },
+    events: RowEvents,
     known: { readonly objects: readonly LogObject[]; readonly revision: number } = { objects: [], revision: -1 },
   ) {
     this.catalog = catalog;
-    this.#onStored = onStored;
-    this.#onKeyRecord = onKeyRecord;
+    this.#events = events;
     this.#knownTo = known.revision;
     for (const object of known.objects) {
       this.#byName.set(object.name, object);
@@ -70,34 +94,37 @@ export class ObjectRows {
     return this.#byNumber.get(number);
   }
 
-  /**
-   * Applies a commit. Calls `onEntry` for each entry in order, with whether it found the blob present. A standalone
-   * write does not count a collectable copy as present, and no write counts a damaged one.
-   */
-  commit(
-    row: ObjectRow,
-    revision: number,
-    contents: Contents,
-    onEntry: (wasPresent: boolean) => void = () => {},
-  ): void {
-    const { number } = this.#add(row, revision, contents);
-    for (const entry of contents.entries()) onEntry(this.#follow(number, entry));
+  /** Applies a commit. Calls `onEntry` for each entry, in order. */
+  commit(objectRow: ObjectRow, revision: number, contents: Contents, onEntry?: (applied: Applied) => void): void {
+    const { number } = this.#add(objectRow, revision, contents);
+    for (const entry of contents.entries()) {
+      const row = this.#find(entry.hash);
+      const wasPresent = this.#follow(number, entry, row);
+      if (this.#isLoading) continue;
+      const isBlob = entry.kind === 'packed' || entry.kind === 'large';
+      if (isBlob && !entry.isConversion && entry.collectable !== 'chunk') this.#events.onWritten(entry.hash);
+      if (row?.encoding === 'chunked' && !this.isAt(entry.hash, row)) this.#events.onUnchunked(entry.hash, revision);
+      if (entry.kind === 'damaged' && wasPresent) this.#events.onDamaged();
+      const object = row?.large ? this.object(row.segment) : undefined;
+      onEntry?.({ wasPresent, large: row && object && { object, row } });
+    }
   }
 
-  #follow(number: number, entry: Entry): boolean {
+  /** `row` is the blob's current row. Returns `Applied.wasPresent`. */
+  #follow(number: number, entry: Entry, row: BlobRow | undefined): boolean {
     const { catalog } = this;
     const { hash } = entry;
-    const row = this.#find(hash);
     switch (entry.kind) {
       case 'packed':
       case 'large': {
-        const isStandalone = row !== undefined && !row.damaged && !row.collectable;
-        const isPresent = isStandalone || (row !== undefined && !row.damaged && entry.collectable !== undefined);
+        const isIntact = row !== undefined && !row.damaged;
         // Another node may have just stored it as standalone, and it must stay so.
+        const isStandalone = row !== undefined && !row.collectable && (isIntact || entry.isConversion);
         const collectable = isStandalone ? undefined : entry.collectable;
         catalog.place(hash, rowOf(number, entry, collectable));
-        if (!collectable) this.#onStored(toDigest(hash, entry.size));
-        return isPresent;
+        // A conversion does not veto a pending delete, so no write may be acknowledged because of it.
+        if (!collectable && !entry.isConversion) this.#events.onStored(toDigest(hash, entry.size));
+        return isIntact && (!row.collectable || entry.collectable !== undefined);
       }
       case 'keyRecord':
         this.#applyKeyRecord(number, entry);
@@ -110,13 +137,14 @@ export class ObjectRows {
         return object !== undefined && catalog.markDamaged(hash, { segment: object.number, offset: entry.offset });
       }
       case 'elsewhere':
+        if (entry.encoding && row && !row.encoding) catalog.place(hash, { ...row, encoding: entry.encoding });
         return row !== undefined;
     }
   }
 
   #applyKeyRecord(number: number, entry: PlacedEntry): void {
     this.catalog.place(entry.hash, rowOf(number, entry, undefined));
-    this.#onKeyRecord(toDigest(entry.hash, entry.size));
+    this.#events.onKeyRecord(toDigest(entry.hash, entry.size));
   }
 
   /** Ignores rows that point into a removed object: a pack gives the blob's new location, unless it was deleted. */
@@ -131,13 +159,19 @@ export class ObjectRows {
     const replaced = new Set(contents.replaces.map((name) => this.#byName.get(name)?.number));
     for (const entry of contents.entries()) {
       if (!isPlaced(entry)) continue;
-      const { segment, collectable } = this.catalog.find(entry.hash) ?? {};
-      if (replaced.has(segment)) this.catalog.place(entry.hash, rowOf(number, entry, collectable));
+      const current = this.catalog.find(entry.hash);
+      if (current !== undefined && replaced.has(current.segment)) this.#move(number, entry, current);
     }
+  }
+
+  /** The row may have got its hint after the pack was built. */
+  #move(number: number, entry: PlacedEntry, { collectable, encoding }: BlobRow): void {
+    this.catalog.place(entry.hash, rowOf(number, entry, collectable, entry.encoding ?? hintOf(encoding)));
   }
 
   /** Call before `load`, with the objects that are still registered. */
   beginLoading(registered: ReadonlySet<string>): void {
+    this.#isLoading = true;
     for (const { name, number } of this.#byName.values()) if (!registered.has(name)) this.#gone.add(number);
   }
 
@@ -159,10 +193,11 @@ export class ObjectRows {
         this.catalog.place(entry.hash, rowOf(number, entry, entry.collectable));
       } else if (entry.kind === 'elsewhere') {
         const found = this.#find(entry.hash);
-        if (found !== undefined)
-          this.catalog.place(entry.hash, { ...found, collectable: entry.collectable, damaged: entry.damaged });
+        if (found === undefined) continue;
+        const { collectable, damaged } = entry;
+        this.catalog.place(entry.hash, { ...found, collectable, damaged, encoding: found.encoding ?? entry.encoding });
       } else {
-        this.#follow(number, entry);
+        this.#follow(number, entry, this.#find(entry.hash));
       }
     }
   }
@@ -171,10 +206,8 @@ export class ObjectRows {
   #moveTo(number: number, contents: Contents): void {
     for (const entry of contents.entries()) {
       if (!isPlaced(entry)) continue;
-      const { segment = 0, collectable } = this.catalog.find(entry.hash) ?? {};
-      if (this.#gone.has(segment) || this.#oldPacks.has(segment)) {
-        this.catalog.place(entry.hash, rowOf(number, entry, collectable));
-      }
+      const row = this.catalog.find(entry.hash);
+      if (row && (this.#gone.has(row.segment) || this.#oldPacks.has(row.segment))) this.#move(number, entry, row);
     }
     this.#oldPacks.add(number);
   }
@@ -188,6 +221,7 @@ export class ObjectRows {
     }
     for (const number of this.#gone) this.remove(this.#byNumber.get(number)!.name);
     this.#gone.clear();
+    this.#isLoading = false;
   }
 
   /** Forgets an object that is no longer registered. */
@@ -209,13 +243,10 @@ export class ObjectRows {
     return object;
   }
 
-  /**
-   * The flag to log for a write that asks to be collectable: true, unless it repairs a damaged standalone blob, which
-   * must stay safe from GC.
-   */
-  staysCollectable(hash: BlobHash): true | undefined {
-    const row = this.catalog.find(hash);
-    return row?.damaged !== true || row.collectable !== undefined || undefined;
+  /** The flag to log for a write. One that repairs a damaged standalone blob must leave it safe from GC. */
+  collectableFor(hash: BlobHash, asked: Collectable | undefined): Collectable | undefined {
+    const row = asked && this.catalog.find(hash);
+    return row?.damaged && row.collectable === undefined ? undefined : asked;
   }
 
   /** Whether the blob is still at this row's location. */
@@ -225,13 +256,13 @@ export class ObjectRows {
   }
 }
 
-function rowOf(number: number, { size, offset, kind }: PlacedEntry, collectable: Collectable | undefined): BlobRow {
-  return {
-    size,
-    segment: number,
-    offset,
-    large: kind === 'large',
-    collectable,
-    keyRecord: kind === 'keyRecord' || undefined,
-  };
+function rowOf(
+  number: number,
+  entry: PlacedEntry,
+  collectable: Collectable | undefined,
+  encoding = entry.encoding,
+): BlobRow {
+  const { size, offset, kind, storedSize } = entry;
+  const keyRecord = kind === 'keyRecord' || undefined;
+  return { size, segment: number, offset, large: kind === 'large', collectable, keyRecord, encoding, storedSize };
 }

@@ -3,6 +3,7 @@
 import type { BlobHash } from '../../../base/digest.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { findLargeObject } from '../blob-reader.js';
+import { largeObjectBytes } from '../format/large-object.js';
 import type { ObjectRows } from '../log/object-rows.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
 
@@ -19,7 +20,7 @@ export async function hasCopy(deps: FindInBucketDeps, hash: BlobHash, missing: R
   if (row === undefined || row.damaged || missing.has(row.segment)) return false;
   if (!row.large) return rows.object(row.segment) !== undefined;
   const large = await findLargeObject(cache, rows, hash);
-  return large !== undefined && (await hasObject(objects, large, row.size));
+  return large !== undefined && (await hasObject(objects, large.name, largeObjectBytes(large)));
 }
 
 /** Whether the object exists and has at least `bytes` bytes. */

@@ -36,7 +36,7 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
     if (missing.has(row.segment)) return true;
     if (!row.large || (!row.damaged && listedOnce.get(hashHex(hash)))) return false;
     const large = await findLargeObject(cache, rows, hash);
-    return large !== undefined && !(await hasObject(objects, large, 1)) && rows.isAt(hash, row);
+    return large !== undefined && !(await hasObject(objects, large.name, 1)) && rows.isAt(hash, row);
   };
   const found: LostBlob[] = [];
   for (const damagedOnly of [undefined, true] as const) {

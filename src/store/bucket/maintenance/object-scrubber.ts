@@ -1,22 +1,22 @@
 // On-demand scrubbing of a bucket: reads every blob, bypassing the cache, and verifies its checksums and hash. It
 // proceeds by object, since small blobs share objects. A damaged blob counts as missing on all nodes from then on. A
 // blob marked as damaged that is intact again, as after its object was undeleted, is stored again from those bytes.
+// A chunked blob has only its record to verify, since its chunks are blobs.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
-import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';
+import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { Scrubbed, ScrubOptions } from '../../cas/scrub/scrubber.js';
-import { decodeLargeObjectRecord } from '../format/large-object.js';
 import { Contents } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
+import { readUncached } from './read-uncached.js';
 
 export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -38,9 +38,11 @@ export class ObjectScrubber {
     try {
       for (const object of [...this.deps.rows.objects()]) {
         throwIfCanceled(signal);
-        for await (const { size, isDamaged } of this.#checkObject(object)) {
+        for await (const { row, isDamaged } of this.#checkObject(object)) {
           throwIfCanceled(signal);
           const { blobs, bytes, damaged } = total;
+          // As in the store's usage, a chunk's bytes count with the blob that it was cut from.
+          const size = row.collectable === 'chunk' ? 0 : row.size;
           total = { ...total, blobs: blobs + 1, bytes: bytes + size, damaged: damaged + Number(isDamaged) };
           onProgress(total);
         }
@@ -52,14 +54,14 @@ export class ObjectScrubber {
   }
 
   /** Yields a result for each blob whose row points into the object. */
-  async *#checkObject(object: LogObject): AsyncGenerator<{ readonly size: number; readonly isDamaged: boolean }> {
+  async *#checkObject(object: LogObject): AsyncGenerator<{ readonly row: BlobRow; readonly isDamaged: boolean }> {
     const { objects, rows, damaged } = this.deps;
     const errors: Promise<CairnError>[] = [];
     const bytes = await objects.get(object.name);
     const contents = bytes && readContents(object.name, bytes);
     for (const { hash, row } of contents === undefined ? this.#rowsInto(object) : entriesOf(contents, object, rows)) {
       if (row.damaged) {
-        if (contents && (await this.#recover(object, bytes!, hash, row))) yield { size: row.size, isDamaged: false };
+        if (contents && (await this.#recover(object, bytes!, hash, row))) yield { row, isDamaged: false };
         continue;
       }
       const failure = contents && (await this.#findDamage(object, bytes!, hash, row));
@@ -70,17 +72,18 @@ export class ObjectScrubber {
         marked.catch(() => {});
         errors.push(marked);
       }
-      yield { size: row.size, isDamaged: error !== undefined };
+      yield { row, isDamaged: error !== undefined };
     }
     for (const error of await Promise.all(errors)) if (errorCode(error) === 'unavailable') throw error;
   }
 
   /** Stores a blob again that is marked as damaged but intact. Returns whether it did. */
   async #recover(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<boolean> {
-    const { rows, storeAgain } = this.deps;
-    if (storeAgain === undefined || (await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
-    const record = recordIn(bytes, row.offset, object.name)!;
-    const pieces = row.large ? this.#readLarge(decodeLargeObjectRecord(record)) : [record.payload];
+    const { objects, rows, storeAgain } = this.deps;
+    // The check of chunk claims repairs chunked blobs.
+    if (storeAgain === undefined || row.encoding === 'chunked') return false;
+    if ((await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
+    const pieces = readUncached(objects, recordIn(bytes, row.offset, object.name)!, row);
     async function* source() {
       yield* pieces;
       if (!rows.isAt(hash, row)) throw new CairnError('conflict', 'the blob was deleted or stored again meanwhile');
@@ -89,7 +92,7 @@ export class ObjectScrubber {
       await storeAgain(source(), { expect: toDigest(hash, row.size), collectable: row.collectable });
       return true;
     } catch (error) {
-      if (['conflict', 'digest_mismatch'].includes(errorCode(error))) return false;
+      if (['conflict', 'corrupt', 'digest_mismatch'].includes(errorCode(error))) return false;
       throw error;
     }
   }
@@ -106,28 +109,17 @@ export class ObjectScrubber {
   async #findDamage(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<unknown> {
     const record = recordIn(bytes, row.offset, object.name);
     if (record === undefined) return new CairnError('corrupt', `${object.name} is damaged at ${row.offset}`);
-    const actual = row.large ? await this.#hashLarge(decodeLargeObjectRecord(record)) : digestBlob(record.payload).hash;
-    if (hashesEqual(actual, hash)) return undefined;
-    return new CairnError('corrupt', `${formatHash(hash)} does not match its hash in the bucket`);
-  }
-
-  async #hashLarge(large: ReturnType<typeof decodeLargeObjectRecord>): Promise<BlobHash> {
+    if (row.encoding === 'chunked') return undefined;
     const hasher = createHasher();
-    for await (const bytes of this.#readLarge(large)) hasher.update(bytes);
-    return hasher.digest().hash;
-  }
-
-  /** Ends early if the object is shorter than the blob, or gone. */
-  async *#readLarge({
-    object,
-    digest: { size },
-  }: ReturnType<typeof decodeLargeObjectRecord>): AsyncGenerator<Uint8Array> {
-    for (let start = 0; start < size; start += limits.bucketScrubReadBytes) {
-      const end = Math.min(size, start + limits.bucketScrubReadBytes);
-      const bytes = await this.deps.objects.get(object, { start, end });
-      if (bytes?.length !== end - start) return;
-      yield bytes;
+    try {
+      for await (const piece of readUncached(this.deps.objects, record, row)) hasher.update(piece);
+    } catch (error) {
+      hasher.discard();
+      if (errorCode(error) === 'corrupt') return error;
+      throw error;
     }
+    if (hashesEqual(hasher.digest().hash, hash)) return undefined;
+    return new CairnError('corrupt', `${formatHash(hash)} does not match its hash in the bucket`);
   }
 }
 

@@ -60,9 +60,11 @@ export class Orphans {
     });
     if (contents === 'damaged') return undefined;
     const lacking: BlobHash[] = [];
-    for (const { kind, hash } of contents?.entries() ?? []) {
-      const isBlob = kind === 'packed' || kind === 'large';
-      if (isBlob && !(await hasCopy(this.deps, hash, nothingMissing))) lacking.push(hash);
+    for (const entry of contents?.entries() ?? []) {
+      if (entry.kind !== 'packed' && entry.kind !== 'large') continue;
+      // A conversion that never took effect must not preserve a blob that was deleted since.
+      if (entry.isConversion && !this.deps.rows.catalog.has(entry.hash)) continue;
+      if (!(await hasCopy(this.deps, entry.hash, nothingMissing))) lacking.push(entry.hash);
     }
     return lacking;
   }
@@ -92,7 +94,7 @@ export class Orphans {
     if (rows.catalog.find(hash)?.large !== true) return false;
     const current = await findLargeObject(cache, rows, hash);
     // If the current object is unknown, retain all objects with this hash.
-    return current === undefined || current === name;
+    return current === undefined || current.name === name;
   }
 }
 

@@ -12,11 +12,11 @@ import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { present, textKey } from '../../../meta/keys.js';
-import { packedBlobRecord } from '../../cas/rows/blob-records.js';
+import type { BlobRow } from '../../cas/rows/blob-table.js';
 import { encodeReplaced } from '../delete/dead-objects.js';
 import { encodeObjectRow, headKey, objectKey, replacedKey } from '../format/commit-log-rows.js';
 import { logName, sessionOf } from '../format/log-names.js';
-import { Contents, type Entry, encodeLogObject, isPlaced, type LogItem } from '../format/log-object.js';
+import { Contents, type Entry, encodeLogObject, hintOf, isPlaced, type LogItem } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
 import { type InlineObjects, readInlineObject } from '../log/inline-objects.js';
 import type { LogObject } from '../log/object-rows.js';
@@ -35,6 +35,9 @@ export interface PackerDeps extends MentionsDeps {
 
 /** The same threshold as a fraction of all rows, since a scan costs about as much as a start without a checkpoint. */
 const remarksFractionMin = 0.25;
+
+/** `liveBytes` omits the name in a large blob's record, which is shorter than this. */
+const largeNameBytesMax = 128;
 
 interface Source {
   readonly object: LogObject;
@@ -64,6 +67,17 @@ export class Packer {
       const [dead] = splitPacks(this.#candidates().filter(isDead));
       if (dead === undefined) throw error;
       return this.#packAll(dead);
+    }
+  }
+
+  /** Repacks every node's objects that conversions or deletions have left with many dead bytes. */
+  async reclaim(): Promise<void> {
+    const isWasteful = ({ name, bytes, liveBytes, entriesCount }: LogObject & Candidate) =>
+      !this.#skipped.has(name) &&
+      bytes - liveBytes > Math.max(limits.thoroughCompactionDeadFraction * bytes, entriesCount * largeNameBytesMax);
+    // A second round covers the objects of a pack that has lost to another one.
+    for (let round = 0; round < 2; round++) {
+      for (const batch of splitPacks(this.#measured(() => true).filter(isWasteful))) await this.#packAll(batch);
     }
   }
 
@@ -108,6 +122,7 @@ export class Packer {
     const sources: Source[] = [];
     for (const object of chosen) {
       if (commitLog.hasEnded) return false;
+      if (!this.deps.rows.has(object.name)) continue;
       const source = await this.#read(object);
       if (source === undefined) this.#skipped.add(object.name);
       else sources.push(source);
@@ -215,11 +230,8 @@ export class Packer {
             this.#skipped.add(object.name);
             return undefined;
           }
-          const { collectable, size } = row;
-          items.push({
-            entry: { kind: entry.kind, hash, size, collectable },
-            record: kind === 'packed' ? packedBlobRecord(hash, record.payload, collectable) : record,
-          });
+          const { collectable, size, encoding, storedSize } = row;
+          items.push({ entry: { kind: entry.kind, hash, size, collectable, encoding, storedSize }, record });
           continue;
         }
         const key = hashKey(hash);
@@ -227,10 +239,11 @@ export class Packer {
         // Only an object at or before this position can contradict the remark.
         const position = row === undefined ? object.position : rows.object(row.segment)?.position;
         const isNeeded = position === undefined || oldestUnknown <= position || mentions?.contradict(hash, row);
-        if (!isNeeded) continue;
+        if (!isNeeded && !this.#isNeededHint(object, entry, row)) continue;
         remarked.add(key);
         if (row !== undefined) {
-          items.push({ entry: { kind: 'elsewhere', hash, collectable: row.collectable, damaged: row.damaged } });
+          const { collectable, damaged, encoding } = row;
+          items.push({ entry: { kind: 'elsewhere', hash, collectable, damaged, encoding: hintOf(encoding) } });
         } else if (kind === 'deleted') {
           items.push({ entry: { kind, hash, knowing: entry.knowing ?? contents.revision } });
         }
@@ -239,6 +252,13 @@ export class Packer {
     // Keep key records contiguous, so that listing them fetches no blobs.
     const isBlob = ({ entry }: LogItem) => Number(entry.kind !== 'keyRecord');
     return items.sort((a, b) => isBlob(a) - isBlob(b));
+  }
+
+  /** Whether the entry marks its blob as incompressible, and the blob's own entry may be too old to do so. */
+  #isNeededHint(source: LogObject, entry: Entry, row: BlobRow | undefined): boolean {
+    if (entry.kind !== 'elsewhere' || entry.encoding === undefined || row?.encoding !== entry.encoding) return false;
+    const home = this.deps.rows.object(row.segment);
+    return !home?.isPack || home.position < source.position;
   }
 }
 

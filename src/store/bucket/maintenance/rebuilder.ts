@@ -2,7 +2,7 @@
 // the blobs of all unregistered objects again. Other nodes may keep running.
 //
 // Objects are imported oldest first, and each is deleted once its blobs are committed, so an interrupted rebuild can
-// resume. A blob stays deleted if a later tombstone for it is found.
+// resume. A blob stays deleted if a later tombstone for it is found. It keeps the form that its record has.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -12,18 +12,17 @@ import { limits } from '../../../base/limits.js';
 import type { ObjectStore, StoredObject } from '../../../lib/object-store/object-store.js';
 import { textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
-import { packedBlobRecord } from '../../cas/rows/blob-records.js';
 import type { Deletions } from '../delete/deletions.js';
 import { headKey, noDifference, objectKey } from '../format/commit-log-rows.js';
-import { decodeLargeObjectRecord } from '../format/large-object.js';
-import { Contents, isPlaced, type LogItem, type PlacedEntry } from '../format/log-object.js';
+import { decodeLargeObjectRecord, largeObjectBytes } from '../format/large-object.js';
+import { type BlobItem, Contents, isPlaced, type PlacedEntry } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
 import type { Heartbeat } from '../log/heartbeat.js';
 import type { LogObject } from '../log/object-rows.js';
 import type { SessionChanges } from '../log/session-changes.js';
-import type { SessionStore } from '../session-store.js';
+import type { SessionCommits } from '../write/session-commits.js';
 import { type FindInBucketDeps, hasCopy, hasObject } from './find-in-bucket.js';
 import { takeInventory } from './inventory.js';
 import { findLostBlobs, type LostBlob, publishDifference } from './lost-objects.js';
@@ -36,7 +35,7 @@ export interface RebuilderDeps extends FindInBucketDeps {
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
   readonly fence: Pick<GenerationFence, 'refuseOtherDeployment' | 'isSuperseded' | 'takeOver'>;
   readonly changes: SessionChanges;
-  readonly store: Pick<SessionStore, 'importEntry'>;
+  readonly commits: Pick<SessionCommits, 'import'>;
   readonly deletions: Pick<Deletions, 'delete'>;
   readonly clock: Clock;
   readonly session: string;
@@ -64,11 +63,22 @@ class Unregistered {
   readonly replaced = new Set<string>();
   /** By `hashKey`: the latest revision that a node had applied when it deleted the blob. */
   readonly #deletions = new Map<string, number>();
+  /** By `hashKey`: the latest revision at which a blob was standalone, if the record that made it so may be gone. */
+  readonly #standalone = new Map<string, number>();
+
+  /** `isComplete`: the metadata lists every object that was ever committed, so these objects never took effect. */
+  constructor(readonly isComplete: boolean) {}
 
   add({ name, sizeBytes: bytes }: StoredObject, contents: Contents, isUnregistered: (name: string) => boolean): void {
     this.objects.push({ name, bytes, revision: contents.revision });
     for (const other of contents.replaces) if (isUnregistered(other)) this.replaced.add(other);
     this.addDeletions(contents);
+    const isPack = contents.replaces.length > 0;
+    for (const entry of contents.entries()) {
+      if (!((entry.kind === 'large' || (isPack && entry.kind === 'elsewhere')) && !entry.collectable)) continue;
+      const key = hashKey(entry.hash);
+      this.#standalone.set(key, Math.max(this.#standalone.get(key) ?? 0, revisionOf(contents)));
+    }
   }
 
   addDeletions(contents: Contents): void {
@@ -84,12 +94,26 @@ class Unregistered {
     return this;
   }
 
-  /** Whether the blob was deleted after the object was made. */
-  isDeletedSince(hash: BlobHash, { revision, replaces }: Contents): boolean {
-    const deletedAt = this.#deletions.get(hashKey(hash)) ?? -1;
-    // A pack holds its blobs as of its revision, while a commit takes effect after its revision.
-    return replaces.length > 0 ? deletedAt >= revision : deletedAt > revision;
+  /** Whether the blob was deleted after the entry was made. */
+  isDeletedSince({ hash, isConversion }: PlacedEntry, contents: Contents): boolean {
+    // A conversion is about the blob as of the object's revision.
+    return this.#isDeletedSince(hashKey(hash), isConversion ? contents.revision : revisionOf(contents));
   }
+
+  #isDeletedSince(key: string, revision: number): boolean {
+    return (this.#deletions.get(key) ?? -1) >= revision;
+  }
+
+  /** A record may have replaced a standalone one while its writer still took the blob for collectable. */
+  isStandalone(hash: BlobHash): boolean {
+    const revision = this.#standalone.get(hashKey(hash));
+    return revision !== undefined && !this.#isDeletedSince(hashKey(hash), revision);
+  }
+}
+
+/** The earliest revision at which an object had effect. A pack holds its blobs as of its revision; a commit follows its own. */
+function revisionOf({ revision, replaces }: Contents): number {
+  return replaces.length > 0 ? revision : revision + 1;
 }
 
 export class Rebuilder {
@@ -104,8 +128,9 @@ export class Rebuilder {
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
     const { unregistered, missing, isNewer } = await takeInventory(this.deps);
-    if (isNewer || fence.isSuperseded) await onMetadataIncomplete();
-    const found = await this.#readAll(unregistered, signal);
+    const isOlder = isNewer || fence.isSuperseded;
+    if (isOlder) await onMetadataIncomplete();
+    const found = await this.#readAll(unregistered, !isOlder && missing.length === 0, signal);
     const isMissing = new Set(missing.map(({ number }) => number));
     let rebuilt = { blobs: 0, bytes: 0 };
     for (const { name } of found.objects) {
@@ -135,8 +160,12 @@ export class Rebuilder {
   }
 
   /** Skips unreadable objects and leaves them in the bucket. */
-  async #readAll(unregistered: readonly StoredObject[], signal: AbortSignal | undefined): Promise<Unregistered> {
-    const found = new Unregistered();
+  async #readAll(
+    unregistered: readonly StoredObject[],
+    isComplete: boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<Unregistered> {
+    const found = new Unregistered(isComplete);
     if (unregistered.length === 0) return found;
     const names = new Set(unregistered.map(({ name }) => name));
     await this.#readEach(unregistered, signal, (object, contents) =>
@@ -195,13 +224,16 @@ export class Rebuilder {
       entry.kind === 'keyRecord'
         ? this.#hasLaterKeyRecord(entry, contents, isMissing)
         : this.#isStored(entry, isMissing);
-    const take = async (entry: PlacedEntry) => {
-      if (found.isDeletedSince(entry.hash, contents) || (await isKnown(entry))) return;
+    const take = async (written: PlacedEntry) => {
+      const { hash, collectable, isConversion } = written;
+      if (isConversion && found.isComplete && !this.deps.rows.catalog.has(hash)) return;
+      const entry = collectable && found.isStandalone(hash) ? { ...written, collectable: undefined } : written;
+      if (found.isDeletedSince(entry, contents) || (await isKnown(entry))) return;
       const item = await this.#itemOf(entry, bytes, name);
       if (item === undefined) return;
-      await this.deps.store.importEntry(entry.hash, item);
+      await this.deps.commits.import(item);
       if (entry.kind === 'keyRecord') return;
-      taken = { blobs: taken.blobs + 1, bytes: taken.bytes + entry.size };
+      taken = { blobs: taken.blobs + 1, bytes: taken.bytes + (entry.collectable === 'chunk' ? 0 : entry.size) };
     };
     const step: Promise<void>[] = [];
     for (const entry of contents.entries()) {
@@ -226,18 +258,19 @@ export class Rebuilder {
   }
 
   /** Undefined if the entry's bytes are damaged or gone. */
-  async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<LogItem | undefined> {
-    const { hash, size, kind } = entry;
-    const collectable = entry.collectable && this.deps.rows.staysCollectable(hash);
+  async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<BlobItem | undefined> {
+    const { objects, rows } = this.deps;
+    const { hash, size, kind, encoding, storedSize } = entry;
     const record = recordIn(bytes, entry.offset, name);
     if (record === undefined) return undefined;
-    if (kind === 'packed') {
-      return { entry: { kind, hash, size, collectable }, record: packedBlobRecord(hash, record.payload, collectable) };
+    if (kind === 'large') {
+      const large = decodeLargeObjectRecord(record);
+      const isPresent =
+        hashesEqual(large.digest.hash, hash) && (await hasObject(objects, large.name, largeObjectBytes(large)));
+      if (!isPresent) return undefined;
     }
-    if (kind === 'keyRecord') return { entry: { kind, hash, size, collectable }, record };
-    const large = decodeLargeObjectRecord(record);
-    const isPresent = hashesEqual(large.digest.hash, hash) && (await hasObject(this.deps.objects, large.object, size));
-    return isPresent ? { entry: { kind, hash, size, collectable }, record } : undefined;
+    const collectable = rows.collectableFor(hash, entry.collectable);
+    return { entry: { kind, hash, size, collectable, encoding, storedSize }, record };
   }
 
   /** Unregisters the objects. */

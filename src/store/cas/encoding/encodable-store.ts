@@ -23,6 +23,8 @@ export interface EncodingListener {
   onUnchunked(hash: BlobHash): void;
   /** A blob was found damaged. It may be a chunk. */
   onDamaged(): void;
+  /** Such changes may have gone unreported, or a writer has ended and left its claims behind. */
+  onMissedChanges(): void;
 }
 
 export interface ChunkedWrite {
@@ -53,8 +55,11 @@ export interface EncodableStore {
   storeChunked(digest: Digest, manifest: Manifest, options: ChunkedWrite): Promise<boolean>;
   /** The manifest of a chunked blob, damaged or not. Undefined for other blobs, and if the record is unreadable. */
   manifestOf(hash: BlobHash): Promise<Manifest | undefined>;
-  /** False only if neither a record that could survive a crash nor an open handle relies on this manifest. */
-  needsChunks(hash: BlobHash, manifest: BlobHash): Promise<boolean>;
+  /**
+   * False only if neither a record that could survive a crash nor an open handle relies on this manifest, and the claim's
+   * `writer` is not another process that may still write such a record.
+   */
+  needsChunks(hash: BlobHash, manifest: BlobHash, writer: string): Promise<boolean>;
   /** Marks a blob as damaged, provided that it is still stored as the chunks of this manifest. */
   markChunksLost(hash: BlobHash, manifest: BlobHash, cause: unknown): Promise<void>;
   /** Frees the space of the records that conversions have replaced. */

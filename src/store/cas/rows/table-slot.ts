@@ -4,7 +4,7 @@
 import type { Collectable, StatOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 
-/** How a blob is stored, if not plain. `incompressible` is plain too: it is a hint, which the log does not record. */
+/** How a blob is stored, if not plain. `incompressible` is plain too: it is a hint, which no record has. */
 export type Encoding = 'incompressible' | 'compressed' | 'chunked';
 
 /** A blob's entry in the index: its size, its flags and the location of its log record. */
@@ -191,7 +191,8 @@ export function roundStoredSize(size: number, storedSize: number): number {
   return unit * Math.ceil(storedSize / unit);
 }
 
-function storedUnit(size: number): number {
+/** The unit in which the stored size of a blob of this size is recorded. */
+export function storedUnit(size: number): number {
   let unit = 4;
   while (unit * 2 ** (2 * storedHalfBits) < size) unit *= 2;
   return unit;
