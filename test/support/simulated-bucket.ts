@@ -2,6 +2,7 @@
 // responses are lost, and processes are killed and frozen, while clients write, delete, stat and read. The history must
 // be linearizable, and at the end every node, including a new one, must have the same intact blobs.
 
+import { blobPieces } from '../../src/base/blob-pieces.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { type Digest, hashHex } from '../../src/base/digest.js';
@@ -12,6 +13,7 @@ import { keyName, prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../src/meta/kv.js';
 import { pinRoots } from '../../src/names/pin/pin-roots.js';
 import { Pins } from '../../src/names/pin/pins.js';
+import { claimRoots } from '../../src/savings/claim-rows.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import {
   beatPrefix,
@@ -34,6 +36,7 @@ import { MemoryIndex } from './memory-index.js';
 import { MemoryObjectStore } from './memory-object-store.js';
 import type { SeededRandom } from './random.js';
 import { openMemoryKv } from './retained.js';
+import { ConvertingNode } from './simulated-conversions.js';
 import type { NamingNode } from './simulated-names.js';
 import { TurnClock } from './turn-clock.js';
 
@@ -75,7 +78,7 @@ interface Process {
   thawed: Promise<void>;
   isFrozen: boolean;
   store: BucketStore | undefined;
-  node: NamingNode | undefined;
+  node: (NamingNode & { readonly killed: Promise<void>; readonly converting: ConvertingNode }) | undefined;
 }
 
 interface Blob {
@@ -101,14 +104,20 @@ export class SimulatedBucket {
   #kv!: KvStore;
   #sequence = 0;
 
-  constructor(random: SeededRandom, bug?: PlantedBug) {
+  /** Some of the default blobs are too large to be read on open. */
+  constructor(
+    random: SeededRandom,
+    bug?: PlantedBug,
+    blobs: readonly Uint8Array[] = [100, 101, 102, 200_000, 300_000].map((size) => random.bytes(size)),
+  ) {
     this.#random = random;
     this.#bug = bug;
-    // Some are too large to be read on open.
-    this.#blobs = [100, 101, 102, 200_000, 300_000].map((size) => {
-      const bytes = random.bytes(size);
-      return { bytes, digest: digestBlob(bytes), history: [] };
-    });
+    this.#blobs = blobs.map((bytes) => ({ bytes, digest: digestBlob(bytes), history: [] }));
+  }
+
+  /** The blobs that the clients use. */
+  get digests(): Digest[] {
+    return this.#blobs.map(({ digest }) => digest);
   }
 
   async open(count: number, isCalm = this.#random.chance(0.2)): Promise<void> {
@@ -168,6 +177,7 @@ export class SimulatedBucket {
         index: indexOf(process.machine),
         ...{ cacheBytesMax: 0, indexMemoryBytes: 2 ** 20, maintenanceIntervalMilliseconds: 2000, remarksMin: 3 },
         use: undefined,
+        compressesChunks: true,
         findHeld: async (hashes) =>
           this.#bug === 'clients of other nodes hold nothing' ? [] : ((await retaining?.findHeld(hashes)) ?? []),
         report: (_level, _message, details) => {
@@ -187,13 +197,14 @@ export class SimulatedBucket {
     const holds = new Holds(shared, () => {});
     retaining = new RetainingStore({
       store: new LeasingStore({ store, leases: undefined, holds: shared }),
-      reachability: new Reachability({ kv, clock, kinds: [pinRoots(store)] }),
+      reachability: new Reachability({ kv, clock, kinds: [pinRoots(store), claimRoots({ store, kv })] }),
       ...{ clock, holds, kv, shared: () => store },
     });
     const killed = new Promise<void>((resolve) => {
       process.onKilled = resolve;
     });
-    process.node = { retaining, holds, killed, pins: new Pins({ store, retention: retaining, kv, clock }) };
+    const pins = new Pins({ store, retention: retaining, kv, clock });
+    process.node = { retaining, holds, killed, pins, converting: new ConvertingNode(store, retaining, kv) };
     process.store = store;
   }
 
@@ -310,6 +321,10 @@ export class SimulatedBucket {
     return this.#random.pick(this.#processes.flatMap(({ node }) => node ?? []));
   }
 
+  convertingNodes(): { readonly node: ConvertingNode; readonly killed: Promise<void> }[] {
+    return this.#processes.flatMap(({ node }) => (node ? [{ node: node.converting, killed: node.killed }] : []));
+  }
+
   #anyStore(): BlobStore {
     return this.#random.pick(this.#processes.flatMap(({ store }) => store ?? []));
   }
@@ -357,13 +372,14 @@ export class SimulatedBucket {
     }
   }
 
-  async #isReadable(store: BlobStore, { hash, size }: Digest, bytes: Uint8Array): Promise<boolean> {
+  async #isReadable(store: BlobStore, { hash }: Digest, bytes: Uint8Array): Promise<boolean> {
     const handle = await store.open(hash);
     if (handle === undefined) return false;
     try {
       await sleep(this.clock, this.#random.chance(0.2) ? this.#random.between(0, 6000) : 0);
-      const read = await handle.read({ start: 0, end: size });
-      if (Buffer.compare(read, bytes) !== 0) throw new Error(`${hashHex(hash)} has other bytes`);
+      const pieces: Uint8Array[] = [];
+      for await (const piece of blobPieces(handle)) pieces.push(piece);
+      if (!Buffer.concat(pieces).equals(bytes)) throw new Error(`${hashHex(hash)} has other bytes`);
       return true;
     } finally {
       await handle.close();

@@ -7,6 +7,7 @@ import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { type ServerConfig, serverConfig } from '../../../src/server/config/config.js';
 import type { Finding } from '../../../src/server/offline/fsck/finding.js';
@@ -18,6 +19,7 @@ import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
 import { serve } from '../../support/served.js';
+import { textBytes, withInsertion } from '../../support/text-bytes.js';
 
 const film = seededRandom(1).bytes(3_000_000);
 
@@ -115,6 +117,25 @@ it('evicts unused blobs as a cache, but no referenced ones', () =>
     await server.close();
   }));
 
+it('converts cold blobs in the background, and counts their stored bytes as a cache', () =>
+  withDirectory(async (data) => {
+    const bytesMax = 8_000_000;
+    const chunking = { kind: 'fastcdc', averageBytes: 2 ** 17 } as const;
+    const settings = { cache: { bytesMax, keepSeconds: 1 }, coldAfterSeconds: 1, chunking };
+    const { server, url } = await inBucket(data, new Map(), settings);
+    const client = connect(url);
+    const text = textBytes(seededRandom(2), 2_000_000);
+    const versions = ['a', 'b', 'c', 'd', 'e'].map((edit) => withInsertion(text, edit));
+    for (const bytes of versions) {
+      await client.put(bytes);
+      await expect.poll(async () => (await client.usage()).storedBytes).toBeLessThan(text.length);
+    }
+    expect((await client.usage()).bytes).toBeGreaterThan(bytesMax);
+    for (const bytes of versions) expect(Buffer.from(await client.bytes(digestBlob(bytes)))).toEqual(bytes);
+    client.close();
+    await server.close();
+  }));
+
 it('does not mistake the directory of a server with a bucket for a local store', () =>
   withDirectory(async (data) => {
     expect(await codeOf(inBucket(data, new Map()))).toBe('ok');
@@ -152,6 +173,29 @@ it('checks a bucket, reports the names that have lost blobs, and rebuilds the me
     expect((await check()).join()).toMatch(/it is missing from the bucket,.*the blob is .*referenced by .*"film"/);
     expect((await rebuildBucket(config())).lost).toBeGreaterThan(0);
     expect((await check()).join()).toMatch(/^the blob is missing; referenced by .*"film"/);
+  }));
+
+it('checks compressed and chunked blobs, and reports the blob that a damaged chunk belongs to', () =>
+  withDirectory(async (data) => {
+    const objects = new Map<string, Uint8Array>();
+    const { server, url } = await inBucket(data, objects);
+    const client = connect(url);
+    for (const size of [5000, 3_000_000]) await client.put(textBytes(seededRandom(size), size));
+    for await (const _collected of (await client.retention()).collect({ saveSpace: true }));
+    client.close();
+    await server.close();
+    const check = async () => {
+      const found: string[] = [];
+      const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) };
+      await fsckBucket(serverConfig({ data, bucket, logLevel: 'silent' }), {
+        ...{ data, repair: false, cutMetadata: false, progress: { expect() {}, advance() {} } },
+        onFinding: ({ what }) => found.push(what),
+      });
+      return found.join();
+    };
+    expect(await check()).toBe('');
+    for (const bytes of objects.values()) if (bytes.length > 100_000) bytes[100_000]! ^= 1;
+    expect(await check()).toMatch(/^the blob is damaged; referenced by the chunked blob/);
   }));
 
 it('backs up the data of build tools', () =>

@@ -1,0 +1,143 @@
+// Compression at rest and chunk sharing on a bucket that real servers share, also with release 0.2.0.
+
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { formatHash } from '../../src/base/digest.js';
+import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
+import type { SavedSpace } from '../../src/client/services/retention-client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import type { ObjectStore, StoredObject } from '../../src/lib/object-store/object-store.js';
+import { bundledCairn, runCairn } from '../support/cairn-process.js';
+import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
+import { freePorts } from '../support/free-ports.js';
+import { withDirectory } from '../support/local-store.js';
+import { seededRandom } from '../support/random.js';
+import { compileRelease, findRelease } from '../support/released-program.js';
+import { type Seaweed, startSeaweed, weedProgram } from '../support/seaweedfs.js';
+import { describeWith } from '../support/shared.js';
+import { textBytes, withInsertion } from '../support/text-bytes.js';
+
+const first = textBytes(seededRandom(1), 4_000_000);
+const second = withInsertion(first);
+const small = textBytes(seededRandom(2), 20_000);
+const noise = Buffer.from(seededRandom(3).bytes(20_000));
+const slowly = { interval: 500 };
+
+const nameOf = (bytes: Uint8Array) => formatHash(digestBlob(bytes).hash);
+
+async function ok({ url }: LocalProcess, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runCairn(args, { server: url });
+  expect(code, `${args.join(' ')}: ${stdout}${stderr}`).toBe(0);
+  return stdout;
+}
+
+const gc = async (server: LocalProcess) =>
+  (JSON.parse(await ok(server, 'gc', '--json')) as { space: SavedSpace }).space;
+const isPresent = async ({ url }: LocalProcess, bytes: Uint8Array) =>
+  (await fetch(`${url}/blobs/${nameOf(bytes)}`, { method: 'HEAD' })).ok;
+
+async function put({ url }: LocalProcess, ...blobs: Uint8Array[]): Promise<void> {
+  for (const body of blobs) expect((await fetch(`${url}/blobs`, { method: 'POST', body })).ok).toBe(true);
+}
+
+async function expectWhole({ url }: LocalProcess, ...blobs: Buffer[]): Promise<void> {
+  for (const bytes of blobs) {
+    expect(Buffer.from(await (await fetch(`${url}/blobs/${nameOf(bytes)}`)).arrayBuffer())).toEqual(bytes);
+  }
+}
+
+async function listAll(objects: ObjectStore): Promise<StoredObject[]> {
+  const all: StoredObject[] = [];
+  for await (const object of objects.list('')) all.push(object);
+  return all;
+}
+
+const programs = etcdProgram && weedProgram ? { etcd: etcdProgram, weed: weedProgram } : undefined;
+
+describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, weed }) => {
+  let bucket: Seaweed;
+  let metadata: EtcdCluster;
+  beforeAll(async () => {
+    [bucket, metadata] = await Promise.all([startSeaweed(weed), startEtcd(etcd, 1)]);
+  });
+  afterAll(() => Promise.all([bucket.stop(), metadata.stop()]));
+
+  type Start = (name: string, program?: string) => Promise<LocalProcess>;
+
+  /** Runs `work` with a deployment of its own. */
+  const deploy = (folder: string, work: (start: Start, objects: ObjectStore, directory: string) => Promise<void>) =>
+    withDirectory(async (directory) => {
+      const etcdFlags = ['--meta', 'etcd', '--etcd', metadata.endpoints[0]!, '--etcd-prefix', `${folder}/`];
+      const flags = ['--store', `s3://cairn/${folder}`, ...etcdFlags, '--chunking', 'fastcdc:128KiB'];
+      const servers: LocalProcess[] = [];
+      const objects = await bucket.open(folder);
+      const start: Start = async (name, program = bundledCairn) => {
+        const [port] = await freePorts(1);
+        const server = cairnServer(program, name, { directory, flags, variables: bucket.variables, port: port! });
+        servers.push(server);
+        await server.start();
+        return server;
+      };
+      try {
+        await work(start, objects, directory);
+      } finally {
+        await Promise.all([objects.close(), ...servers.map((server) => server.kill())]);
+      }
+    });
+
+  it('read what another has converted, mark a blob whose chunk is damaged, and free the chunks of deleted blobs', () =>
+    deploy('two', async (start, objects) => {
+      const [one, two] = [await start('one'), await start('two')];
+      const bucketBytes = async () => (await listAll(objects)).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      await put(one, first, small);
+      await put(two, second);
+      const space = await gc(one);
+      expect(space).toMatchObject({ logicalBytes: first.length + second.length + small.length, obstacles: [] });
+      expect(space.storedBytes).toBeLessThan(0.7 * first.length);
+      await expectWhole(two, first, second, small);
+      await expect.poll(bucketBytes, slowly).toBeLessThan(space.storedBytes + 100_000);
+
+      // The largest object has chunks that both blobs share.
+      const { name } = (await listAll(objects)).sort((a, b) => b.sizeBytes - a.sizeBytes)[0]!;
+      const bytes = (await objects.get(name))!;
+      bytes[20_000]! ^= 1;
+      await objects.put(name, [bytes]);
+      await runCairn(['scrub', '--now'], { server: two.url });
+      for (const blob of [first, second]) await expect.poll(() => isPresent(one, blob), slowly).toBe(false);
+      await put(two, first);
+      await gc(two);
+      await expect.poll(() => isPresent(one, second), slowly).toBe(true);
+      await expectWhole(one, first, second);
+
+      await ok(two, 'rm', nameOf(first), nameOf(second));
+      await expect.poll(async () => (await gc(two)).storedBytes, slowly).toBeLessThan(small.length);
+    }));
+
+  describeWith('with release 0.2.0', 'the whole git history', findRelease('0.2.0'), (release) => {
+    it('convert nothing while it runs, and then keep it out', () =>
+      deploy('mixed', async (start, objects, directory) => {
+        await mkdir(join(directory, release));
+        const program = await compileRelease(release, join(directory, release));
+        const current = await start('current');
+        await put(current, noise);
+        expect(await gc(current)).toMatchObject({ savedBytes: 0, obstacles: [] });
+
+        const old = await start('old', program);
+        await put(old, first, small);
+        expect(await gc(current)).toMatchObject({ savedBytes: 0, obstacles: [expect.stringContaining('old')] });
+        await expectWhole(old, noise, first, small);
+        await old.kill();
+        await start('old');
+        await expect.poll(async () => (await gc(current)).obstacles, slowly).toEqual([]);
+        expect((await gc(current)).storedBytes).toBeLessThan(0.7 * first.length);
+
+        await expect(start('late', program)).rejects.toThrow('written by a newer Cairn');
+        // As if the release had read this object just before the first conversion.
+        const marker = Buffer.from((await objects.get('CAIRN'))!).toString();
+        await objects.put('CAIRN', [Buffer.from(marker.replace('format 2', 'format 1'))]);
+        await expect(start('late', program)).rejects.toThrow('written by a newer Cairn');
+        await expectWhole(await start('new'), noise, first, small);
+      }));
+  });
+});
