@@ -15,7 +15,7 @@ import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
 import { withFileClient } from './command/with-service.js';
-import { addDeltaOption } from './delta/delta-option.js';
+import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { canBeBase, rememberBase, rememberedBase } from './delta/remembered-bases.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
@@ -218,7 +218,11 @@ async function putFiles(
   flags: FileFlags,
   onLarge?: (path: string, stored: FileEntry) => Promise<void>,
 ): Promise<void> {
-  const { manifest } = flags.like === undefined ? {} : await client.info(await idOf(client, flags.like));
+  const manifest = await likeOf(
+    context,
+    flags.like,
+    async (file) => (await client.info(await idOf(client, file))).manifest,
+  );
   const ifExists = flags.failIfExists === true ? 'fail' : 'version';
   const copiesMin = minReplicasOf(flags);
   for (const { path, name: ownName } of nameFiles(paths, flags.keepPaths === true)) {

@@ -9,7 +9,7 @@ import { resolveRange } from '../base/range.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
 import { parseRange, rangeHelp } from './command/range-argument.js';
-import { addDeltaOption } from './delta/delta-option.js';
+import { addDeltaOption } from './delta/delta-options.js';
 import { canBeBase, rememberBase } from './delta/remembered-bases.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { downloadToFile } from './files/download-file.js';

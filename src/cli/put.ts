@@ -11,7 +11,7 @@ import type { BaseInput } from '../client/transport/delta-calls.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf } from './command/digest-argument.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
-import { addDeltaOption } from './delta/delta-option.js';
+import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { canBeBase, rememberBase, rememberedBase } from './delta/remembered-bases.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { copyFile, warnChanged } from './files/changed-file.js';
@@ -72,7 +72,7 @@ async function put(context: CommandContext, names: readonly string[], flags: Put
   if (names.filter((name) => name === '-').length + (flags.filesFrom === '-' ? 1 : 0) > 1) {
     throw new CairnError('invalid_argument', 'standard input can be read only once');
   }
-  const like = flags.like === undefined ? undefined : await blobOf(context, flags.like);
+  const like = await likeOf(context, flags.like, (text) => blobOf(context, text));
   await new PutCommand(context, flags, like).run(names, flags);
 }
 

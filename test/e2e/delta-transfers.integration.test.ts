@@ -187,6 +187,13 @@ describe('file put and file get', () => {
   });
 });
 
+it.each(['sync d --like unknown', 'put d/f --like 0123456789ab', 'file put d/f --like unknown'])(
+  'only warns of an unknown base: %s',
+  async (line) => {
+    expect((await (await machine(first)).run(line)).stderr).toMatch(/^warning: --like is ignored/);
+  },
+);
+
 it.each([
   ['sync d --name NAME', 'checkout NAME d --force'],
   ['put d/f', 'get DIGEST -o d/f'],

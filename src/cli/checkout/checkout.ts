@@ -11,7 +11,7 @@ import { treeSource } from '../../client/blobs/tree-source.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
-import { addDeltaOption } from '../delta/delta-option.js';
+import { addDeltaOption } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
 import { addExcludeOptions } from '../sync/sync-excludes.js';
 import { count, formatBytes } from '../terminal/format.js';

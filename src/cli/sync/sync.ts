@@ -13,7 +13,7 @@ import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { treeOf } from '../command/tree-argument.js';
-import { addDeltaOption } from '../delta/delta-option.js';
+import { addDeltaOption, likeOf } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -65,7 +65,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   realDirectory(path);
   const copiesMin = minReplicasOf(flags);
   const excludes = await readExcludes(flags);
-  const like = flags.like === undefined ? undefined : await treeOf(context, flags.like);
+  const like = await likeOf(context, flags.like, (text) => treeOf(context, text));
   const reports = new SyncReports(context);
   const reader = new SyncReader();
   let last: BlobHash | undefined;

@@ -1,6 +1,7 @@
 // Delta transfers for the file client. They use RPCs on connections of their own, which are opened on first use. If the
 // address serves only HTTP, the transfer falls back like any other that fails.
 
+import { unlessCanceled } from '../../base/async/interruptible.js';
 import { hashesEqual } from '../../base/digest.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { DeltaClient } from '../delta/delta-client.js';
@@ -41,7 +42,7 @@ export class FileDeltas {
   ): Promise<UploadedFile | undefined> {
     const given = like === undefined ? [] : [baseArgument(like)];
     return this.deps.calls.pending.run(callerSignal, async (signal) => {
-      const latest = await orFallBack(this.#latest(name, signal), signal);
+      const latest = await orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal);
       const failIfExists = ifExists === 'fail';
       const bases = latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
       if (bases.length === 0 || (failIfExists && latest !== undefined)) return undefined;

@@ -10,8 +10,10 @@ import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/ca
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { allProtocols } from '../../../conformance/wire-protocols.js';
 import { password } from '../../../support/accounts.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../../support/served.js';
+import { startRpcServer } from '../rpc-server.js';
 
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
 
@@ -24,6 +26,8 @@ const header = { digest: digestOf(target), base: baseBlob };
 const copy = (baseStart: number, length: number) => ({ baseStart: BigInt(baseStart), length: BigInt(length) });
 const body = { steps: [copy(100_000, 100_000), { length: BigInt(data.length) }, copy(0, 10)], data };
 
+const grpc = allProtocols.find(({ name }) => name === 'gRPC, binary, HTTP/2')!;
+
 let store: WatchedStore;
 let served: Served;
 let service: ReturnType<typeof createClient<typeof DeltaService>>;
@@ -33,7 +37,7 @@ beforeEach(async () => {
   store = new WatchedStore();
   await store.write(base);
   served = await serve(store);
-  const connection = allProtocols.find(({ name }) => name === 'gRPC, binary, HTTP/2')!.connect(served.url);
+  const connection = grpc.connect(served.url);
   service = createClient(DeltaService, connection.transport);
   files = new FileClient({ addresses: [served.url] });
   return () => connection.close();
@@ -139,6 +143,22 @@ describe('Assemble', () => {
     expect(results.at(-1)).toBeDefined();
   });
 
+  it('ends a call whose client stalls between messages', async ({ onTestFinished }) => {
+    const clock = new ManualClock();
+    const server = await startRpcServer({ store, clock, delta: { files: { upload: () => expect.unreachable() } } });
+    const connection = grpc.connect(server.baseUrl);
+    onTestFinished(() => server.stop().then(connection.close));
+    async function* stalled() {
+      yield { header };
+      await new Promise(() => {});
+    }
+    const writesBefore = store.writesBegun;
+    const call = codeOf(all(createClient(DeltaService, connection.transport).assemble(stalled())));
+    await expect.poll(() => store.writesBegun).toBeGreaterThan(writesBefore);
+    clock.advance(limits.stalledBodyMillisecondsMax);
+    expect(await call).toBe('timeout');
+  });
+
   it('closes the base and stores nothing when the client leaves', async () => {
     const resume = stallReads();
     const leaving = new AbortController();
@@ -211,6 +231,21 @@ describe('Promote', () => {
     const digests = Array.from({ length: limits.batchItemsCountMax + 1 }, () => header.digest);
     expect(await codeOf(all(service.promote({ digests })))).toBe('too_large');
   });
+});
+
+it('stores nothing during maintenance', async () => {
+  const collectable = seededRandom(3).bytes(100);
+  await store.write(collectable, { collectable: true });
+  await files.upload('a', target);
+  const client = connect(served.url);
+  const cluster = await client.cluster();
+  for (const { nodeId } of await cluster.nodes()) await cluster.order(nodeId, 'maintenance');
+  client.close();
+  expect(await codeOf(assemble({ header }, body))).toBe('no_node');
+  expect(await codeOf(assemble({ header: { ...header, file: { name: 'a', knownVersion: 1n } } }, body))).toBe(
+    'no_node',
+  );
+  expect(await codeOf(all(service.promote({ digests: [digestOf(collectable)] })))).toBe('no_node');
 });
 
 it('requires the permissions to read and to write for Assemble and Promote', async () => {
