@@ -448,9 +448,7 @@ export class BlobClient {
    * Returns the approximate number and total size of blobs. `bytes` is undefined for 0.1.0 servers. `storedBytes` is what
    * the blobs take after compression and chunk sharing, if that differs.
    */
-  async usage({
-    signal,
-  }: CallOptions = {}): Promise<{
+  async usage({ signal }: CallOptions = {}): Promise<{
     readonly blobs: number;
     readonly bytes: number | undefined;
     readonly storedBytes?: number;
