@@ -13,7 +13,7 @@ import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { unchanged } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { manifestsReferrer } from '../names/file/file-roots.js';
-import type { Retention } from '../store/gc/retaining-store.js';
+import { type Retention, referrerOf } from '../store/gc/retaining-store.js';
 import { claimsOf, putClaim, type StoredClaim } from './claim-rows.js';
 import type { SavingsBackend } from './savings-backend.js';
 
@@ -46,6 +46,8 @@ export class ChunkClaims {
     const { writer } = this.deps.backend.store;
     await this.deps.retention.commitRoot(check, (kv) => kv.txn({ success: [putClaim({ blob, manifest, writer })] }));
     this.count++;
+    // Each run of the collector records the metadata's revision. A restore that loses this claim is then detected.
+    this.deps.retention.release(referrerOf([]));
     return writer;
   }
 
@@ -55,8 +57,10 @@ export class ChunkClaims {
   }
 
   /** Releases the blob's claims that are no longer needed. Returns false if one must wait, as for a reader. */
-  release(blob: BlobHash): Promise<boolean> {
+  async release(blob: BlobHash): Promise<boolean> {
     const { store, writerStatus } = this.deps.backend;
+    // A conversion may hold the lock while it waits for the evictor, which in turn waits for releases.
+    if (this.#locks.isHeld(hashKey(blob))) return false;
     return this.whileLocked(blob, async () => {
       const claims = await this.of(blob);
       let isSettled = true;

@@ -32,7 +32,7 @@ export interface ChunkSharingDeps {
   readonly claims: ChunkClaims;
   /** How the server cuts files. */
   readonly chunking: Chunking;
-  /** Called when a claim may have been left without a record. */
+  /** Called after each claim, which may have been left without a record. */
   onUnused(blob: BlobHash): void;
 }
 
@@ -96,13 +96,11 @@ export class ChunkSharing {
 
   async #commit(digest: Digest, manifest: Manifest, creates: true | undefined): Promise<boolean> {
     const { backend, store, claims, onUnused } = this.deps;
-    let isStored = false;
     try {
       const writer = await claims.add(digest.hash, manifest, () => refuseMissingChunks(store, manifest));
-      isStored = await backend.store.storeChunked(digest, manifest, { writer, creates });
-      return isStored;
+      return await backend.store.storeChunked(digest, manifest, { writer, creates });
     } finally {
-      if (!isStored) onUnused(digest.hash);
+      onUnused(digest.hash);
     }
   }
 

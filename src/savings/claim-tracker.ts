@@ -34,13 +34,13 @@ export class ClaimTracker {
   constructor(private readonly deps: ClaimTrackerDeps) {
     const { clock, pacer } = deps;
     const timer = (work: () => Promise<void>): EarliestTimer => {
-      const created = new EarliestTimer(clock, () => {
+      const created = new EarliestTimer(clock, () =>
         work().catch((error: unknown) => {
           if (this.#isClosed) return;
           deps.onFailed(error);
           created.set(limits.claimCheckRetryMilliseconds);
-        });
-      });
+        }),
+      );
       return created;
     };
     this.#releaseTimer = timer(() => this.releasePending());
@@ -144,14 +144,16 @@ export class ClaimTracker {
   }
 }
 
-/** A timer that fires once after the shortest of the delays that it is given. */
+/** Runs a task once after the shortest of the delays that it is given. Calls during a run share one further run. */
 class EarliestTimer {
+  readonly #runs = new Semaphore(1);
   #pending: { readonly delay: number; readonly cancel: () => void } | undefined;
   #isClosed = false;
 
   constructor(
     private readonly clock: Pick<Clock, 'after'>,
-    private readonly fire: () => void,
+    /** Must not reject. */
+    private readonly task: () => Promise<void>,
   ) {}
 
   set(delay: number): void {
@@ -159,7 +161,7 @@ class EarliestTimer {
     this.#pending?.cancel();
     const cancel = this.clock.after(delay, () => {
       this.#pending = undefined;
-      this.fire();
+      if (this.#runs.waitingCount === 0) void this.#runs.run(async () => this.#isClosed || this.task());
     });
     this.#pending = { delay, cancel };
   }

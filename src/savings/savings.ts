@@ -103,7 +103,8 @@ export class Savings implements NodeSavings {
 
   async shareBlob(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void> {
     const blob = this.deps.backend.store.findStored(hash);
-    const chosen = lengths !== undefined && this.#sharing.accepts(lengths) ? lengths : undefined;
+    const isWhole = lengths !== undefined && lengths.reduce((sum, length) => sum + length, 0) === blob?.size;
+    const chosen = isWhole && this.#sharing.accepts(lengths) ? lengths : undefined;
     if (blob === undefined || (chosen === undefined && !this.#sharing.isCandidate(blob))) return;
     if (!(await this.#mayShare()) || blob.size > (await this.deps.space()).workingBytes) return;
     await this.#sharing.convert(hash, chosen, this.#pacer.pauser('now', signal));

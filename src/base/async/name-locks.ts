@@ -4,6 +4,10 @@ export class NameLocks {
   /** The most recently queued task for each name. */
   readonly #last = new Map<string, Promise<unknown>>();
 
+  isHeld(name: string): boolean {
+    return this.#last.has(name);
+  }
+
   async hold<T>(name: string, work: () => Promise<T>): Promise<T> {
     const before = this.#last.get(name);
     const held = before === undefined ? work() : before.then(work, work);

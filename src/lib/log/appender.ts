@@ -41,6 +41,7 @@ export class Appender {
   #end: LogPosition;
   #nextSegment: number;
   #rollsNext: boolean;
+  #hasRejectedTail = false;
   readonly #encoder = new BatchEncoder();
   #queue: PendingAppend[] = [];
   #queuedBytes = 0;
@@ -67,6 +68,10 @@ export class Appender {
 
   get end(): LogPosition {
     return this.#end;
+  }
+
+  get hasRejectedTail(): boolean {
+    return this.#hasRejectedTail;
   }
 
   append(record: NewRecord, onDurable: (place: RecordPlace) => void): Promise<void> {
@@ -249,6 +254,7 @@ export class Appender {
     try {
       await segment.file.truncate(segment.end);
     } catch {
+      this.#hasRejectedTail = true;
       return;
     }
     await this.#syncInTurn(segment);
@@ -302,6 +308,7 @@ export class Appender {
     segments.set(id, segment);
     this.#current = segment;
     this.#rollsNext = false;
+    this.#hasRejectedTail = false;
     return segment;
   }
 

@@ -97,6 +97,11 @@ export class Log {
     return this.#appender.end;
   }
 
+  /** Whether the bytes of a failed write could not be removed, so that a restart now might replay rejected records. */
+  get hasRejectedTail(): boolean {
+    return this.#appender.hasRejectedTail;
+  }
+
   /** In 'memory' mode: makes everything before `end` durable. In 'disk' mode it already is. */
   sync(): Promise<void> {
     return this.#appender.sync();

@@ -9,9 +9,8 @@ import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
-import { type BlobLocator, openBlob } from './files/open-blob.js';
-import { blobRecordBytes, decodeBlobRecord, largeBlobRecord } from './rows/blob-records.js';
-import type { BlobRow } from './rows/table-slot.js';
+import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
+import { isPathKnown, isPlainFile } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
 import { dropSpooled, Spool, type Spooled } from './writes/spool.js';
 
@@ -24,15 +23,6 @@ export interface BlobPathsDeps extends BlobCommitsDeps {
   checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T>;
 }
 
-/** Whether a program may rely on the blob's file. That includes every file that an older release wrote. */
-export function isPathKnown(row: BlobRow): boolean {
-  return isPlainFile(row) && !row.isMovable;
-}
-
-function isPlainFile({ large, encoding }: BlobRow): boolean {
-  return large && encoding !== 'compressed';
-}
-
 export class BlobPaths {
   readonly #locks = new NameLocks();
 
@@ -43,7 +33,12 @@ export class BlobPaths {
    * called. Undefined for a small, damaged or missing blob.
    */
   keep(hash: BlobHash): Promise<string | undefined> {
-    return this.deps.run(() => this.#locks.hold(hashKey(hash), () => this.#keep(hash)));
+    return this.deps.run(async () => {
+      const path = await this.#locks.hold(hashKey(hash), () => this.#keep(hash));
+      // In `memory` durability, a crash must not bring back an earlier record.
+      if (path !== undefined) await this.deps.catalog.makeDurable();
+      return path;
+    });
   }
 
   async #keep(hash: BlobHash): Promise<string | undefined> {
@@ -53,13 +48,14 @@ export class BlobPaths {
       if (row === undefined || row.damaged || row.size <= limits.packedBlobBytesMax) return undefined;
       if (isPlainFile(row) && row.isMovable) {
         await this.#setMovable(hash, undefined);
-        // In `memory` durability, a crash must not make the file movable again.
-        await catalog.makeDurable();
         continue;
       }
       const handle = await openBlob(locator, hash);
       try {
-        if (handle === undefined || isPathKnown(row)) return handle?.localPath;
+        if (handle === undefined) return undefined;
+        // The handle may be that of a later copy.
+        if (!isSameRow(catalog.find(hash), row)) continue;
+        if (isPathKnown(row)) return handle.localPath;
         await this.#expand(handle);
       } finally {
         await handle?.close();
@@ -74,15 +70,12 @@ export class BlobPaths {
 
   /** Appends a new record for the same file. */
   async #setMovable(hash: BlobHash, isMovable: true | undefined): Promise<void> {
-    const { commits, log, reserve } = this.deps;
+    const { commits, reserve } = this.deps;
     await commits.rewrite(hash, {
       appliesTo: (row) => row !== undefined && !row.damaged && isPlainFile(row) && row.isMovable !== isMovable,
       async commit(row) {
-        const record = await log.openRecord(row!, blobRecordBytes(row!));
-        const blob = decodeBlobRecord(record);
-        const table = await record.read({ start: 0, end: record.payloadBytes }).finally(() => record.close());
-        assert(blob?.kind === 'large', 'the row of a file points to its record');
-        await reserve.spend(() => commits.append(largeBlobRecord(blob.digest, { ...blob, isMovable }, table), true));
+        const record = await commits.changedFileRecord(row!, { isMovable });
+        await reserve.spend(() => commits.append(record, true));
       },
     });
   }

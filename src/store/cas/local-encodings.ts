@@ -9,7 +9,6 @@ import { assert, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { OpenFile } from '../../lib/log/file-system.js';
-import { isPathKnown } from './blob-paths.js';
 import { compressBlob, isCompressibleSize } from './encoding/compress-blob.js';
 import type { ChunkedWrite, EncodableStore, EncodingListener, Pause, StoredSpace } from './encoding/encodable-store.js';
 import {
@@ -21,7 +20,7 @@ import {
 } from './encoding/stored-blobs.js';
 import { type BlobLocator, isSameRow, openBlob, recordAt } from './files/open-blob.js';
 import { chunkedBlobRecord, compressedPackedRecord } from './rows/blob-records.js';
-import { type BlobRow, isHidden } from './rows/table-slot.js';
+import { type BlobRow, isHidden, isPathKnown } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
 
 export interface LocalEncodingsDeps extends BlobCommitsDeps {
@@ -140,6 +139,7 @@ export class LocalEncodings implements EncodableStore {
   storeChunked(digest: Digest, manifest: Manifest, { creates }: ChunkedWrite): Promise<boolean> {
     const { commits, catalog, quota, allow, run } = this.deps;
     assert(digest.size > limits.packedBlobBytesMax, 'a chunked blob is large');
+    assert(manifest.chunkCount > 1, 'a blob is not its own chunk');
     return run(async () => {
       await allow('encoded');
       // In `memory` durability, a crash must not take the chunks and leave the record.
@@ -150,9 +150,10 @@ export class LocalEncodings implements EncodableStore {
           creates
             ? row === undefined || isHidden(row, { intent: 'keep' })
             : row !== undefined && !row.keyRecord && !isPathKnown(row),
-        commit(row) {
+        async commit(row) {
+          if (creates && (await commits.promoteInPlace(digest.hash))) return;
           const record = chunkedBlobRecord(digest, manifest, creates ? undefined : row!.collectable);
-          return commits.commitRecord(digest.hash, record, creates ? undefined : true);
+          await commits.commitRecord(digest.hash, record, creates ? undefined : true);
         },
       });
     });
@@ -179,10 +180,11 @@ export class LocalEncodings implements EncodableStore {
   }
 
   needsChunks(hash: BlobHash, root: BlobHash): Promise<boolean> {
-    const { catalog, uses, syncFailure, run } = this.deps;
+    const { log, catalog, uses, syncFailure, run } = this.deps;
     return run(async () => {
-      // After a failed sync, the log may have records that the catalog does not know.
+      // After a failed sync or write, the log may have records that the catalog does not know.
       syncFailure.refuseWrites();
+      if (log.hasRejectedTail) return true;
       const manifest = await this.#manifestIn(() => catalog.findEvenIfHidden(hash));
       if (manifest === 'unreadable' || (manifest !== undefined && hashesEqual(manifest.root, root))) return true;
       await catalog.makeDurable();

@@ -24,6 +24,9 @@ import type { RetainingStore } from './retaining-store.js';
 /** Fractions of the size limit. Writes stop at `fullMark`, because compaction needs the rest to copy records. */
 const [fullMark, highWatermark, lowWatermark] = [0.94, 0.85, 0.75];
 
+/** Each pass of a round aims at this multiple of the bytes that are still too many. The last evicts any unleased blob. */
+const cutoffBoosts = [1, 2, 4, 8, undefined];
+
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export interface EvictableStore extends Pick<BlobStore, 'list'> {
@@ -173,10 +176,15 @@ export class Evictor implements Quota {
     const { leases, onEvicted } = this.deps;
     if (!this.#isLow(store)) {
       const retained = await stores.protectedBlobs?.();
-      const first = await this.#evictUntil(stores, retained, await this.#estimateCutoff(store));
-      // The estimated cutoff may have been too early.
-      const second = this.#isLow(store) ? nothing : await this.#evictUntil(stores, retained, leases.now);
-      const evicted = { blobs: first.blobs + second.blobs, bytes: first.bytes + second.bytes };
+      let evicted = nothing;
+      // An estimate often falls short, because old blobs are compressed or share chunks, and free less than their size.
+      for (const boost of cutoffBoosts) {
+        const { now } = leases;
+        const cutoff = boost === undefined ? now : await this.#estimateCutoff(store, boost);
+        const { blobs, bytes } = await this.#evictUntil(stores, retained, cutoff);
+        evicted = { blobs: evicted.blobs + blobs, bytes: evicted.bytes + bytes };
+        if (this.#isLow(store) || cutoff >= now) break;
+      }
       if (evicted.blobs > 0) onEvicted(evicted);
       if (!this.#isLow(store)) this.#pausedUntil = leases.now + limits.evictionPauseSeconds;
     }
@@ -189,7 +197,7 @@ export class Evictor implements Quota {
   }
 
   /** Estimates the lease expiry up to which blobs must be evicted to reach the low watermark. */
-  async #estimateCutoff(store: EvictableStore): Promise<number> {
+  async #estimateCutoff(store: EvictableStore, boost: number): Promise<number> {
     const { leases, random } = this.deps;
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {
@@ -198,7 +206,7 @@ export class Evictor implements Quota {
     }
     const byEnd = sample.map(({ hash, size }) => ({ end: leases.expiryOf(hash), size })).sort((a, b) => a.end - b.end);
     const all = byEnd.reduce((sum, { size }) => sum + size, 0);
-    let left = all * (1 - (lowWatermark * this.bytesMax) / store.liveBytes);
+    let left = boost * all * (1 - (lowWatermark * this.bytesMax) / store.liveBytes);
     const last = byEnd.find(({ size }) => {
       left -= size;
       return left <= 0;

@@ -47,9 +47,9 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
     },
     async usage() {
       const usage = { blobs: 0, bytes: 0 };
-      table.forEach((_hash, { keyRecord, size }) => {
+      table.forEach((_hash, { keyRecord, collectable, size }) => {
         usage.blobs += keyRecord ? 0 : 1;
-        usage.bytes += keyRecord ? 0 : size;
+        usage.bytes += keyRecord || collectable === 'chunk' ? 0 : size;
       });
       return usage;
     },

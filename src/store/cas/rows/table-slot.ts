@@ -203,6 +203,15 @@ export function storedSizeOf(row: BlobRow): number {
   return row.encoding === 'chunked' ? 0 : (row.storedSize ?? row.size);
 }
 
+export function isPlainFile({ large, encoding }: BlobRow): boolean {
+  return large && encoding !== 'compressed';
+}
+
+/** Whether a program may rely on the blob's file. That includes every file that an older release wrote. */
+export function isPathKnown(row: BlobRow): boolean {
+  return isPlainFile(row) && !row.isMovable;
+}
+
 export function readHash(words: Uint32Array, at: number): BlobHash {
   const hash = new Uint8Array(hashLength);
   const view = new DataView(hash.buffer);

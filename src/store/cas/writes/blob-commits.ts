@@ -4,7 +4,7 @@
 
 import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../../base/digest.js';
-import { errorCode } from '../../../base/errors.js';
+import { assert, errorCode } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
@@ -14,6 +14,7 @@ import type { BlobUses } from '../encoding/blob-uses.js';
 import type { LargeFileName } from '../files/large-files.js';
 import { closeForAll, dropFile, fileOf, type OldFilesDeps } from '../files/old-files.js';
 import {
+  blobRecordBytes,
   decodeBlobRecord,
   type LargeFileRecord,
   largeBlobRecord,
@@ -23,6 +24,7 @@ import {
 } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { Catalog } from '../rows/catalog.js';
+import { isPathKnown } from '../rows/table-slot.js';
 import { type NewerRecords, recordsFor } from '../store-file.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from './commit-queue.js';
@@ -49,7 +51,7 @@ export interface Rewrite {
 export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
   readonly temporary: OpenFile;
   readonly table: Uint8Array;
-  /** Syncs the file even in `memory` durability, because it replaces a copy that is already on the disk. */
+  /** See `BlobCommits.append`. */
   readonly isRewrite?: true | undefined;
 }
 
@@ -100,6 +102,9 @@ export class BlobCommits {
     const { size } = spooled.digest;
     syncFailure.refuseWrites();
     reserve.refuseWhenFull();
+    if (spooled.kind === 'large' && (await this.promoteInPlace(spooled.digest.hash))) {
+      return dropSpooled(this.deps.files.temporary, spooled);
+    }
     quota?.take(size);
     try {
       await (spooled.kind === 'packed'
@@ -144,10 +149,36 @@ export class BlobCommits {
     await this.#retire(hash, replaced);
   }
 
+  /** Within a commit: makes a collectable blob standalone without replacing its file, if its path may be known. */
+  async promoteInPlace(hash: BlobHash): Promise<boolean> {
+    const row = this.deps.catalog.find(hash);
+    if (row === undefined || row.damaged || !isPathKnown(row)) return false;
+    const record = await this.changedFileRecord(row, { collectable: undefined }).catch((error: unknown) => {
+      // The caller's copy replaces a damaged one.
+      if (errorCode(error) !== 'corrupt') throw error;
+    });
+    if (record !== undefined) await this.append(record, undefined);
+    return record !== undefined;
+  }
+
+  /** Returns a new record for the file that a row refers to. */
+  async changedFileRecord(row: BlobRow, change: Partial<LargeFileRecord>): Promise<NewRecord> {
+    const record = await this.deps.log.openRecord(row, blobRecordBytes(row));
+    try {
+      const blob = decodeBlobRecord(record);
+      assert(blob?.kind === 'large', 'the row of a file points to its record');
+      const table = await record.read({ start: 0, end: record.payloadBytes });
+      return largeBlobRecord(blob.digest, { ...blob, ...change }, table);
+    } finally {
+      await record.close();
+    }
+  }
+
   /** Within a commit: takes over the temporary file, appends its record, and removes the file of the blob's old record. */
   async commitFile(digest: Digest, { temporary, table, isRewrite, ...about }: NewFile): Promise<void> {
-    const { files, durability, lagging, syncFailure } = this.deps;
-    const lazily = durability === 'memory' && !isRewrite;
+    const { log, catalog, files, durability, lagging, syncFailure } = this.deps;
+    // A record that outlives its unsynced file loses the blob, so a file that replaces another copy is always synced.
+    const lazily = durability === 'memory' && !catalog.has(digest.hash);
     if (!lazily) await syncFailure.guard(() => temporary.sync());
     const replaced = await this.#replacedFile(digest.hash);
     const name = await files.adopt(temporary, digest.hash);
@@ -158,9 +189,8 @@ export class BlobCommits {
       await this.append(largeBlobRecord(digest, { ...about, file: name.file, unsynced: lazily }, table), isRewrite);
     } catch (error) {
       lagging.forgetUnsynced(name);
-      // After a failed sync the record may or may not be in the log, so keep the file. Recovery removes it if it is an
-      // orphan.
-      if (errorCode(error) === 'storage') files.markOrphaned();
+      // The record may be in the log nevertheless, so keep the file. Recovery removes it if it is an orphan.
+      if (errorCode(error) === 'storage' || log.hasRejectedTail) files.markOrphaned();
       else await files.removeWhenUnused(name);
       throw error;
     }
