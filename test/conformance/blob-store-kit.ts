@@ -5,6 +5,7 @@ import type { BlobHandle, BlobStore, Durability } from '../../src/base/blob-stor
 import { type BlobHash, type Digest, hashesEqual, hashHex, toHash } from '../../src/base/digest.js';
 import { CairnError, type ErrorCode, errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 
 export interface OpenedStore {
@@ -96,12 +97,12 @@ export async function onStore(subject: StoreUnderTest, body: (opened: OpenedStor
 
 const blobs = new Map<string, Uint8Array>();
 
-/** Deterministic bytes, unique to the size and salt. Returns a fresh copy each time. */
+/** Deterministic, compressible bytes, unique to the size and salt. Returns a fresh copy each time. */
 export function blobOf(size: number, salt = 0): Uint8Array {
   const key = `${size}/${salt}`;
   let bytes = blobs.get(key);
   if (bytes === undefined) {
-    bytes = seededRandom(size * 31 + salt).bytes(size);
+    bytes = compressibleBytes(seededRandom(size * 31 + salt), size);
     if (size < 2 ** 20) blobs.set(key, bytes);
   }
   return bytes.slice();

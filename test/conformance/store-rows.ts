@@ -15,11 +15,14 @@ import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { MeteredStore } from '../../src/store/cas/metered-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
+import { emptyDisk } from '../fault/machine.js';
+import { openStoreOn } from '../support/converted-blobs.js';
 import { openStoreIn } from '../support/local-store.js';
 import { MemoryCluster, roundPlacement } from '../support/memory-cluster.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { VerifyingStore } from '../support/verifying-store.js';
 import type { OpenedStore, StoreSupports } from './blob-store-kit.js';
+import { ConvertingStore } from './converting-store.js';
 
 export interface StoreRow {
   readonly name: string;
@@ -110,30 +113,32 @@ export const beyondMemory = local('disk', 'LocalStore (disk, rows beyond memory)
  */
 export const shared: StoreRow = {
   name: 'SharedStore beside LocalStore (disk)',
-  open: async () => {
-    const inner = await disk.open();
-    const { port1, port2 } = new MessageChannel();
-    const { deps, mainThread } = (inner.store as LocalStore).share((change) => main.notifier('worker').changed(change));
-    type Main = { store: StoreService };
-    type Worker = { worker: Pick<SharedStore, 'changed'> };
-    const [main, worker] = [new Channel<Main, Worker>(port1), new Channel<Worker, Main>(port2)];
-    main.expose('store', storeService(mainThread));
-    const store = new SharedStore({
-      ...{ shared: deps, mainThread: storeProxy(worker.proxy('store')) },
-      ...{ fs: nodeFileSystem, clock: systemClock, random: systemRandom },
-    });
-    worker.expose('worker', store);
-    return {
-      store,
-      async close() {
-        await store?.close();
-        await inner.close();
-        port1.close();
-      },
-    };
-  },
+  open: () => openShared((store) => store),
   supports: disk.supports,
 };
+
+async function openShared(decorate: (store: SharedStore, local: LocalStore) => BlobStore): Promise<OpenedStore> {
+  const inner = await disk.open();
+  const { port1, port2 } = new MessageChannel();
+  const { deps, mainThread } = (inner.store as LocalStore).share((change) => main.notifier('worker').changed(change));
+  type Main = { store: StoreService };
+  type Worker = { worker: Pick<SharedStore, 'changed'> };
+  const [main, worker] = [new Channel<Main, Worker>(port1), new Channel<Worker, Main>(port2)];
+  main.expose('store', storeService(mainThread));
+  const store = new SharedStore({
+    ...{ shared: deps, mainThread: storeProxy(worker.proxy('store')) },
+    ...{ fs: nodeFileSystem, clock: systemClock, random: systemRandom },
+  });
+  worker.expose('worker', store);
+  return {
+    store: decorate(store, inner.store as LocalStore),
+    async close() {
+      await store?.close();
+      await inner.close();
+      port1.close();
+    },
+  };
+}
 
 /** Three replicas, on four nodes and on three. All nodes have the same view. */
 export const replicated = [4, 3].map(
@@ -158,3 +163,25 @@ export const replicated = [4, 3].map(
 export const lazilySynced = local('memory');
 
 export const decoratedDisk = decorated(disk, 'MaintenanceStore, VerifyingStore and MeteredStore', decoratedStore);
+
+/** Stores that convert every blob as soon as it is written. They add the forms that they produce to the set. */
+export function converting(forms: Set<string>): Record<'local' | 'shared' | 'replicated', StoreRow> {
+  const convert = (store: BlobStore, local = store as LocalStore) => new ConvertingStore(store, local, forms);
+  const supports = { ...disk.supports, localPath: false };
+  return {
+    local: { ...decorated(disk, 'ConvertingStore', convert), supports },
+    shared: { name: `ConvertingStore over ${shared.name}`, open: () => openShared(convert), supports },
+    replicated: {
+      name: 'ReplicatedStore over 4 ConvertingStores',
+      async open() {
+        const names = ['a', 'b', 'c', 'd'];
+        const stores = await Promise.all(names.map((_, seed) => openStoreOn(emptyDisk(seed))));
+        const openStore = () => convert(stores.pop()!);
+        const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3), openStore });
+        const store = cluster.storeAt('a');
+        return { store, close: () => store.close().then(() => cluster.close()) };
+      },
+      supports: { ...supports, existedInRaces: false },
+    },
+  };
+}

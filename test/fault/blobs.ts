@@ -1,5 +1,6 @@
 // The blobs of the fault tests: small ones, several of which fit in a segment, and large ones just over the packing
-// limit. There are few, so that operations collide.
+// limit. There are few, so that operations collide. Those of even sizes repeat a short pattern, so that they compress,
+// and have few distinct chunks.
 
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
@@ -13,10 +14,13 @@ export interface TestBlob {
   readonly bytes: Uint8Array;
 }
 
+export const patternBytes = 1024;
+
 function makeBlobs(seed: number, sizes: readonly number[]): TestBlob[] {
   const random = seededRandom(seed);
   return sizes.map((size) => {
     const bytes = random.bytes(size);
+    for (let at = patternBytes; size % 2 === 0 && at < size; at += patternBytes) bytes.copyWithin(at, 0, patternBytes);
     const digest = digestBlob(bytes);
     return { bytes, digest, hex: hashHex(digest.hash) };
   });

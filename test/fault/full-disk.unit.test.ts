@@ -26,7 +26,7 @@ describe('a store on a small disk', () => {
 
   itRandom(
     'keeps acknowledged writes, and resumes when space is freed',
-    4,
+    6,
     async (random) => {
       const label = `life ${random.seed}`;
       let disk = emptyDisk(random.seed);
@@ -34,7 +34,8 @@ describe('a store on a small disk', () => {
       for (let life = 0; life < 2; life++) {
         fillIndexToo(disk);
         const machine = await Machine.start(disk, 'disk', random);
-        await live({ machine, ledger: new Ledger('disk', allAbsent), random, onRefused }, 8, label);
+        const conversions = random.seed % 2 === 0 ? new Set<string>() : undefined;
+        await live({ machine, ledger: new Ledger('disk', allAbsent), random, onRefused, conversions }, 8, label);
         const here = await presences(machine);
         await machine.store.delete(blobs.filter((_, i) => here[i] === 'present').map(({ digest }) => digest.hash));
         for (let i = 0; i < 5; i++) await machine.clock.runNext();

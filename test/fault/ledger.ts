@@ -20,6 +20,9 @@ interface Change {
 export class Ledger {
   readonly #durability: Durability;
   readonly #changes: Change[][];
+  /** The paths that were handed out, and the calls that may take them away. */
+  readonly #paths = new Map<number, string>();
+  readonly #pathRemovals: { readonly blob: number; end: number }[] = [];
   #time = 0;
   /** With memory durability, changes acknowledged up to this time are durable. */
   #flushed = 0;
@@ -32,12 +35,38 @@ export class Ledger {
   begin(blob: number, effect: Presence): (outcome: Outcome) => void {
     const change: Change = { effect, begin: ++this.#time, end: Number.POSITIVE_INFINITY, acknowledged: false };
     this.#changes[blob]!.push(change);
+    const endRemoval = effect === 'absent' ? this.beginPathRemoval(blob) : undefined;
     return (outcome) => {
+      endRemoval?.();
       change.end = ++this.#time;
       change.acknowledged = outcome === 'acknowledged';
       const changes = this.#changes[blob]!;
       if (outcome === 'nothing happened') changes.splice(changes.indexOf(change), 1);
     };
+  }
+
+  /** Call when a client asks for a blob's path. Call the returned function with the answer. */
+  beginPath(blob: number): (path: string | undefined) => void {
+    const begin = ++this.#time;
+    return (path) => {
+      const isDisputed = this.#pathRemovals.some((removal) => removal.blob === blob && removal.end > begin);
+      if (path !== undefined && !isDisputed) this.#paths.set(blob, path);
+    };
+  }
+
+  /** Call around an operation that allows the store to remove a blob's file. */
+  beginPathRemoval(blob: number): () => void {
+    const removal = { blob, end: Number.POSITIVE_INFINITY };
+    this.#pathRemovals.push(removal);
+    this.#paths.delete(blob);
+    return () => {
+      removal.end = ++this.#time;
+    };
+  }
+
+  /** The files that must exist, now and after a crash. */
+  get paths(): string[] {
+    return [...this.#paths.values()];
   }
 
   /** Call when the store starts a flush. Call the returned function when the flush has finished. */

@@ -7,16 +7,22 @@ import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { blobs, freshBlobs } from './blobs.js';
-import { inspect, inspectFiles, presences } from './inspect.js';
+import { inspect, inspectFiles, inspectLog, presences } from './inspect.js';
 import { type Allowed, Ledger, type Presence } from './ledger.js';
 import { crashDisk, type Disk, emptyDisk, lastOn, Machine } from './machine.js';
 import { loiter } from './slow-file-system.js';
 import { begin, live } from './workload.js';
 
-/** The state that one crash left. */
-interface Wreck {
-  readonly disk: Disk;
+/** What a restart must find. */
+interface Expected {
   readonly allowed: readonly Allowed[];
+  /** The paths that were handed out. */
+  readonly paths: readonly string[];
+}
+
+/** The state that one crash left. */
+interface Wreck extends Expected {
+  readonly disk: Disk;
   readonly label: string;
 }
 
@@ -27,20 +33,20 @@ class Wrecker {
   readonly #random: SeededRandom;
   readonly #label: string;
 
-  constructor(disk: Disk, random: SeededRandom, label: string, allowed: () => readonly Allowed[]) {
+  constructor(disk: Disk, random: SeededRandom, label: string, expected: () => Expected) {
     this.#disk = disk;
     this.#random = random;
     this.#label = label;
     disk.fs.inject = () => {
-      if (random.chance(0.5)) this.stop(allowed());
+      if (random.chance(0.5)) this.stop(expected());
       return undefined;
     };
   }
 
-  stop(allowed: readonly Allowed[]): Wreck {
+  stop({ allowed, paths }: Expected): Wreck {
     const seed = this.#random.below(2 ** 31);
     const label = `${this.#label}, stopped before operation ${this.#disk.fs.operations}, crash ${seed}`;
-    const wreck = { disk: crashDisk(this.#disk, seed), allowed, label };
+    const wreck = { disk: crashDisk(this.#disk, seed), allowed, paths, label };
     this.wrecks.push(wreck);
     return wreck;
   }
@@ -53,6 +59,7 @@ class Wrecker {
 interface Run {
   readonly durability: Durability;
   readonly random: SeededRandom;
+  readonly conversions: Set<string> | undefined;
   stops: number;
   compactions: number;
 }
@@ -69,9 +76,10 @@ async function examine(run: Run, wreck: Wreck, stopsInRecovery: boolean): Promis
   const { random, durability } = run;
   const { disk, allowed, label } = wreck;
   run.stops++;
-  const wrecker = stopsInRecovery ? new Wrecker(disk, random, `${label}, in recovery`, () => allowed) : undefined;
+  const wrecker = stopsInRecovery ? new Wrecker(disk, random, `${label}, in recovery`, () => wreck) : undefined;
   const machine = await Machine.start(disk, durability, random);
   wrecker?.release();
+  expect(disk.fs.paths(), label).toEqual(expect.arrayContaining([...wreck.paths]));
   await inspectFiles(machine, label);
   let found = await inspect(machine, allowed, label);
   for (const inner of wrecker?.wrecks ?? []) await examine(run, inner, false);
@@ -102,19 +110,21 @@ async function examineAgain(run: Run, before: Machine, found: readonly Presence[
   const machine = await Machine.start(disk, durability, random);
   await inspectFiles(machine, what);
   await inspect(machine, found, what);
+  // In `memory` durability, recovery drops the blobs whose files were lost, but the log still has their records.
+  if (run.conversions !== undefined && durability === 'disk') await inspectLog(machine, what);
   expect(await presences(machine, freshBlobs), what).toEqual(['present', 'present']);
   expectNoErrors(machine, what);
 }
 
 /** Several sessions of one store, each ended by a clean stop or a crash. */
 async function liveThrough(run: Run, lifeSeed: number): Promise<void> {
-  const { random, durability } = run;
+  const { random, durability, conversions } = run;
   let disk = emptyDisk(lifeSeed);
-  let allowed: readonly Allowed[] = blobs.map(() => 'absent');
+  let expected: Expected = { allowed: blobs.map(() => 'absent'), paths: [] };
   for (let session = 0; session < 3; session++) {
     const label = `${durability}, life ${lifeSeed}, session ${session}`;
     let ledger: Ledger | undefined;
-    const now = () => ledger?.afterCrash() ?? allowed;
+    const now = () => (ledger === undefined ? expected : { allowed: ledger.afterCrash(), paths: ledger.paths });
     const wrecker = new Wrecker(disk, random, label, now);
     const examineAll = async () => {
       for (const wreck of wrecker.wrecks.splice(0)) {
@@ -129,7 +139,7 @@ async function liveThrough(run: Run, lifeSeed: number): Promise<void> {
     const onRefused = (error: unknown) => {
       throw new Error(`${label}: refused`, { cause: error });
     };
-    const life = { machine, ledger, random: seededRandom(random.below(2 ** 31)), onRefused };
+    const life = { machine, ledger, random: seededRandom(random.below(2 ** 31)), onRefused, conversions };
     for (let groups = random.between(1, 6); groups > 0; groups--) {
       await withinAMinute(live(life, 1, label), last);
       await examineAll();
@@ -147,8 +157,8 @@ async function liveThrough(run: Run, lifeSeed: number): Promise<void> {
       if (ending === 'killed') await machine.kill();
     }
     await examineAll();
-    allowed = now();
-    if (ending !== 'killed') disk = wrecker.stop(allowed).disk;
+    expected = now();
+    if (ending !== 'killed') disk = wrecker.stop(expected).disk;
     wrecker.release();
   }
 }
@@ -160,7 +170,7 @@ function crashTests(durability: Durability): void {
     'at any operation loses no durable write, and leaves nothing half done',
     1,
     async (random) => {
-      const run: Run = { durability, random, stops: 0, compactions: 0 };
+      const run: Run = { durability, random, conversions: undefined, stops: 0, compactions: 0 };
       await liveThrough(run, random.seed);
       stops += run.stops;
       compactions += run.compactions;
@@ -168,6 +178,17 @@ function crashTests(durability: Durability): void {
     () => {
       expect(stops).toBeGreaterThan(100);
       expect(compactions).toBeGreaterThan(0);
+    },
+  );
+
+  const conversions = new Set<string>();
+  itRandom(
+    'during conversions leaves each blob in one of its forms, and keeps the paths that were handed out',
+    1,
+    (random) => liveThrough({ durability, random, conversions, stops: 0, compactions: 0 }, random.seed),
+    () => {
+      const expected = ['plain to compressed', 'plain to chunked', 'compressed to chunked', 'chunked to plain'];
+      expect([...conversions]).toEqual(expect.arrayContaining(expected));
     },
   );
 }

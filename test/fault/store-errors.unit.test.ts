@@ -17,9 +17,9 @@ import { type Life, live } from './workload.js';
 
 type Failing = (operation: Operation) => Exclude<Fault, 'crash'> | undefined;
 
-/** Whether this is a sync that durability depends on. The saved table, in the root directory, is only a cache. */
+/** Whether this is a sync that durability depends on. The files in the root directory are simply written again. */
 const isSync = ({ name, path }: Operation) =>
-  (name === 'sync' && !path.startsWith('/data/table')) || (name === 'syncDirectory' && path !== '/data');
+  (name === 'sync' && !/^\/data\/(table|CAIRN)/.test(path)) || (name === 'syncDirectory' && path !== '/data');
 const allAbsent = blobs.map(() => 'absent' as const);
 
 async function codeOf(promise: Promise<unknown>): Promise<ErrorCode | 'ok'> {
@@ -42,6 +42,7 @@ interface Plan {
   readonly failing: Failing;
   /** The probability that an index batch fails with `no_space`. */
   readonly indexFull?: number;
+  readonly conversions?: Life['conversions'];
 }
 
 /** Runs a workload on a failing disk, checks the store, and restarts it. */
@@ -51,7 +52,7 @@ function liveThrough(plan: Plan, label: string): Promise<Outcome> {
 }
 
 async function liveOn(disk: Disk, plan: Plan, label: string): Promise<Outcome> {
-  const { durability, seed, failing, indexFull = 0 } = plan;
+  const { durability, seed, failing, indexFull = 0, conversions } = plan;
   const random = seededRandom(seed);
   const failed: Operation[] = [];
   let opening = true;
@@ -84,7 +85,7 @@ async function liveOn(disk: Disk, plan: Plan, label: string): Promise<Outcome> {
   if (machine !== undefined) {
     const failures = () =>
       failed.slice(opened).some(isSync) ? Number.POSITIVE_INFINITY : failed.length + indexFailures;
-    await live({ machine, ledger, random, onRefused, failures }, 6, label);
+    await live({ machine, ledger, random, onRefused, failures, conversions }, 6, label);
     const syncFailed = failed.slice(opened).some(isSync);
     disk.fs.inject = () => undefined;
     disk.index.inject = () => undefined;
@@ -155,6 +156,19 @@ function errorTests(durability: Durability, fault: 'io_error' | 'no_space'): voi
       if (failed.length === 0) break;
     }
   });
+
+  const conversions = new Set<string>();
+  itRandom(
+    'tolerates faults during conversions',
+    8,
+    async (dice) => {
+      const begin = dice.between(15, 120);
+      const end = begin + dice.pick([1, 1, 10, 40]);
+      const failing: Failing = ({ number }) => (number >= begin && number < end ? fault : undefined);
+      await liveThrough({ durability, seed: dice.seed, failing, conversions }, `${durability}, ${fault}, ${dice.seed}`);
+    },
+    () => expect([...conversions]).toEqual(expect.arrayContaining(['plain to compressed', 'plain to chunked'])),
+  );
 
   let compactions = 0;
   let indexFailures = 0;

@@ -1,11 +1,13 @@
-// A seeded workload: rounds of concurrent writes, deletes, reads, listings and maintenance on a few blobs. A ledger
-// records every outcome, certain or not.
+// A seeded workload: rounds of concurrent writes, deletes, reads, listings and maintenance on a few blobs, and
+// optionally conversions. A ledger records every outcome, certain or not.
 
 import { expect } from 'vitest';
 import type { BlobSource, WriteOptions } from '../../src/base/blob-store.js';
 import { errorCode } from '../../src/base/errors.js';
+import { limits } from '../../src/base/limits.js';
+import { noPause, storeAsChunks } from '../support/converted-blobs.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
-import { blobs, readWhole, type TestBlob } from './blobs.js';
+import { blobs, patternBytes, readWhole, type TestBlob } from './blobs.js';
 import { presences } from './inspect.js';
 import type { Allowed, Ledger } from './ledger.js';
 import type { Machine } from './machine.js';
@@ -22,6 +24,8 @@ export interface Life {
    * disk does not fail during it.
    */
   readonly failures?: () => number;
+  /** If given, each round also converts blobs, and adds each change of form to the set, as in `chunked to plain`. */
+  readonly conversions?: Set<string> | undefined;
 }
 
 /** Runs the given number of rounds. Between rounds, the visible blobs must match what was acknowledged. */
@@ -34,13 +38,40 @@ export async function live(life: Life, groups: number, label: string): Promise<v
 
 /** Starts a round. */
 export function begin(life: Life): Promise<void>[] {
-  return Array.from({ length: life.random.between(1, 6) }, () => act(life));
+  const acts = Array.from({ length: life.random.between(1, 6) }, () => act(life));
+  return life.conversions === undefined ? acts : [...acts, convert(life), convert(life)];
+}
+
+const convertible = blobs.flatMap(({ bytes }, index) => (bytes.length > 3000 ? [index] : []));
+
+/** Changes the form of one blob a few times. That never changes whether it is present. */
+async function convert(life: Life): Promise<void> {
+  const { machine, random, ledger, conversions, onRefused } = life;
+  const { store } = machine;
+  const index = random.pick(random.chance(0.6) ? convertible.slice(-2) : convertible);
+  const blob = blobs[index]!;
+  const { hash, size } = blob.digest;
+  const formOf = () => store.encodings.findStored(hash)?.encoding ?? 'plain';
+  const compress = () => store.encodings.compress(hash, noPause);
+  const chunk = () => storeAsChunks(store, blob, 2 * patternBytes);
+  const keepPath = () => store.paths.keep(hash).then(ledger.beginPath(index));
+  const forgetPath = () => store.paths.forget(hash).finally(ledger.beginPathRemoval(index));
+  const isChunkable = size > limits.packedBlobBytesMax && size % 2 === 0;
+  const steps: (() => Promise<unknown>)[] = [compress, keepPath, forgetPath, ...(isChunkable ? [chunk] : [])];
+  if (!store.has(hash)) await write(life, index);
+  for (let count = 0; count < 3; count++) {
+    await loiter(random);
+    const before = formOf();
+    await random.pick(steps)().catch(onRefused);
+    if (store.has(hash) && formOf() !== before) conversions!.add(`${before} to ${formOf()}`);
+  }
 }
 
 async function expectVisible({ machine, ledger }: Pick<Life, 'machine' | 'ledger'>, label: string): Promise<void> {
   const found = await presences(machine);
   const want = ledger.whileRunning();
   expect(found, label).toEqual(want.map((allowed: Allowed, i) => (allowed === 'either' ? found[i] : allowed)));
+  expect(machine.disk.fs.paths(), label).toEqual(expect.arrayContaining(ledger.paths));
 }
 
 async function act(life: Life): Promise<void> {

@@ -16,6 +16,7 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { pinRoots } from '../../src/names/pin/pin-roots.js';
 import { Pins } from '../../src/names/pin/pins.js';
+import { claimRoots } from '../../src/savings/claim-rows.js';
 import { Holds, shareHolds } from '../../src/store/gc/holds.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
@@ -94,6 +95,29 @@ interface Blob {
   isBusy: boolean;
 }
 
+/** The stores of the machines, and what each process runs on top of its store. */
+export interface SimulatedDisks {
+  /** An empty store, or a copy of another one. */
+  open(original?: BlobStore): Promise<BlobStore>;
+  idOf?(store: BlobStore): string;
+  /** Returns a function that ends the process. That returns the store as the next process finds it. */
+  start?(node: SimulatedNode, store: BlobStore, kv: KvStore, rows: FollowedRows): () => Promise<BlobStore>;
+}
+
+const memoryDisks: SimulatedDisks = {
+  async open(original = new MemoryStore()) {
+    const copy = new MemoryStore();
+    for (const digest of await original.list({ limit: 1000 })) {
+      const [[bytes], [kept]] = await Promise.all([
+        readEach(original, [digest]),
+        original.stat([digest.hash], { intent: 'keep' }),
+      ]);
+      if (bytes !== undefined) await copy.write(bytes, { collectable: kept === undefined || undefined });
+    }
+    return copy;
+  },
+};
+
 /** Bugs that the simulation must detect. */
 export type PlantedBug = 'holds are not asked for' | 'roots are stored in any epoch';
 
@@ -113,6 +137,8 @@ export class SimulatedCluster {
   rollbacksCount = 0;
   readonly agreesOnOrders = true;
   readonly errors: unknown[] = [];
+  /** May be replaced before `open`. */
+  disks = memoryDisks;
 
   constructor(random: SeededRandom, bug?: PlantedBug) {
     this.#random = random;
@@ -135,7 +161,7 @@ export class SimulatedCluster {
     const machine: Machine = {
       ...{
         name,
-        store: new MemoryStore(),
+        store: await this.disks.open(),
         storeTurn: 0,
         isSilent: false,
         isOnline: true,
@@ -167,10 +193,11 @@ export class SimulatedCluster {
     const onFailed = (error: unknown) => {
       if (!(error instanceof CairnError)) this.errors.push(error);
     };
-    await recordStoreId(kv, self, `${machine.storeTurn}`);
+    const storeId = this.disks.idOf?.(machine.store) ?? `${machine.storeTurn}`;
+    await recordStoreId(kv, self, storeId);
     machine.isKilled = false;
     const generation = await StoreGeneration.open({
-      ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId: `${machine.storeTurn}` },
+      ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId },
       file: {
         read: async () => machine.generation,
         async write(record) {
@@ -272,7 +299,11 @@ export class SimulatedCluster {
     const holds = new Holds(sharedHolds, () => {});
     const retaining = new RetainingStore({
       store: new LeasingStore({ store: replicated, leases: undefined, holds: sharedHolds }),
-      reachability: new Reachability({ kv, clock, kinds: [pinRoots(replicated)] }),
+      reachability: new Reachability({
+        kv,
+        clock,
+        kinds: [pinRoots(replicated), claimRoots({ store: replicated, kv })],
+      }),
       ...{ clock, holds, shared: () => sweeps },
       kv: this.#bug === 'roots are stored in any epoch' ? withoutCompares(kv) : kv,
     });
@@ -290,8 +321,10 @@ export class SimulatedCluster {
         map.close();
         await rows.close();
         isClosed = true;
+        if (endProcess !== undefined) machine.store = await endProcess();
       },
     };
+    const endProcess = this.disks.start?.(machine.node, machine.store, kv, rows);
     mover.start();
     generation.start({ changesCount: () => local.changesCount, isReplica: () => true });
     controller.reconcile();
@@ -433,7 +466,7 @@ export class SimulatedCluster {
         await this.#stop(machine);
         machine.isOnline = false;
         machine.use = 'lost';
-        machine.store = new MemoryStore();
+        machine.store = await this.disks.open();
         this.#nodesChanged();
         await this.#add();
         await this.settled();
@@ -478,14 +511,7 @@ export class SimulatedCluster {
   async snapshot(name: string): Promise<() => Promise<void>> {
     const machine = this.machines.get(name)!;
     const { generation, store } = machine;
-    const copy = new MemoryStore();
-    for (const digest of await store.list({ limit: 1000 })) {
-      const [[bytes], [kept]] = await Promise.all([
-        readEach(store, [digest]),
-        store.stat([digest.hash], { intent: 'keep' }),
-      ]);
-      if (bytes !== undefined) await copy.write(bytes, { collectable: kept === undefined || undefined });
-    }
+    const copy = await this.disks.open(store);
     return async () => {
       machine.isKilled = true;
       await this.#stop(machine);
@@ -508,7 +534,8 @@ export class SimulatedCluster {
     await this.#stop(machine);
     if (command === 'replace') {
       await loseStore(this.#kv, machine.name);
-      Object.assign(machine, { store: new MemoryStore(), storeTurn: machine.storeTurn + 1, generation: undefined });
+      const store = await this.disks.open();
+      Object.assign(machine, { store, storeTurn: machine.storeTurn + 1, generation: undefined });
     }
     this.machines.delete(machine.name);
     this.#nodesChanged();
@@ -522,7 +549,7 @@ export class SimulatedCluster {
   async loseDisk(name: string): Promise<void> {
     const machine = this.machines.get(name)!;
     await this.#stop(machine);
-    machine.store = new MemoryStore();
+    machine.store = await this.disks.open();
     machine.storeTurn++;
     machine.generation = undefined;
     await sleep(this.clock, this.#random.between(100, 10_000));

@@ -1,0 +1,45 @@
+// A server's storage on a simulated clock, and the questions that the tests of this folder ask about it.
+
+import { onTestFinished } from 'vitest';
+import type { NamedBlob } from '../../src/base/blob-store.js';
+import { sleep } from '../../src/base/clock.js';
+import { emptyDisk } from '../fault/machine.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
+import { seededRandom } from '../support/random.js';
+import {
+  listClaims,
+  openSavingServer,
+  type SavingServerOptions,
+  type SplicedBlob,
+  spliced,
+} from '../support/saving-server.js';
+import { TurnClock } from '../support/turn-clock.js';
+
+const parts = Array.from({ length: 10 }, (_, seed) => compressibleBytes(seededRandom(seed), 40_000));
+
+/** A blob of the chunks with these numbers. */
+export const blobOfParts = (...numbers: number[]) => spliced(numbers.map((number) => parts[number]!));
+
+export type RunningServer = Awaited<ReturnType<typeof runServer>>;
+
+/** The server is closed when the test ends. */
+export async function runServer(options: Partial<SavingServerOptions> = {}) {
+  const clock = new TurnClock(20);
+  const server = await openSavingServer({ disk: emptyDisk(1), random: seededRandom(1), clock, ...options });
+  onTestFinished(() => server.close().finally(() => clock.stop()));
+  const { store, local, savings, kv } = server;
+  return {
+    ...server,
+    pass: (seconds: number) => sleep(clock, 1000 * seconds),
+    formOf: ({ digest }: NamedBlob) => local.encodings.findStored(digest.hash)?.encoding ?? 'plain',
+    isPresent: async ({ digest }: NamedBlob) => (await store.stat([digest.hash]))[0] !== undefined,
+    writers: async () => (await listClaims(kv)).map(({ writer }) => writer),
+    /** Writes the blobs, and converts them to chunks. */
+    async share(...blobs: SplicedBlob[]) {
+      for (const { bytes, digest, lengths } of blobs) {
+        await store.write(bytes);
+        await savings.shareBlob(digest.hash, lengths);
+      }
+    },
+  };
+}

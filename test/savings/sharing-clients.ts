@@ -1,0 +1,119 @@
+// The clients of a simulation with chunk sharing. They write, splice, read and delete a few blobs that share their chunks,
+// while those blobs are converted and expanded. Invariants: an acknowledged blob reads back until it is deleted, a
+// deleted one stays deleted, and a handle that is open stays readable.
+
+import { type Clock, sleep } from '../../src/base/clock.js';
+import { hashHex } from '../../src/base/digest.js';
+import type { Savings } from '../../src/savings/savings.js';
+import type { LocalStore } from '../../src/store/cas/local-store.js';
+import type { RetainingStore } from '../../src/store/gc/retaining-store.js';
+import { compressibleBytes, readBlob } from '../support/converted-blobs.js';
+import { streamOf } from '../support/file-service.js';
+import { type SeededRandom, seededRandom } from '../support/random.js';
+import { type SplicedBlob, spliced } from '../support/saving-server.js';
+
+/** Each is short enough to be the only chunk of a file. */
+export const parts = Array.from({ length: 9 }, (_, seed) => {
+  const random = seededRandom(seed);
+  return seed % 3 === 0 ? random.bytes(32_768) : compressibleBytes(random, 32_768);
+});
+
+/** The first two chunks of a splice must exceed a small blob. */
+const heads = [1, 2, 3].map((seed) => compressibleBytes(seededRandom(100 + seed), 33_000));
+
+export interface SharingNode {
+  readonly store: RetainingStore;
+  readonly local: LocalStore;
+  readonly savings: Savings;
+}
+
+export interface SharingWorld {
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  /** For how long an acknowledged blob must stay. */
+  readonly keepMilliseconds: number;
+  /** False in a cluster, where a handle does not protect a blob on other nodes. */
+  readonly readsAfterDelete: boolean;
+  /** False if a deleted blob may return for reasons of its own. */
+  readonly deletesAreFinal: boolean;
+}
+
+interface TrackedBlob extends SplicedBlob {
+  state: 'present' | 'absent' | 'unknown';
+  keptUntil: number;
+  /** One client at a time writes, deletes or checks a blob. Conversions and slow readers are not restricted. */
+  isBusy: boolean;
+}
+
+export class SharingClients {
+  readonly blobs: readonly TrackedBlob[];
+  /** The forms in which clients have read blobs. */
+  readonly forms = new Set<string | undefined>();
+
+  constructor(
+    private readonly world: SharingWorld,
+    private readonly random: SeededRandom,
+  ) {
+    const distinct = new Map<string, TrackedBlob>();
+    while (distinct.size < 6) {
+      const rest = Array.from({ length: random.between(1, 2) }, () => random.pick(parts));
+      const blob = spliced([random.pick(heads), ...rest]);
+      distinct.set(hashHex(blob.digest.hash), { ...blob, state: 'absent', keptUntil: 0, isBusy: false });
+    }
+    this.blobs = [...distinct.values()];
+  }
+
+  /** One random operation. `isAlive` tells whether a response of the node would still reach its client. */
+  async step(node: SharingNode, isAlive = () => true): Promise<void> {
+    const { store, local, savings } = node;
+    const blob = this.random.pick(this.blobs);
+    const { bytes, digest, lengths } = blob;
+    const change = (state: 'present' | 'absent', work: () => Promise<unknown>) =>
+      this.#alone(blob, async () => {
+        const keptUntil = this.world.clock.monotonic() + this.world.keepMilliseconds;
+        if (blob.state !== state) blob.state = 'unknown';
+        await work();
+        if (isAlive()) Object.assign(blob, { state, keptUntil });
+      });
+    const write = () => change('present', () => store.write(bytes, { expect: digest }));
+    const splice = () => change('present', () => savings.splice(streamOf(blob.parts), lengths, { expect: digest }));
+    const remove = () => change('absent', () => store.delete([digest.hash]));
+    const check = () => this.#alone(blob, () => this.#check(node, blob));
+    const share = () => savings.shareBlob(digest.hash, lengths);
+    await this.random.pick<() => Promise<unknown>>([
+      ...[write, write, splice, splice, remove, remove, remove, check, check, share, share, share],
+      () => this.#readSlowly(node, blob),
+      () => local.paths.keep(digest.hash).then(() => local.paths.forget(digest.hash)),
+      () => savings.runStep(this.random.pick(['check-claims', 'release-claims', 'compress'] as const), {}),
+    ])();
+  }
+
+  async #alone(blob: TrackedBlob, work: () => Promise<void>): Promise<void> {
+    if (blob.isBusy) return;
+    blob.isBusy = true;
+    await work().finally(() => {
+      blob.isBusy = false;
+    });
+  }
+
+  async #check({ store, local }: SharingNode, { digest, bytes, state, keptUntil }: TrackedBlob): Promise<void> {
+    const { clock, deletesAreFinal } = this.world;
+    const hex = hashHex(digest.hash);
+    this.forms.add(local.encodings.findStored(digest.hash)?.encoding);
+    const read = await readBlob(store, digest.hash);
+    if (read === undefined && state === 'present' && clock.monotonic() < keptUntil) throw new Error(`${hex} is gone`);
+    if (read !== undefined && state === 'absent' && deletesAreFinal) throw new Error(`${hex} is back`);
+    if (read !== undefined && Buffer.compare(read, bytes) !== 0) throw new Error(`${hex} has other bytes`);
+  }
+
+  async #readSlowly({ store }: SharingNode, { digest, bytes }: TrackedBlob): Promise<void> {
+    const handle = this.world.readsAfterDelete ? await store.open(digest.hash) : undefined;
+    if (handle === undefined) return;
+    await sleep(this.world.clock, this.random.between(0, 4000));
+    const read = await handle.read({ start: 0, end: digest.size }).finally(() => handle.close());
+    if (Buffer.compare(read, bytes) !== 0) throw new Error(`${hashHex(digest.hash)} has other bytes`);
+  }
+
+  async checkAll(node: SharingNode): Promise<void> {
+    for (const blob of this.blobs) await this.#check(node, blob);
+  }
+}
