@@ -17,6 +17,7 @@ import { ForwardingStore } from '../../src/base/forwarding-store.js';
 import { limits } from '../../src/base/limits.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { cut, noPause, readBlob, storeAsChunks } from '../support/converted-blobs.js';
+import { MemoryStore } from '../support/memory-store.js';
 
 export class ConvertingStore extends ForwardingStore {
   /** `store` is `local`, or a worker's view of it. */
@@ -70,6 +71,15 @@ export class ConvertingStore extends ForwardingStore {
     const limit = 100_000;
     const [all, visible] = await Promise.all([this.local.list({ limit }), this.list({ limit })]);
     return { blobs: blobs - (all.length - visible.length), bytes };
+  }
+}
+
+/** Receives the whole source first. Otherwise a replica would complete some overtaken writes of a cluster, but not all. */
+export class BufferingStore extends ForwardingStore {
+  override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
+    const buffer = new MemoryStore();
+    const { digest } = await buffer.write(source, options);
+    return super.write((await readBlob(buffer, digest.hash))!, options);
   }
 }
 

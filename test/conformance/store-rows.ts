@@ -22,7 +22,7 @@ import { MemoryCluster, roundPlacement } from '../support/memory-cluster.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { VerifyingStore } from '../support/verifying-store.js';
 import type { OpenedStore, StoreSupports } from './blob-store-kit.js';
-import { ConvertingStore } from './converting-store.js';
+import { BufferingStore, ConvertingStore } from './converting-store.js';
 
 export interface StoreRow {
   readonly name: string;
@@ -176,12 +176,12 @@ export function converting(forms: Set<string>): Record<'local' | 'shared' | 'rep
       async open() {
         const names = ['a', 'b', 'c', 'd'];
         const stores = await Promise.all(names.map((_, seed) => openStoreOn(emptyDisk(seed))));
-        const openStore = () => convert(stores.pop()!);
+        const openStore = () => new BufferingStore(convert(stores.pop()!));
         const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3), openStore });
         const store = cluster.storeAt('a');
         return { store, close: () => store.close().then(() => cluster.close()) };
       },
-      supports: { ...supports, existedInRaces: false },
+      supports: { ...supports, existedInRaces: false, completesOvertaken: false },
     },
   };
 }

@@ -59,11 +59,10 @@ export async function inspectLog({ disk, store }: Machine, label: string): Promi
   checked.close();
   expect([...flaws, ...checked.damaged.values()], label).toEqual([]);
   const replayed = new SegmentUsage();
-  checked.table.forEach((_hash, row) => replayed.addBlob(row));
+  checked.table.forEach((_hash, row) => void replayed.addBlob(row));
   const { space, chunkedCount } = store.encodings;
-  expect([space.logicalBytes, space.storedBytes, chunkedCount], label).toEqual([
-    ...[checked.usage.bytes, replayed.storedBytes, replayed.chunked],
-  ]);
+  expect(space, label).toEqual({ logicalBytes: checked.usage.bytes, storedBytes: replayed.storedBytes });
+  expect(chunkedCount, label).toBe(replayed.chunked);
 }
 
 async function expectWhole({ store }: Machine, hash: TestBlob['digest']['hash'], bytes: Uint8Array, what: string) {

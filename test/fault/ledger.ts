@@ -45,7 +45,7 @@ export class Ledger {
     };
   }
 
-  /** Call when a client asks for a blob's path. Call the returned function with the answer. */
+  /** Call when a client asks for a blob's path. Call the returned function with the result. */
   beginPath(blob: number): (path: string | undefined) => void {
     const begin = ++this.#time;
     return (path) => {

@@ -1,4 +1,4 @@
-// A server's storage on a simulated clock, and the questions that the tests of this folder ask about it.
+// A server's storage on a simulated clock, with shortcuts for the tests of this folder.
 
 import { onTestFinished } from 'vitest';
 import type { NamedBlob } from '../../src/base/blob-store.js';

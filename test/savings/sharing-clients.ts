@@ -62,7 +62,7 @@ export class SharingClients {
     this.blobs = [...distinct.values()];
   }
 
-  /** One random operation. `isAlive` tells whether a response of the node would still reach its client. */
+  /** One random operation. `isAlive` returns whether a response of the node would still reach its client. */
   async step(node: SharingNode, isAlive = () => true): Promise<void> {
     const { store, local, savings } = node;
     const blob = this.random.pick(this.blobs);

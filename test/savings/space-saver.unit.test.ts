@@ -113,7 +113,7 @@ it('stores little for an edited copy, or for a file with the same content, and r
   expect(local.encodings.space.storedBytes).toBe(storedBytes);
 });
 
-it('reports the blobs whose paths are known, and converts them only when told to', async () => {
+it('reports the blobs whose paths are known, and converts them only on request', async () => {
   const server = await serverWithBlobs();
   await server.local.paths.keep(large.digest.hash);
   expect((await gc(server)).keptPathBytes).toBe(large.digest.size);

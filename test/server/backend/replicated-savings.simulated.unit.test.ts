@@ -91,7 +91,7 @@ async function simulate(random: SeededRandom, faultsCount: number): Promise<Read
   const { clock } = cluster;
   const disks = new SavingDisks(cluster, random);
   cluster.disks = disks;
-  // An old copy of a disk may bring back a blob that was deleted moments ago.
+  // An old copy of a disk may bring back a blob that has just been deleted.
   const world = { clock, keepMilliseconds: Infinity, readsAfterDelete: false, deletesAreFinal: faultsCount === 0 };
   const clients = new SharingClients(world, random);
   const anyNode = () => random.pick([...disks.running.values()]);
