@@ -55,9 +55,20 @@ async function ownLoad({ url, path, body, calls, width }: Http2Load): Promise<nu
 }
 
 /** GETs the URL, or PUTs `file` to it, on a new HTTP/1.1 connection. Returns the bytes received; throws on failure. */
-export async function curl(url: string, file?: string): Promise<number> {
+export async function curl(url: string, file?: string, headers: readonly string[] = []): Promise<number> {
   const body = file === undefined ? [] : ['-T', file];
-  const args = ['-sS', '--fail', '--http1.1', '-o', '/dev/null', '-w', '%{size_download}', ...body, url];
+  const args = [
+    '-sS',
+    '--fail',
+    '--http1.1',
+    '-o',
+    '/dev/null',
+    '-w',
+    '%{size_download}',
+    ...body,
+    ...headers.flatMap((header) => ['-H', header]),
+    url,
+  ];
   const { stdout } = await run(findProgram('curl')!, args);
   return Number(stdout);
 }

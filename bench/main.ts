@@ -7,12 +7,14 @@ import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { concurrently, type Effort } from './harness.js';
+import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-data/corpus.js';
 import { compare, formatHeader, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
 import { blocksAndBlobs } from './scenarios/blocks.js';
 import { bucketNodes } from './scenarios/bucket-nodes.js';
 import { buckets } from './scenarios/buckets.js';
 import { cachedBuild } from './scenarios/cached-build.js';
+import { coldReads } from './scenarios/cold-reads.js';
 import { collection } from './scenarios/collection.js';
 import { cores } from './scenarios/cores.js';
 import { elections } from './scenarios/elections.js';
@@ -26,6 +28,7 @@ import { httpReads } from './scenarios/http-reads.js';
 import { httpDownloads, httpUploads } from './scenarios/http-streams.js';
 import { httpWrites } from './scenarios/http-writes.js';
 import { idle } from './scenarios/idle.js';
+import { lessData } from './scenarios/less-data.js';
 import { manyBlobs } from './scenarios/many-blobs.js';
 import { memoryUnderLoad } from './scenarios/memory.js';
 import { aboutMetadata, metadataScenarios } from './scenarios/metadata.js';
@@ -84,6 +87,11 @@ async function backupsAndRestore(directory: string, count: number): Promise<stri
   }
 }
 
+async function withCorpus(directory: string, measure: (corpus: Corpus) => Promise<string>): Promise<string> {
+  const corpus = quick ? await smallCorpus(join(directory, 'corpus')) : fetchedCorpus();
+  return corpus === undefined ? `${withoutCorpus}\n` : measure(corpus);
+}
+
 /** Store sizes for the GC scenario, in files of ten blobs each. */
 const files = flag('--files')?.split(',').map(Number) ?? [10_000, 100_000];
 const kept = flag('--kept');
@@ -130,6 +138,11 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'sync-warm': (directory) => compare(syncs(directory, quick ? 200 : 50_000, true), effort),
   backups: (directory) => backupsAndRestore(directory, quick ? 200 : 50_000),
   files: (directory) => fileEdits(directory, quick ? 8 : 256),
+  'less-data': (directory) => withCorpus(directory, (corpus) => lessData(directory, corpus)),
+  'cold-reads': (directory) =>
+    withCorpus(directory, ({ executable }) =>
+      coldReads(directory, executable, quick ? { seconds: 0.1, downloads: 1 } : { seconds: 1, downloads: 3 }, effort),
+    ),
   'file-clients': (directory) => fileClients(directory, quick ? 4 : 1024, effort),
   blocks: (directory) => blocks(directory, quick ? 16 : 2048),
   streams: (directory) => compare(liveStreams(directory, quick ? 2 : 256), effort),

@@ -3,6 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -18,12 +19,17 @@ export interface ServerProcess {
 }
 
 export interface SpawnOptions {
+  /** The default is `cairn`. */
+  readonly program?: string;
   readonly nodeFlags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
 
 /** The command under test: CAIRN_COMMAND, or this checkout's (relative to dist-bench/bench/). */
 export const cairn = process.env.CAIRN_COMMAND ?? fileURLToPath(new URL('../../bin/cairn', import.meta.url));
+/** The command of release 0.2.0, for the scenarios that compare with it. */
+export const release = process.env.CAIRN_RELEASE;
+export const withoutRelease = 'Omitted: release 0.2.0. Set `CAIRN_RELEASE` to its `bin/cairn`.';
 const bareServer = fileURLToPath(new URL('./bare-server.js', import.meta.url));
 const bareFileServer = fileURLToPath(new URL('./bare-file-server.js', import.meta.url));
 
@@ -44,7 +50,7 @@ export function spawnCairn(
     '--workers=0',
     ...flags,
   ];
-  return start([...(options.nodeFlags ?? []), cairn, ...args], options.env);
+  return start([...(options.nodeFlags ?? []), options.program ?? cairn, ...args], options.env);
 }
 
 export function spawnBareServer(file: string): Promise<ServerProcess> {
@@ -66,13 +72,25 @@ export async function spawnPeer(
   // SIGKILL would orphan nginx's worker process.
   const { child, ending } = launch(program, args, {}, 'SIGTERM');
   for (;;) {
-    const response = await fetch(readyUrl).catch(() => undefined);
-    await response?.arrayBuffer();
-    if (response !== undefined) break;
+    if (await responds(new URL(readyUrl))) break;
     if (hasEnded(child)) throw new Error(`${name} ended before it was ready, ${await ending}`);
     await sleep(20);
   }
   return handleOf(child, new URL(readyUrl).origin);
+}
+
+/** A server that does not speak HTTP only has to accept a connection. */
+async function responds(url: URL): Promise<boolean> {
+  try {
+    if (url.protocol === 'http:') await (await fetch(url)).arrayBuffer();
+    else {
+      const socket = connect({ host: url.hostname, port: Number(url.port) });
+      await once(socket, 'connect').finally(() => socket.destroy());
+    }
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ServerProcess> {

@@ -14,7 +14,9 @@ export type Program =
   | 'etcd'
   | 'h2load'
   | 'nginx'
+  | 'rclone'
   | 'restic'
+  | 'rsync'
   | 'weed'
   | 'wrk';
 

@@ -1,6 +1,6 @@
 // Starts bazel-remote, a build cache that stores each blob in a file named by SHA-256; undefined if it is not
-// installed. Before acknowledging a write it syncs the file but not the directory. Compression is off because Cairn has
-// none.
+// installed. Before acknowledging a write it syncs the file but not the directory. Compression is off unless a scenario
+// turns it on: that is its faster setting for the random bytes that most scenarios use.
 
 import { mkdir } from 'node:fs/promises';
 import { freePorts } from '../../test/support/free-ports.js';

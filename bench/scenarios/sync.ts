@@ -1,6 +1,6 @@
 // Syncs a directory of small files, first cold and then unchanged. The baseline is the faster of restic (local
 // repository) and casync (local store, with its cache and zstd, its fastest compression), if installed. Both compress;
-// Cairn does not, and sends to a server process. Cairn and restic fsync before they exit; casync does not. The files
+// Cairn does so only later, and sends to a server process. Cairn and restic fsync before they exit; casync does not. The files
 // are in the page cache. Each cold sync gets a new Cairn server with a cold JIT.
 
 import { execFile } from 'node:child_process';

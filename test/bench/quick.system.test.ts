@@ -42,6 +42,8 @@ it('runs every scenario to its end', async () => {
     'Next',
     'Restore',
     'Files',
+    ...Array(4).fill('Less'),
+    ...Array(4).fill('Stored'),
     'Files',
     'Files',
     'Blocks',
