@@ -11,7 +11,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { concurrently, type Effort, type Scenario, type Subject } from '../harness.js';
 import { curl, put, wrkSubject } from '../load.js';
 import { cairn, closeAll, release, type ServerProcess, spawnCairn, withoutRelease } from '../processes.js';
-import { describeMissing, missingPrograms } from '../programs.js';
+import { missingPrograms } from '../programs.js';
 import { compare } from '../report.js';
 import { defaultThreads } from '../servers.js';
 
@@ -37,8 +37,6 @@ export async function coldReads(
   size: ColdReadsSize,
   effort: Effort,
 ): Promise<string> {
-  const missing = missingPrograms(['curl', 'wrk']);
-  if (missing.length > 0) return `## Stored forms\n\n${missing.map(describeMissing).join('\n')}\n`;
   const large = await readFile(executable);
   // Together they are larger than the caches of decompressed blocks.
   const small = Array.from({ length: Math.floor(large.length / smallBytes) }, (_, index) =>
@@ -49,7 +47,7 @@ export async function coldReads(
   const add = async (name: string, program: string, isConverted: boolean, ...flags: string[]) => {
     const server = await spawnCairn(join(directory, `${forms.length}`), [defaultThreads, ...flags], { program });
     forms.push({ name, server, isConverted });
-    await curl(server.url + pathOf(large), executable);
+    await put(server.url + pathOf(large), large);
     if (name !== 'chunked')
       await concurrently(32, small.length, (index) => put(server.url + paths[index], small[index]!));
     if (isConverted) await promisify(execFile)(process.execPath, [program, 'gc', '--server', server.url]);
@@ -59,12 +57,16 @@ export async function coldReads(
     await add('plain', cairn, false);
     await add('compressed', cairn, true, '--no-chunk-sharing');
     await add('chunked', cairn, true);
-    const scenario = (title: string, about: string, unit: string, subjects: Subject[]): Scenario => ({
-      ...{ title: `Stored forms: ${title}`, about, unit, baselineCount: 1, close: async () => {} },
-      subjects: subjects.map((subject) =>
+    const scenario = (title: string, about: string, unit: 'MiB' | 'requests', all: Subject[]): Scenario => {
+      const missing = missingPrograms([unit === 'MiB' ? 'curl' : 'wrk']);
+      const subjects = all.map((subject) =>
         subject.name === 'plain' && release ? { ...subject, budget: 0.9 } : subject,
-      ),
-    });
+      );
+      return {
+        ...{ title: `Stored forms: ${title}`, about, unit, missing, baselineCount: 1, close: async () => {} },
+        subjects: missing.length > 0 ? [] : subjects,
+      };
+    };
     const script = async (name: string, text: string) => {
       await writeFile(join(directory, name), `math.randomseed(1)\n${text}\n`);
       return join(directory, name);
