@@ -4,10 +4,9 @@ import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type Reference, type ReferenceName, readReference } from '../../names/cache-key/reference.js';
-import { readBatches } from '../http/body-batches.js';
+import { uploadedBlob } from '../http/decoded-body.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
-import { declaredBytes } from '../http/request-body.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 
@@ -73,8 +72,8 @@ export async function writeValue(
   details: Reference['details'] = {},
 ): Promise<void> {
   checkedName(name);
-  const declared = declaredBytes(exchange);
-  await references.put(name, readBatches(exchange, declared), { signal: exchange.signal, size: declared, details });
+  const { size, pieces } = uploadedBlob(exchange);
+  await references.put(name, pieces, { signal: exchange.signal, size, details });
 }
 
 /**

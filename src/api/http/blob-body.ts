@@ -1,8 +1,7 @@
 // Builds a response body from ranges of an open blob.
 
-import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
-import { type Part, ReadAhead } from '../flow/read-ahead.js';
+import { type Part, type PieceSource, ReadAhead } from '../flow/read-ahead.js';
 import type { Exchange } from './exchange.js';
 import type { BodyPieces } from './response.js';
 
@@ -13,7 +12,7 @@ export function partBytes(part: Part): number {
 /** Takes ownership of the handle. Streams the body unless it is one part of at most `firstReadBytes`. */
 export async function blobBody(
   exchange: Exchange,
-  handle: BlobHandle,
+  handle: PieceSource,
   parts: readonly Part[],
 ): Promise<Uint8Array | BodyPieces | undefined> {
   const [range] = parts;

@@ -1,5 +1,5 @@
 // Conditional requests (RFC 9110 section 13). A blob's entity tag is its quoted digest. The tag is strong, because the
-// bytes never change and are never sent encoded.
+// bytes never change. A compressed response has the weak form of the same tag.
 //
 // Mutable content also has a date. HTTP dates have a resolution of one second, in which several versions may be stored.
 // A version's date is therefore the end of its second, and is sent only once that second has passed. Until then the

@@ -29,6 +29,8 @@ export class Exchange {
   /** Body bytes received and sent so far. */
   bytesIn = 0;
   bytesOut = 0;
+  /** The time that `readBody` has spent waiting for the client. */
+  waitedMilliseconds = 0;
   /** The caller's account, once it is authenticated. */
   account = '';
   /** The idle timeout for reading the body. */

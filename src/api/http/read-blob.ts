@@ -1,4 +1,4 @@
-// GET and HEAD of a blob in the general handler, including conditional and range requests.
+// GET and HEAD of a blob in the general handler, including conditional and range requests, and zstd.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -6,9 +6,12 @@ import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+import { compressedPieces } from '../flow/compressed-pieces.js';
+import { preferredCoding } from './accept-encoding.js';
 import { blobBody } from './blob-body.js';
 import { blobTag } from './conditions.js';
 import { type ContentResponse, contentResponse, respondToCondition } from './content-response.js';
+import { encodedHeaders, responseCoding } from './encoded-response.js';
 import type { Exchange } from './exchange.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 
@@ -40,12 +43,17 @@ const plainView: BlobView = {
 
 /** With any of these headers the response may be something other than the whole blob, or the request has a body. */
 const qualifyingHeaders = ['range', 'if-range', 'if-match', 'if-none-match', 'content-length', 'transfer-encoding'];
+const blobCodings = ['zstd'] as const;
 /** Shared by all requests, since `readNow` is synchronous. */
 const scratch = new Uint8Array(limits.fastPathCopiedBytesMax);
 
-/** Whether a GET with these headers is an unconditional request for the whole blob, and not for a slice. */
+/** Whether a GET with these headers is an unconditional request for the whole blob, not for a slice or zstd. */
 export function wantsWholeBlob(headers: IncomingHttpHeaders): boolean {
-  return !/cairn/i.test(headers.accept ?? '') && qualifyingHeaders.every((name) => headers[name] === undefined);
+  return (
+    !/cairn/i.test(headers.accept ?? '') &&
+    qualifyingHeaders.every((name) => headers[name] === undefined) &&
+    preferredCoding(headers['accept-encoding'], blobCodings) === undefined
+  );
 }
 
 export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): HttpResponse | Promise<HttpResponse> {
@@ -80,16 +88,22 @@ export async function serveBlob(
     throw error;
   }
   const { status, headers, parts } = response;
-  return { status, headers, body: await blobBody(exchange, handle, parts) };
+  const source = headers['content-encoding'] === 'zstd' ? compressedPieces(handle) : handle;
+  return { status, headers, body: await blobBody(exchange, source, parts) };
 }
 
 function blobResponse(exchange: Exchange, random: Random, { hash, size }: Digest, view: BlobView): ContentResponse {
   if (view.size !== undefined && view.size !== size) throw noSuchBlob(hash);
   const tag = blobTag(hash);
-  const headers = { 'accept-ranges': 'bytes', ...immutableHeaders(exchange, tag), ...view.headers };
+  const { contentType } = view;
+  const plain = { 'accept-ranges': 'bytes', ...immutableHeaders(exchange, tag), ...view.headers };
+  const coding = size < limits.responseCompressBytesMin ? undefined : responseCoding(exchange, blobCodings);
+  const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return { ...unmodified, parts: [] };
-  return contentResponse(exchange, random, { size, tag, contentType: view.contentType, headers });
+  if (coding === undefined) return contentResponse(exchange, random, { size, tag, contentType, headers });
+  const encoded = { 'content-type': contentType, 'content-encoding': coding, ...headers };
+  return { status: 200, headers: encoded, parts: [{ start: 0, end: size }] };
 }
 
 /** The `cache-control` of immutable content. A response to an account must stay out of shared caches. */

@@ -40,7 +40,11 @@ export async function* readBody(
     } else if (request.readableEnded) return;
     else if (request.destroyed) throw new CairnError('canceled', 'the upload was interrupted');
     else if (request.complete) return;
-    else await change(exchange, silentMillisecondsMax);
+    else {
+      const begun = exchange.clock.monotonic();
+      await change(exchange, silentMillisecondsMax);
+      exchange.waitedMilliseconds += exchange.clock.monotonic() - begun;
+    }
   }
 }
 

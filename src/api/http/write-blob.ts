@@ -5,10 +5,10 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { readBatches } from './body-batches.js';
 import { blobTag, requireConditions } from './conditions.js';
+import { encodingOf, uploadedBlob } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
-import { consume, declaredBytes, verifiedBody } from './request-body.js';
+import { consume, verifiedBody } from './request-body.js';
 import { type HttpResponse, jsonResponse, Refusal } from './response.js';
 
 export interface WriteBlobDeps {
@@ -24,7 +24,7 @@ const copiesHeader = 'cairn-copies';
 export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: string): Promise<HttpResponse> {
   const { store, keptUntil } = deps;
   const hash = parseHash(name);
-  const declared = declaredBytes(exchange);
+  const { size: declared, pieces } = uploadedBlob(exchange);
   refuseOtherThanWholeBlobs(exchange);
   const copiesMin = wantedReplicas(exchange);
   const until = keptUntil?.();
@@ -36,12 +36,11 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
     }
     // A client that waits for `100 Continue` can skip the upload. Others are already sending; their bytes are only
     // verified.
-    if (!exchange.expectsContinue) await consume(verifiedBody(readBatches(exchange, declared), hash, stat.size));
+    if (!exchange.expectsContinue) await consume(verifiedBody(pieces, hash, stat.size));
     return writtenResponse(exchange, { digest: toDigest(hash, stat.size), existed: true }, until);
   }
-  const body = readBatches(exchange, declared);
   const { signal } = exchange;
-  const written = await store.write(body, { signal, expect: { hash, size: declared }, copiesMin });
+  const written = await store.write(pieces, { signal, expect: { hash, size: declared }, copiesMin });
   // Another upload may have stored the blob since the first check.
   if (written.existed) requireConditions(exchange, blobTag(hash));
   return writtenResponse(exchange, written, until);
@@ -49,11 +48,11 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
 
 /** Returns 201 for a new blob and 200 for an existing one, both with its location and digest. */
 export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Exchange): Promise<HttpResponse> {
-  const declared = declaredBytes(exchange);
+  const { pieces } = uploadedBlob(exchange);
   refuseOtherThanWholeBlobs(exchange);
   const until = keptUntil?.();
   const options = { signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
-  return writtenResponse(exchange, await store.write(readBatches(exchange, declared), options), until);
+  return writtenResponse(exchange, await store.write(pieces, options), until);
 }
 
 /** Returns 204 or 404, or 409 for a referenced blob unless `force=true`. */
@@ -103,12 +102,15 @@ function writtenResponse(
   return jsonResponse(existed ? 200 : 201, { digest: formatHash(hash), size }, headers);
 }
 
-/** A partial or compressed body would not have the blob's digest. */
+/** A partial body would not have the blob's digest, nor would one in an encoding that is not decoded. */
 function refuseOtherThanWholeBlobs(exchange: Exchange): void {
-  for (const name of ['content-range', 'content-encoding']) {
-    const value = exchange.header(name);
-    if (value !== undefined && value !== 'identity') {
-      throw new CairnError('invalid_argument', `${name} is not supported: send the whole blob, unencoded`);
-    }
+  if (exchange.header('content-range') !== undefined) {
+    throw new CairnError('invalid_argument', 'content-range is not supported: send the whole blob');
   }
+  const encoding = encodingOf(exchange);
+  if (encoding === 'identity' || encoding === 'zstd') return;
+  throw new CairnError(
+    'invalid_argument',
+    `content-encoding ${JSON.stringify(encoding)} is not supported: send the blob unencoded, or with zstd`,
+  );
 }

@@ -25,13 +25,24 @@ export const compressionLimits = {
   /** A measurement of a link ends after this much waiting, or after this many bytes. */
   linkSampleMilliseconds: 10,
   linkSampleBytes: mib,
-  /** A client compresses after this many consecutive measurements below this rate, which is about 300 Mbit/s. */
-  slowLinkSamplesCount: 3,
+  /** A measurement below this rate, about 300 Mbit/s, is slow. */
   slowLinkBytesPerMillisecond: 36 * kib,
-  /** It stops after this many consecutive measurements that ended by their bytes. The count doubles each time. */
+  /** A client compresses after this many consecutive slow measurements, or that many if it has found the link fast. */
+  slowLinkSamplesCount: 4,
+  slowedLinkSamplesCount: 16,
+  /** It probes the link again after this many consecutive fast measurements. The count doubles each time. */
   fastLinkSamplesCount: { first: 2, most: 64 },
-  /** Unless the link is known to be fast, requests are written in pieces of this size, to observe their progress. */
-  linkPieceBytes: 64 * kib,
-  /** A transfer restarts with or without compression only if at least this much remains. */
-  restartedBytesMin: 512 * kib,
+  /** A probe finds a link fast once this much has crossed it, and the last measurement was not slow. */
+  linkProbeBytes: mib,
+  /** Unless the link is known to be fast, RPC requests are written in pieces of this size, to observe their progress. */
+  linkPieceBytes: 128 * kib,
+  /** Longest time for which a piece of a probe waits for its acknowledgment, or delays other calls. */
+  linkProbeMillisecondsMax: 100,
+  /** Outside a probe, a request's waiting counts only beyond this size. Before it, the server's latency dominates. */
+  linkMeasuredBytesMin: 512 * kib,
+  /** Size of a file's parts during a probe. */
+  linkProbePartBytes: 512 * kib,
+  /** A transfer restarts to change compression only if this much remains, and it repeats no more than that. */
+  restartRemainingBytesMin: 256 * kib,
+  restartRepeatedBytesMax: 4 * mib,
 } as const;

@@ -1,14 +1,81 @@
-// Request body compression, for clients that enable it.
+// Compression of the parts of an upload. Each part measures the link: its time on the link is the time of the request,
+// less the time that the server reports for its own work.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { SentBody } from './http-call.js';
+import { idleMilliseconds } from '../../base/node/idle-time.js';
+import { framesOf } from '../../lib/zstd/compress-in-steps.js';
+import type { Link } from '../transport/link.js';
+import type { HttpCall, SentBody, StreamedBody } from './http-call.js';
+import { PartBuffer } from './part-buffer.js';
 
 /** Compresses the body with gzip if that makes it smaller. */
-export async function compressed(sent: SentBody): Promise<SentBody> {
+export async function gzipped(sent: SentBody): Promise<SentBody> {
   if (sent.body.length < limits.fileCompressBytesMin) return sent;
   const shorter = await promisify(gzip)(sent.body, { level: 1 });
   if (shorter.length >= sent.body.length) return sent;
   return { body: shorter, headers: { ...sent.headers, 'content-encoding': 'gzip' } };
+}
+
+/** Parts are short while the link is probed. Compressed parts stay within what a server decompresses at any ratio. */
+export function nextPartBytes(link: Link, readyBytes: number): number {
+  if (link.probesRequests && readyBytes > 2 * limits.linkProbePartBytes) return limits.linkProbePartBytes;
+  return link.compressesRequests ? Math.min(readyBytes, limits.decodedBodyBytesFree) : readyBytes;
+}
+
+interface PartResponse {
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+}
+
+/** Sends a part of `partBytes` with `send`, compressed if the link calls for it and the server supports it. */
+export async function sendPart<Call extends HttpCall<StreamedBody>, Response extends PartResponse>(
+  link: Link,
+  call: Call,
+  partBytes: number,
+  send: (call: Call) => Promise<Response>,
+): Promise<Response> {
+  const { body, headers: { 'content-length': _, ...headers } = {} } = call;
+  const isProbe = link.probesRequests && partBytes === limits.linkProbePartBytes;
+  const compresses = !isProbe && link.compressesRequests && partBytes >= limits.fileCompressBytesMin;
+  let sentBytes = partBytes;
+  async function* frames(): AsyncGenerator<Uint8Array> {
+    sentBytes = 0;
+    for await (const frame of framesOfBody(body!)) {
+      sentBytes += frame.length;
+      yield frame;
+    }
+  }
+  const begun = idleMilliseconds();
+  try {
+    const response = await send(
+      compresses ? { ...call, headers: { ...headers, 'content-encoding': 'zstd' }, body: frames } : call,
+    );
+    const work = /\bwork;dur=([\d.]+)/.exec(String(response.headers['server-timing']))?.[1];
+    // Without the server's time there is nothing to probe for. The time of a short part is mostly latency.
+    if (work === undefined && link.mode === 'auto') link.hasZstd = false;
+    if (work !== undefined && partBytes >= limits.linkPieceBytes) {
+      link.up.transferred(sentBytes, Math.max(0, idleMilliseconds() - begun - Number(work)));
+    }
+    return response;
+  } catch (error) {
+    if (!compresses || !refusesEncoding(error)) throw error;
+    link.hasZstd = false;
+    return send(call);
+  }
+}
+
+/** Servers before 0.3.0 refuse zstd before they read the body. */
+function refusesEncoding(error: unknown): boolean {
+  return error instanceof CairnError && error.code === 'invalid_argument' && error.message.includes('content-encoding');
+}
+
+async function* framesOfBody(body: StreamedBody): AsyncGenerator<Uint8Array> {
+  const contents = new PartBuffer(limits.zstdFrameContentBytes);
+  for await (const piece of body instanceof Uint8Array ? [body] : typeof body === 'function' ? body() : body) {
+    for (const content of contents.add(piece)) yield await framesOf(content);
+  }
+  const last = contents.rest();
+  if (last.length > 0) yield await framesOf(last);
 }

@@ -16,6 +16,7 @@ import { type BytesInput, bytesArgument, isBytesInput } from '../content-argumen
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { totalTraffic } from '../transport/link.js';
+import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
 import {
@@ -26,7 +27,7 @@ import {
   refuseForeignContent,
   wantsManifest,
 } from './checked-download.js';
-import { compressed } from './compressed-body.js';
+import { gzipped, nextPartBytes } from './compressed-body.js';
 import { FileCache } from './file-cache.js';
 import { FileDeltas } from './file-deltas.js';
 import type { FileDetails, FileEntry, RebalanceStatus, UploadedFile } from './file-shapes.js';
@@ -49,7 +50,10 @@ export interface FileClientOptions extends Credentials, Timeouts {
   readonly enableCache?: boolean | undefined;
   /** The maximum number of files in the cache; 1,000 by default. */
   readonly cacheSize?: number | undefined;
-  /** Uses gzip for uploads and whole-file downloads. Off by default. */
+  /**
+   * When to use zstd for uploads and whole-file downloads. `auto`, the default, uses it while the link is measured to be
+   * slow. `false` means `never`. `true` always uses gzip, which servers before 0.3.0 support too.
+   */
   readonly compression?: CompressionMode | boolean | undefined;
   /** `false` turns delta transfers off: content is always sent and fetched whole. */
   readonly delta?: boolean | undefined;
@@ -74,8 +78,14 @@ interface OpenedFile extends OpenedDownload {
   readonly manifest: NamedManifest | undefined;
 }
 
-/** The server compresses only if the client prefers gzip to identity. */
-const acceptsGzip = 'gzip, identity;q=0.5';
+interface FileResponse extends OpenedFile, WholeResponse {
+  readonly body: Readable;
+  /** The length of the content in the body, if the response declares it. */
+  readonly size: number | undefined;
+}
+
+/** The server compresses only if the client prefers the coding to identity. */
+const prefers = (coding: 'gzip' | 'zstd') => ({ 'accept-encoding': `${coding}, identity;q=0.5` });
 
 const json = (path: string, signal?: AbortSignal) => ({ method: 'GET', path, isIdempotent: true, signal }) as const;
 
@@ -84,7 +94,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #cache: FileCache<FileDetails>;
-  readonly #compression: boolean;
+  readonly #usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly #deltas: FileDeltas | undefined;
 
@@ -94,9 +104,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     clock: Clock = systemClock,
     random: Random = systemRandom,
   ) {
+    const usesGzip = options.compression === true;
     const caller = new HttpCaller(
       {
         ...options,
+        compression: options.compression === true ? 'never' : options.compression,
         connectTimeoutMilliseconds: options.connectTimeoutMilliseconds ?? limits.clientConnectMilliseconds,
         timeoutMilliseconds: options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds,
         retryCount: options.retryCount ?? limits.fileRetriesCount,
@@ -106,20 +118,28 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       clock,
       random,
     );
-    const compression = options.compression === true;
     const cache = new FileCache<FileDetails>(enableCache ? cacheSize : 0);
     super({
       calls: caller,
       random,
       openSession: (state, sender) =>
-        new ResumableSession({ calls: caller, clock, sender, prepare: compression ? compressed : undefined }, state),
+        new ResumableSession(
+          {
+            calls: caller,
+            clock,
+            sender,
+            prepare: usesGzip ? gzipped : undefined,
+            nextPartBytes: (readyBytes) => nextPartBytes(caller.link, readyBytes),
+          },
+          state,
+        ),
       onChange: (fileId) => cache.delete(fileId),
     });
     this.#caller = caller;
     this.#clock = clock;
     this.#random = random;
     this.#cache = cache;
-    this.#compression = compression;
+    this.#usesGzip = usesGzip;
     const { addresses } = options;
     this.#deltas = delta ? new FileDeltas({ addresses, options, calls: caller, files: this }) : undefined;
   }
@@ -174,8 +194,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       create: () => this.createUploadSession(name, size, options),
       send: async (session) => {
         options.onProgress?.(session.uploadedSize);
-        // Compression needs each part in memory.
-        if (this.#compression) return this.resume(session, read(session.uploadedSize), options);
+        // Gzip needs each part in memory.
+        if (this.#usesGzip) return this.resume(session, read(session.uploadedSize), options);
         await session.uploadRest(read, options);
         return this.resume(session, [], options);
       },
@@ -250,8 +270,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   async downloadStream(fileId: string, options: DownloadFileOptions = {}): Promise<Readable> {
     const { version, start = 0, length, signal } = options;
     if (length === 0) return Readable.from([]);
+    if (start !== 0 || length !== undefined) return (await this.#request(fileId, options, undefined)).body;
     const { body, manifest } = await this.#open(fileId, options, undefined);
-    if (start !== 0 || length !== undefined) return body;
     if (manifest === undefined) {
       // A proxy dropped the ETag, so the response does not identify its version.
       body.destroy();
@@ -266,17 +286,33 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     }
   }
 
-  /** Throws `conflict` if the content's ETag differs from `tag`. */
+  /** Like `#request`, but a whole file follows the link's decision to compress. Pass its `size` if that is known. */
   async #open(
+    fileId: string,
+    options: DownloadFileOptions,
+    tag: string | undefined,
+    size?: number,
+  ): Promise<OpenedFile> {
+    const first = await this.#request(fileId, options, tag);
+    const { link } = this.#caller;
+    // Without an ETag, a second request could get another version.
+    if (link.mode !== 'auto' || options.start || first.tag === undefined) return first;
+    const open = (start: number) => this.#request(fileId, { ...options, start }, first.tag);
+    return { ...first, body: new AdaptiveBody(first, { link, size: size ?? first.size, open }) };
+  }
+
+  /** Throws `conflict` if the content's ETag differs from `tag`. */
+  async #request(
     fileId: string,
     { version, start = 0, length, signal }: DownloadFileOptions,
     tag: string | undefined,
-  ): Promise<OpenedFile> {
+  ): Promise<FileResponse> {
     const part = { start, length };
     const isWhole = start === 0 && length === undefined;
+    // Only whole files are compressed, because ranges refer to uncompressed offsets.
+    const askedForZstd = isWhole && this.#caller.link.compressesResponses;
     const headers = {
-      // Only whole files are compressed, because ranges refer to uncompressed offsets.
-      ...(this.#compression && isWhole && { 'accept-encoding': acceptsGzip }),
+      ...(askedForZstd ? prefers('zstd') : isWhole && this.#usesGzip && prefers('gzip')),
       ...(isWhole && wantsManifest),
       ...(tag !== undefined && { 'if-range': tag }),
       ...rangeHeader(part),
@@ -293,7 +329,15 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       response.body.destroy();
       throw error;
     }
-    return { body: rangeOfResponse(response, part), tag: found, manifest: manifestNamedBy(header) };
+    const [encoding, bodyBytes] = [header('content-encoding'), header('content-length')];
+    return {
+      body: rangeOfResponse(response, part),
+      tag: found,
+      manifest: manifestNamedBy(header),
+      size: encoding === undefined && bodyBytes !== undefined ? Number(bodyBytes) : undefined,
+      askedForZstd,
+      isZstd: encoding === 'zstd',
+    };
   }
 
   #checkDeps(signal: AbortSignal | undefined): CheckDeps {
@@ -322,7 +366,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const base = like === undefined || this.#deltas === undefined ? undefined : await openLocalBase(like, size);
     if (base !== undefined) return yield* this.#downloadDelta(file, base, options);
     const { signal } = options;
-    const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag);
+    const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag, size);
     const first = await open(0, undefined);
     try {
       const root = file.manifest ?? first.manifest?.root ?? (await this.#manifestOf(file, signal));
@@ -426,22 +470,6 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     this.#caller.close();
     this.#deltas?.close();
   }
-}
-
-/** Destroying the stream destroys `body` first, because the generator cannot return while it awaits `body`. */
-function streamOf(pieces: AsyncGenerator<Uint8Array>, body: Readable): Readable {
-  return new Readable({
-    read() {
-      pieces.next().then(
-        ({ done, value }) => this.push(done ? null : value),
-        (error: Error) => this.destroy(error),
-      );
-    },
-    destroy(error, done) {
-      body.destroy();
-      pieces.return(undefined).then(() => done(error), done);
-    },
-  });
 }
 
 function checkBatch(count: number): void {

@@ -3,12 +3,17 @@
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
 
+/** A stream is read once connected, and should throw only `CairnError`s. A function creates one for each attempt. */
+export type StreamedBody = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8Array>);
+
 export interface HttpCall<Body = Uint8Array> {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE' | 'HEAD';
   /** Includes the query. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string | number>> | undefined;
   readonly body?: Body | undefined;
+  /** Set to the length of the body if that is a part of a file, which the caller may compress. */
+  readonly partBytes?: number | undefined;
   /** True if the call is safe to retry. */
   readonly isIdempotent: boolean;
   readonly signal?: AbortSignal | undefined;

@@ -13,10 +13,19 @@ import type { Random } from '../../base/random.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf } from '../transport/address.js';
 import { Attempts, needsOtherServer } from '../transport/attempts.js';
-import { authorizationOf, type Credentials, type Timeouts, tlsOptions } from '../transport/connect-options.js';
+import {
+  authorizationOf,
+  type CompressionMode,
+  type Credentials,
+  type Timeouts,
+  tlsOptions,
+} from '../transport/connect-options.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
-import type { FileCalls, HttpCall } from './http-call.js';
+import { Link } from '../transport/link.js';
+import { decompressedBody } from './adaptive-body.js';
+import { sendPart } from './compressed-body.js';
+import type { FileCalls, HttpCall, StreamedBody } from './http-call.js';
 import { bodyOf, withOwnBuffers } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
 import { responseError } from './response-error.js';
@@ -26,12 +35,11 @@ export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Ti
   /** `HOST:PORT` or URLs, in order of preference. */
   readonly addresses: readonly string[];
   readonly maxConnections: number;
+  /** When to use zstd. */
+  readonly compression?: CompressionMode | boolean | undefined;
 }
 
-/** A stream is read once connected, and should throw only `CairnError`s. A function creates one for each attempt. */
-type Body = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8Array>);
-
-interface Call extends HttpCall<Body> {
+interface Call extends HttpCall<StreamedBody> {
   /** Returns the response for any status, instead of throwing for 300 and above. */
   readonly takesAnyStatus?: boolean | undefined;
   /** A download depends on this call. It uses a second connection pool, because downloads can exhaust the first. */
@@ -49,6 +57,8 @@ export interface HttpResponse {
 
 export class HttpCaller implements FileCalls {
   readonly traffic = new SocketTraffic();
+  /** One for all addresses, because the size of a part is chosen before its server. */
+  readonly link: Link;
   readonly #options: HttpCallerOptions;
   readonly #attempts: Attempts<Address>;
   readonly #authorization: string | undefined;
@@ -58,6 +68,7 @@ export class HttpCaller implements FileCalls {
   /** Throws `invalid_argument` for an invalid address. */
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
+    this.link = new Link(options.compression);
     this.#attempts = new Attempts(options.addresses.map(addressOf), options, clock, random);
     this.#authorization = authorizationOf(options);
     this.#pool = createPool(options);
@@ -70,8 +81,12 @@ export class HttpCaller implements FileCalls {
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
   call(call: Call): Promise<HttpResponse> {
-    const { signal } = call;
-    return this.#attempts.call((address) => this.#attempt(address, call), {
+    const { signal, partBytes } = call;
+    const attempt = (address: Address) =>
+      partBytes === undefined
+        ? this.#attempt(address, call)
+        : sendPart(this.link, call, partBytes, (sent) => this.#attempt(address, sent));
+    return this.#attempts.call(attempt, {
       mayRetry: (failure) => mayRetry(call, failure),
       signal,
     });
@@ -149,8 +164,13 @@ export class HttpCaller implements FileCalls {
       throw error;
     }
     arrived = bodyOf(response);
-    const isGzip = response.headers['content-encoding'] === 'gzip';
-    const content = isGzip ? gunzipped(arrived) : arrived;
+    const encoding = response.headers['content-encoding'];
+    const content =
+      encoding === 'gzip'
+        ? gunzipped(arrived)
+        : encoding === 'zstd'
+          ? decompressedBody(arrived, this.link.down)
+          : arrived;
     // The stream may fail before the caller starts reading. The first read then throws the error.
     content.on('error', () => {});
     return { status, headers: response.headers, address, body: content };
@@ -180,7 +200,7 @@ function gunzipped(response: Readable): Readable {
 
 async function send(
   request: ClientRequest,
-  body: Body | undefined,
+  body: StreamedBody | undefined,
   onSourceFailure: (error: unknown) => void,
 ): Promise<void> {
   if (body === undefined || body instanceof Uint8Array) {

@@ -40,7 +40,7 @@ export class ResumableSession extends UploadSession {
     let [partBytes, partBytesMax] = [limits.filePartBytes, limits.filePartBytesMax];
     while (this.uploadedSize < this.fileSize) {
       const begun = this.#clock.monotonic();
-      const length = Math.min(partBytes, this.state.chunk_size ?? partBytes, this.fileSize - this.uploadedSize);
+      const length = this.nextPartBytes(Math.min(partBytes, this.fileSize - this.uploadedSize));
       try {
         await this.#sendFrom(read, length, signal);
       } catch (error) {
@@ -50,7 +50,7 @@ export class ResumableSession extends UploadSession {
         continue;
       }
       onProgress?.(this.uploadedSize);
-      if (this.#clock.monotonic() - begun < limits.filePartMilliseconds)
+      if (length === partBytes && this.#clock.monotonic() - begun < limits.filePartMilliseconds)
         partBytes = Math.min(2 * partBytes, partBytesMax);
     }
   }

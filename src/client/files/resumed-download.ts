@@ -1,12 +1,12 @@
 // Downloads one file version, resuming after each interruption. All responses must have the same ETag.
 
-import type { Readable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { DownloadBody } from './adaptive-body.js';
 import { bodyFailure } from './read-body.js';
 
 export interface OpenedDownload {
-  readonly body: Readable;
+  readonly body: DownloadBody;
   readonly tag: string | undefined;
 }
 
@@ -26,7 +26,7 @@ export async function* resumedDownload({ size, signal, open }: ResumedDownload):
     const opened = await open(at, tag);
     tag ??= opened.tag;
     try {
-      for await (const piece of opened.body as AsyncIterable<Uint8Array>) {
+      for await (const piece of opened.body) {
         at += piece.length;
         if (at > size) throw new CairnError('corrupt', `the file has ${size} bytes, and the server sent more`);
         yield piece;

@@ -20,6 +20,8 @@ export interface UploadSessionDeps {
   readonly sender: string;
   /** Transforms each part before it is sent, for example to compress it. */
   readonly prepare?: ((sent: SentBody) => Promise<SentBody>) | undefined;
+  /** Returns how many of the bytes that are ready should go into the next part. By default, all. */
+  readonly nextPartBytes?: ((readyBytes: number) => number) | undefined;
 }
 
 export class UploadSession {
@@ -72,15 +74,20 @@ export class UploadSession {
   async uploadChunk(chunk: BytesInput, signal?: AbortSignal): Promise<void> {
     const bytes = bytesArgument(chunk, 'bytes');
     const { calls, prepare } = this.#deps;
-    const partBytes = this.#state.chunk_size ?? bytes.length;
-    for (let at = 0; at < bytes.length; at += partBytes) {
-      const part = bytes.subarray(at, at + partBytes);
+    for (let at = 0; at < bytes.length; ) {
+      const part = bytes.subarray(at, at + this.nextPartBytes(bytes.length - at));
+      at += part.length;
       const put = async (start: number, call: PutCall) => {
         const sent = { body: part.subarray(start), headers: octets };
         return calls.data<SessionState>({ ...call, ...(prepare === undefined ? sent : await prepare(sent)) });
       };
       await this.sendPart(part.length, put, signal);
     }
+  }
+
+  protected nextPartBytes(readyBytes: number): number {
+    const allowedBytes = Math.min(readyBytes, this.#state.chunk_size ?? readyBytes);
+    return this.#deps.nextPartBytes?.(allowedBytes) ?? allowedBytes;
   }
 
   /**
@@ -97,7 +104,13 @@ export class UploadSession {
       const at = this.uploadedSize;
       try {
         const path = `/api/v1/uploads/${this.uploadId}?${this.#position()}`;
-        this.#state = await put(size - (end - at), { method: 'PUT', path, isIdempotent: false, signal });
+        this.#state = await put(size - (end - at), {
+          method: 'PUT',
+          path,
+          partBytes: end - at,
+          isIdempotent: false,
+          signal,
+        });
       } catch (error) {
         if (!(error instanceof CairnError) || !(isBrokenConnection(error) || error.code === 'conflict')) throw error;
         const { sender } = this.#state;

@@ -53,6 +53,8 @@ export class ClientCall {
   /** True if the call was canceled in order to be repeated with compression. */
   #restarts = false;
   #sentBytes = 0;
+  /** The sent bytes that the link's meter knows of. */
+  #reportedBytes = 0;
   #receivedBytes = 0;
   /** Whether the link's meters count this call as waiting, for each direction. */
   readonly #isWaiting = { up: false, down: false };
@@ -141,7 +143,7 @@ export class ClientCall {
 
   /** If the envelope source throws, the call ends and `next` throws the same error. */
   send(envelopes: Uint8Array | RequestEnvelopes): void {
-    const isShort = envelopes instanceof Uint8Array && envelopes.length <= limits.linkPieceBytes;
+    const isShort = envelopes instanceof Uint8Array && envelopes.length <= limits.streamWindowBytes;
     if (isShort && this.#compression.headers['grpc-encoding'] === undefined) {
       this.#link.sentBytes += envelopes.length;
       this.#stream.end(envelopes);
@@ -249,28 +251,41 @@ export class ClientCall {
   }
 
   async #sendOne(plain: Uint8Array, canRepeat: () => boolean): Promise<void> {
-    const { up } = this.#link;
+    const link = this.#link;
     const encoding = this.#compression.encode(plain);
-    const envelope = encoding === undefined ? plain : await encoding;
-    for (let start = 0; start < envelope.length && !this.#isOver; ) {
-      const missesCompression = encoding === undefined && this.#link.hasZstd === true && this.#link.compressesRequests;
-      if (missesCompression && isWorthRestarting(this.#sentBytes, envelope.length - start) && canRepeat()) {
-        this.#restart();
-        return;
-      }
-      const isWhole = up.isFast || this.#link.mode !== 'auto';
-      const piece = envelope.subarray(start, isWhole ? undefined : start + limits.linkPieceBytes);
-      // A stream's first window is sent without waiting, so it reveals nothing about the link.
-      this.#setWaiting('up', this.#sentBytes + piece.length > limits.linkPieceBytes);
-      // The callback runs even if the stream is destroyed.
-      await new Promise<void>((resolve) => this.#stream.write(piece, () => resolve()));
-      if (this.#isOver) return;
-      if (this.#isWaiting.up) up.moved(piece.length);
-      this.#setWaiting('up', false);
-      this.#sentBytes += piece.length;
-      this.#link.sentBytes += piece.length;
-      start += piece.length;
+    let rest = encoding === undefined ? plain : await encoding;
+    const step = async () => {
+      const missesCompression = encoding === undefined && link.hasZstd === true && link.compressesRequests;
+      if (missesCompression && isWorthRestarting(this.#sentBytes, rest.length) && canRepeat()) this.#restart();
+      if (!this.#isOver) rest = rest.subarray(await this.#sendPiece(rest));
+    };
+    while (rest.length > 0 && !this.#isOver) {
+      await (link.probesRequests && this.#sentBytes >= limits.streamWindowBytes ? this.#session.probe(step) : step());
     }
+  }
+
+  /** Sends the start of `bytes`, and returns its length. */
+  async #sendPiece(bytes: Uint8Array): Promise<number> {
+    const link = this.#link;
+    // A stream's first window is sent without waiting, so it reveals nothing about the link until more follows.
+    const windowBytes = limits.streamWindowBytes - this.#sentBytes;
+    const isObserved = link.mode === 'auto' && !link.up.isFast;
+    const piece = isObserved ? bytes.subarray(0, windowBytes > 0 ? windowBytes : limits.linkPieceBytes) : bytes;
+    const isReported = piece.length > windowBytes;
+    const isProbe = isReported && link.probesRequests;
+    this.#setWaiting('up', isProbe || this.#sentBytes + piece.length > limits.linkMeasuredBytesMin);
+    // The callback runs even if the stream is destroyed.
+    await new Promise<void>((resolve) => this.#stream.write(piece, () => resolve()));
+    if (this.#isOver) return piece.length;
+    this.#sentBytes += piece.length;
+    link.sentBytes += piece.length;
+    if (!isReported) return piece.length;
+    // Socket buffers and a wide window would absorb a megabyte before a slow link shows.
+    const isAcknowledged = isProbe && (await this.#session.flush());
+    if (isProbe || !link.probesRequests) link.up.moved(this.#sentBytes - this.#reportedBytes, isAcknowledged);
+    this.#reportedBytes = this.#sentBytes;
+    this.#setWaiting('up', false);
+    return piece.length;
   }
 
   #setWaiting(direction: 'up' | 'down', isWaiting: boolean): void {

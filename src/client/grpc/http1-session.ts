@@ -35,6 +35,15 @@ export class Http1Session implements Session {
   /** HTTP/1.1 has no flow-control windows. */
   recordRead(): void {}
 
+  probe<T>(step: () => Promise<T>): Promise<T> {
+    return step();
+  }
+
+  /** HTTP/1.1 has no acknowledgments. */
+  async flush(): Promise<boolean> {
+    return false;
+  }
+
   giveUp(stream: CallStream): void {
     stream.close();
   }

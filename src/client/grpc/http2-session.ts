@@ -2,6 +2,7 @@
 // server's flood protection could trigger. Calls in flight finish here; later calls need a new session.
 
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from 'node:http2';
+import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -17,6 +18,7 @@ export class Http2Session implements Session {
   readonly #session: ClientHttp2Session;
   readonly #windows: ReceiveWindows;
   readonly #clock: Clock;
+  readonly #probes = new Semaphore(1);
   #hasSettings = false;
   #takesStreams = true;
   #streamsCount = 0;
@@ -93,6 +95,30 @@ export class Http2Session implements Session {
 
   recordRead(): void {
     this.#windows.read();
+  }
+
+  probe<T>(step: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      void this.#probes.run(() => this.#briefly((done) => void step().then(resolve, reject).finally(done)));
+    });
+  }
+
+  /** The server acknowledges a ping only after it has read the frames before it. */
+  async flush(): Promise<boolean> {
+    if (this.#session.destroyed) return false;
+    await this.#briefly((done) => this.#session.ping(done));
+    return true;
+  }
+
+  /** Resolves when `begin` calls back, or after the timeout of a probe. */
+  #briefly(begin: (done: () => void) => void): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#clock.after(limits.linkProbeMillisecondsMax, resolve, true);
+      begin(() => {
+        cancel();
+        resolve();
+      });
+    });
   }
 
   giveUp(stream: CallStream): void {

@@ -20,6 +20,10 @@ export interface Session {
   request(headers: OutgoingHttpHeaders): CallStream;
   /** Records that response data was read, for flow control. */
   recordRead(): void;
+  /** Runs the steps of probes one after the other, but lets none delay the next for long. */
+  probe<T>(step: () => Promise<T>): Promise<T>;
+  /** Resolves when the server has received everything written so far, or after a short timeout. False if it cannot wait. */
+  flush(): Promise<boolean>;
   /** Cancels a stream. */
   giveUp(stream: CallStream): void;
   destroy(): void;

@@ -3,15 +3,20 @@
 // The rate is the bytes moved, divided by the time in which a transfer was waiting for the link and the thread was idle.
 // A client that is limited by its own CPU therefore sees a fast link. Only several consecutive samples change the
 // decision, because a server that pauses once is not a slow link, and a buffer that absorbs a burst is not a fast one.
+//
+// The meter starts with a probe, and probes again before it calls a slow link fast. During a probe, a sender should
+// report only bytes that the server has acknowledged.
 
 import { limits } from '../../base/limits.js';
 
 export class LinkMeter {
   #isSlow = false;
-  #hasSample = false;
+  /** The bytes that the current probe has seen. Undefined between probes. */
+  #probedBytes: number | undefined = 0;
   /** The number of consecutive slow samples, and of consecutive fast ones. */
   #slowCount = 0;
   #fastCount = 0;
+  #slowCountNeeded: number = limits.slowLinkSamplesCount;
   /** Grows, so that a link near the threshold does not make the client change its decision often. */
   #fastCountNeeded: number = limits.fastLinkSamplesCount.first;
   #waitingCount = 0;
@@ -26,9 +31,13 @@ export class LinkMeter {
     return this.#isSlow;
   }
 
-  /** True if the link has been measured, and nothing suggests that it is slow. */
+  get isProbing(): boolean {
+    return this.#probedBytes !== undefined;
+  }
+
+  /** True if the link has been probed, and nothing suggests that it is slow. */
   get isFast(): boolean {
-    return this.#hasSample && !this.#isSlow && this.#slowCount === 0;
+    return !this.isProbing && !this.#isSlow && this.#slowCount === 0;
   }
 
   /** Call when a transfer begins to wait for the link. Transfers may wait concurrently. */
@@ -42,25 +51,46 @@ export class LinkMeter {
     this.#waitingCount--;
   }
 
-  /** Records bytes that have crossed the link. */
-  moved(bytes: number): void {
+  /** Records bytes that have crossed the link. Acknowledged bytes end a sample, since no buffer can have absorbed them. */
+  moved(bytes: number, areAcknowledged = false): void {
     this.#account();
     this.#sampleBytes += bytes;
-    if (this.#sampleMilliseconds < limits.linkSampleMilliseconds && this.#sampleBytes < limits.linkSampleBytes) return;
-    const rate = this.#sampleBytes / this.#sampleMilliseconds;
+    const bytesMax = areAcknowledged ? limits.streamWindowBytes : limits.linkSampleBytes;
+    if (this.#sampleMilliseconds < limits.linkSampleMilliseconds && this.#sampleBytes < bytesMax) return;
+    this.#record(this.#sampleBytes, this.#sampleMilliseconds);
     this.#sampleBytes = this.#sampleMilliseconds = 0;
-    this.#hasSample = true;
-    this.#slowCount = rate < limits.slowLinkBytesPerMillisecond ? this.#slowCount + 1 : 0;
-    this.#fastCount = rate > limits.linkSampleBytes / limits.linkSampleMilliseconds ? this.#fastCount + 1 : 0;
-    if (this.#slowCount >= limits.slowLinkSamplesCount) this.#isSlow = true;
-    if (!this.#isSlow || this.#fastCount < this.#fastCountNeeded) return;
-    this.#isSlow = false;
-    this.#fastCountNeeded = Math.min(2 * this.#fastCountNeeded, limits.fastLinkSamplesCount.most);
+  }
+
+  /** Records a whole transfer whose time on the link is known. It is spread evenly over the samples that it spans. */
+  transferred(bytes: number, milliseconds: number): void {
+    const spanned = Math.max(milliseconds / limits.linkSampleMilliseconds, bytes / limits.linkSampleBytes);
+    const count = Math.max(1, Math.min(Math.round(spanned), limits.fastLinkSamplesCount.most));
+    for (let index = 0; index < count; index++) this.#record(bytes / count, milliseconds / count);
   }
 
   #account(): void {
     const idle = this.idleMilliseconds();
     if (this.#waitingCount > 0) this.#sampleMilliseconds += idle - this.#idleAtLastEvent;
     this.#idleAtLastEvent = idle;
+  }
+
+  #record(bytes: number, milliseconds: number): void {
+    const rate = bytes / milliseconds;
+    this.#slowCount = rate < limits.slowLinkBytesPerMillisecond ? this.#slowCount + 1 : 0;
+    this.#fastCount = rate > limits.linkSampleBytes / limits.linkSampleMilliseconds ? this.#fastCount + 1 : 0;
+    if (this.#probedBytes !== undefined) this.#probedBytes += bytes;
+    if (this.#slowCount >= this.#slowCountNeeded) {
+      this.#slowCountNeeded = limits.slowLinkSamplesCount;
+      this.#isSlow = true;
+      this.#probedBytes = undefined;
+    } else if (this.#probedBytes !== undefined) {
+      if (this.#probedBytes < limits.linkProbeBytes || this.#slowCount > 0) return;
+      this.#isSlow = false;
+      this.#slowCountNeeded = limits.slowedLinkSamplesCount;
+      this.#probedBytes = undefined;
+    } else if (this.#isSlow && this.#fastCount >= this.#fastCountNeeded) {
+      this.#probedBytes = 0;
+      this.#fastCountNeeded = Math.min(2 * this.#fastCountNeeded, limits.fastLinkSamplesCount.most);
+    }
   }
 }

@@ -28,6 +28,11 @@ export class Link implements Traffic {
     return this.#compresses(this.up) && this.hasZstd !== false;
   }
 
+  /** True while a sender should send little at a time, and wait for each acknowledgment. */
+  get probesRequests(): boolean {
+    return this.mode === 'auto' && this.up.isProbing && this.hasZstd !== false;
+  }
+
   get compressesResponses(): boolean {
     return this.#compresses(this.down);
   }
@@ -44,7 +49,8 @@ export function totalTraffic(links: readonly Traffic[]): Traffic {
   };
 }
 
-/** Whether a transfer gains by starting again with compression, although it then moves `movedBytes` a second time. */
-export function isWorthRestarting(movedBytes: number, remainingBytes: number): boolean {
-  return remainingBytes >= Math.max(movedBytes, limits.restartedBytesMin);
+/** Whether a transfer gains by restarting with another compression, although it then moves `repeatedBytes` again. */
+export function isWorthRestarting(repeatedBytes: number, remainingBytes: number): boolean {
+  const remainingBytesMin = Math.max(repeatedBytes, limits.restartRemainingBytesMin);
+  return repeatedBytes <= limits.restartRepeatedBytesMax && remainingBytes >= remainingBytesMin;
 }

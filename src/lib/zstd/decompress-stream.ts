@@ -18,13 +18,15 @@ import { type MemoryAccount, StreamInput } from './stream-input.js';
 import { takeTurn } from './take-turn.js';
 import { decompressFrame, zstdEngine } from './zstd.js';
 
-export interface StreamBounds {
+export interface StreamOptions {
   /** The most content that the stream may have. */
   readonly bytesMax: number;
   /** Makes the error for more content than that. */
   tooLong(): Error;
   /** Charged with windows and buffered input. Everything is returned by the time that the stream ends. */
   readonly memory: MemoryAccount;
+  /** Called before each read of the source, with whether a block or a short frame is incomplete. */
+  readonly onRead?: (isInside: boolean) => void;
 }
 
 /**
@@ -34,10 +36,10 @@ export interface StreamBounds {
  */
 export async function* decompressStream(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  { bytesMax, tooLong, memory }: StreamBounds,
+  { bytesMax, tooLong, memory, onRead }: StreamOptions,
 ): AsyncGenerator<Uint8Array> {
   const pieces = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
-  const input = new StreamInput(pieces, memory);
+  const input = new StreamInput(pieces, memory, onRead);
   let allowedBytes = bytesMax;
   // Consumers are faster with a few large pieces than with the content of each small frame.
   let [batch, batchBytes] = [[] as Uint8Array[], 0];

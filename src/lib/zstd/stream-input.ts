@@ -10,6 +10,9 @@ export interface MemoryAccount {
   give(bytes: number): void;
 }
 
+/** For callers without a memory budget. */
+export const unaccounted: MemoryAccount = { take() {}, give() {} };
+
 export class StreamInput {
   /** Valid until the next call that waits for the source. */
   unread: Uint8Array = new Uint8Array(0);
@@ -19,12 +22,14 @@ export class StreamInput {
   constructor(
     private readonly source: AsyncIterator<Uint8Array> | Iterator<Uint8Array>,
     private readonly memory: MemoryAccount,
+    private readonly onRead: (hasUnread: boolean) => void = () => {},
   ) {}
 
   /** Waits until `count` bytes are unread. Returns false if the stream ends first. */
   async has(count: number): Promise<boolean> {
     while (this.unread.length < count) {
       if (this.unread.length > 0) this.#reserve(0);
+      this.onRead(this.unread.length > 0);
       const { done, value } = await this.source.next();
       if (done) return false;
       if (this.unread.length === 0) this.unread = value;

@@ -8,7 +8,7 @@ import { loadManifestNode } from '../../format/chunk/manifest-reader.js';
 import type { FileInfo } from './file-info.js';
 import { type ReadFileDeps, readFile } from './read-file.js';
 
-export interface FileReadOptions {
+export interface FileReadOptions extends Pick<ReadFileDeps, 'readPiece'> {
   /** Aborts the read with `canceled`. */
   readonly signal?: AbortSignal | undefined;
   /** Allows buffer reuse: a piece is valid only until the next is requested. Otherwise the caller owns each piece. */
@@ -41,9 +41,9 @@ export function openFile({ info, manifest }: FoundVersion, { store, budget, cloc
       const node = await loadManifestNode(store, manifest.root);
       return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);
     },
-    bytes(range = { start: 0, end: info.size }, { signal, recycles } = {}) {
+    bytes(range = { start: 0, end: info.size }, { signal, recycles, readPiece } = {}) {
       resolveRange(info.size, range.start, range.end - range.start);
-      const pieces = readFile({ store, budget, clock, manifest, range, signal, recycles });
+      const pieces = readFile({ store, budget, clock, manifest, range, signal, recycles, readPiece });
       return holding(pieces, () => hold(manifest.root));
     },
   };

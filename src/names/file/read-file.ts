@@ -26,7 +26,13 @@ export interface ReadFileDeps {
   readonly clock: Clock;
   /** Alternates between two buffers, so a piece is valid only until the next is requested. */
   readonly recycles?: true | undefined;
+  /** Replaces `BlobHandle.read`, to get each piece in an encoded form. */
+  readonly readPiece?: ReadPiece | undefined;
 }
+
+type ReadPiece = (chunk: BlobHandle, range: ByteRange, scratch?: Uint8Array) => Promise<Uint8Array>;
+
+const readPlain: ReadPiece = (chunk, range, scratch) => chunk.read(range, scratch);
 
 /** Pieces start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
 export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
@@ -57,7 +63,7 @@ async function* cutPieces(
   size: PieceSize,
   buffers: BufferPair | undefined,
 ): AsyncGenerator<CutPiece> {
-  const { store, manifest, range, signal } = deps;
+  const { store, manifest, range, signal, readPiece = readPlain } = deps;
   for await (const { chunk, handle } of openChunks(store, new ManifestReader(store, manifest).chunksIn(range))) {
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
@@ -65,8 +71,8 @@ async function* cutPieces(
       // Align pieces to the blob's blocks, so that no block is read twice.
       const aligned = start + size.bytes - ((start + size.bytes) % limits.blockBytes);
       const piece = { start, end: Math.min(aligned, end) };
-      const bytes = await handle.read(piece, buffers?.scratchFor(piece, chunk.digest.size));
-      yield { bytes, again: () => readChunk(store, chunk, piece) };
+      const bytes = await readPiece(handle, piece, buffers?.scratchFor(piece, chunk.digest.size));
+      yield { bytes, again: () => readChunk(store, chunk, piece, readPiece) };
       start = piece.end;
       size.grow();
     }
@@ -106,10 +112,15 @@ async function* openChunks(
   }
 }
 
-async function readChunk(store: Pick<BlobStore, 'open'>, chunk: PlacedChunk, range: ByteRange): Promise<Uint8Array> {
+async function readChunk(
+  store: Pick<BlobStore, 'open'>,
+  chunk: PlacedChunk,
+  range: ByteRange,
+  readPiece: ReadPiece,
+): Promise<Uint8Array> {
   const handle = await openChunk(store, chunk);
   try {
-    return await handle.read(range);
+    return await readPiece(handle, range);
   } finally {
     await handle.close();
   }

@@ -8,10 +8,10 @@
 import type { BlobHash } from '../../../base/digest.js';
 import { parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { readBatches } from '../../http/body-batches.js';
+import { uploadedBlob } from '../../http/decoded-body.js';
 import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
-import { consume, declaredBytes } from '../../http/request-body.js';
+import { consume } from '../../http/request-body.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -82,9 +82,8 @@ export async function writeSha256(
   exchange: Exchange,
   hash: BlobHash,
 ): Promise<void> {
-  const size = declaredBytes(exchange);
-  const body = readBatches(exchange, size);
+  const { size, pieces } = uploadedBlob(exchange);
   const [present] = await sha256.stat([hash], { intent: 'keep' });
-  if (present !== undefined) await consume(body);
-  else await sha256.write(body, { expect: { hash, size }, signal: exchange.signal });
+  if (present !== undefined) await consume(pieces);
+  else await sha256.write(pieces, { expect: { hash, size }, signal: exchange.signal });
 }

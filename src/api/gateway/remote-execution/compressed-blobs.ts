@@ -6,15 +6,12 @@ import { type Digest, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
-import type { MemoryAccount } from '../../../lib/zstd/stream-input.js';
+import { type MemoryAccount, unaccounted } from '../../../lib/zstd/stream-input.js';
 
 /** The digest with an upper bound on the compressed size, which can exceed the original size. */
 export function compressedBound({ hash, size }: Digest): Digest {
   return toDigest(hash, Math.min(limits.blobBytesMax, 2 * size + limits.compressedOverheadBytesMax));
 }
-
-/** For calls through an in-process router, which have no budget. */
-const unaccounted: MemoryAccount = { take() {}, give() {} };
 
 /** Throws `invalid_argument` if the input is not valid zstd, and `digest_mismatch` if it expands beyond the blob's size. */
 export function decompressed(

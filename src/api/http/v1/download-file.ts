@@ -1,4 +1,4 @@
-// GET and HEAD of a file's content, with ranges, preconditions and gzip. The ETag is the manifest's hash, so it does
+// GET and HEAD of a file's content, with ranges, preconditions and compression. The ETag is the manifest's hash, so it does
 // not depend on the file's name.
 
 import { constants, createGzip } from 'node:zlib';
@@ -6,14 +6,15 @@ import contentDisposition from 'content-disposition';
 import type { Random } from '../../../base/random.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
 import type { OpenFile } from '../../../names/file/open-file.js';
+import { readFrames } from '../../flow/compressed-pieces.js';
 import type { Part } from '../../flow/read-ahead.js';
-import { codingWeights } from '../accept-encoding.js';
 import { blobTag, lastModified } from '../conditions.js';
 import { contentResponse, respondToCondition } from '../content-response.js';
+import { encodedHeaders, responseCoding } from '../encoded-response.js';
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, piecesOf } from '../response.js';
+import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
-import { throughZlib } from './through-zlib.js';
 
 const contentType = 'application/octet-stream';
 
@@ -21,7 +22,7 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
   const { info } = file;
   const tag = blobTag(info.manifest);
   const manifest = await inlineManifest(exchange, file);
-  const headers = {
+  const plain = {
     etag: tag,
     'last-modified': lastModified(info.modifiedAt, exchange.clock.now()),
     'accept-ranges': 'bytes',
@@ -32,20 +33,22 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
     vary: 'accept-encoding, origin',
     ...(manifest !== undefined && { 'cairn-manifest': manifest }),
   };
+  // An empty file has no piece to make a zstd frame of.
+  const coding = responseCoding(exchange, info.size === 0 ? ['gzip'] : ['zstd', 'gzip']);
+  const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
   const unmodified = respondToCondition(exchange, tag, headers, info.modifiedAt);
   if (unmodified !== undefined) return unmodified;
-  const skipsGzip = exchange.method === 'HEAD' || exchange.header('range') !== undefined;
-  if (!skipsGzip && prefersGzip(exchange.header('accept-encoding') ?? '')) {
-    // A different representation of the same content: weak ETag, and no ranges.
-    const encoded = {
-      'content-type': contentType,
-      'content-encoding': 'gzip',
-      etag: `W/${tag}`,
-      'accept-ranges': 'none',
+  if (coding !== undefined) {
+    const { signal } = exchange;
+    const encoded =
+      coding === 'zstd'
+        ? file.bytes(undefined, { signal, readPiece: readFrames })
+        : throughZlib(file.bytes(undefined, { signal }), createGzip({ level: constants.Z_BEST_SPEED }));
+    return {
+      status: 200,
+      headers: { 'content-type': contentType, 'content-encoding': coding, ...headers },
+      body: piecesOf(encoded),
     };
-    const bytes = file.bytes(undefined, { signal: exchange.signal });
-    const body = piecesOf(throughZlib(bytes, createGzip({ level: constants.Z_BEST_SPEED })));
-    return { status: 200, headers: { ...headers, ...encoded }, body };
   }
   const { parts, ...head } = contentResponse(exchange, random, { size: info.size, tag, contentType, headers });
   return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
@@ -54,16 +57,6 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
 /** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
 export function dispositionOf({ name }: Pick<FileInfo, 'name'>): string {
   return contentDisposition(name, { fallback: name.replace(/[^\x20-\x7e]/gu, '_') });
-}
-
-/**
- * Whether the client ranks gzip above identity, as in `gzip, identity;q=0.5`. Merely accepting gzip is not enough: most
- * clients do so by default, and compressing costs more than sending.
- */
-function prefersGzip(header: string): boolean {
-  const weights = codingWeights(header);
-  const [gzip, identity] = [weights.get('gzip'), weights.get('identity')];
-  return gzip !== undefined && identity !== undefined && gzip > identity;
 }
 
 async function* partsOf(file: OpenFile, parts: readonly Part[], signal: AbortSignal): AsyncGenerator<Uint8Array> {

@@ -7,9 +7,9 @@ import { limits } from '../../../base/limits.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import { countJsonFields } from '../../flow/message-cost.js';
 import { RunList } from '../../flow/run-list.js';
+import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { checkShape } from './check-shape.js';
-import { decodedBody } from './decoded-body.js';
 
 /** Throws `too_large` above `jsonBodyBytesMax`, and `invalid_argument` for a wrong media type, syntax or schema. */
 export async function readJson<Shape extends TSchema>(

@@ -4,8 +4,8 @@
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { MultipartReader, type Part } from '../../../base/node/multipart-reader.js';
+import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
-import { decodedBody } from './decoded-body.js';
 
 export interface FilePart extends Pick<Part, 'whole' | 'body'> {
   /** The form field's name; empty if it has none. */

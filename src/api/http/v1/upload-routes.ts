@@ -7,14 +7,15 @@ import { limits } from '../../../base/limits.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
 import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
-import { decodedBody, isEncoded } from './decoded-body.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
 import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { timedPart } from './timed-part.js';
 import { whenFile } from './when-file.js';
 
 export interface UploadRoutesDeps {
@@ -148,7 +149,9 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
         const session = await uploads.info(path('upload_id'));
         refuseLongPart(exchange, session, offset);
         const options = { ...senders, signal: exchange.signal, when: whenUpload(checkTag) };
-        return sessionData(await uploads.append(session.uploadId, offset, decodedBody(exchange), options));
+        return sessionData(
+          await timedPart(exchange, (part) => uploads.append(session.uploadId, offset, part, options)),
+        );
       },
     }),
     apiRoute({

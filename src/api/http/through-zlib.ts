@@ -1,7 +1,7 @@
 // Pipes an async iterable through a zlib transform, with backpressure: only the streams' own buffers read ahead.
 
 import { Readable, type Transform } from 'node:stream';
-import { limits } from '../../../base/limits.js';
+import { limits } from '../../base/limits.js';
 
 /** Rethrows the errors of the source and the transform unchanged. Always destroys both streams. */
 export async function* throughZlib(

@@ -1,0 +1,145 @@
+// The download of a whole file, with or without zstd as the link calls for. The server does not compress ranges, so a
+// change to zstd starts again and skips the bytes already delivered. A change back continues with a range.
+
+import { Readable } from 'node:stream';
+import { CairnError } from '../../base/errors.js';
+import { decompressStream } from '../../lib/zstd/decompress-stream.js';
+import { unaccounted } from '../../lib/zstd/stream-input.js';
+import { isWorthRestarting, type Link } from '../transport/link.js';
+import type { LinkMeter } from '../transport/link-meter.js';
+
+/** A response body. The caller must consume or destroy it. */
+export interface DownloadBody extends AsyncIterable<Uint8Array> {
+  destroy(): void;
+}
+
+export interface WholeResponse {
+  readonly body: DownloadBody;
+  /** Whether the request asked for zstd, and whether the response has it. */
+  readonly askedForZstd: boolean;
+  readonly isZstd: boolean;
+}
+
+export interface AdaptiveBodyDeps {
+  readonly link: Link;
+  /** The size of the file, if it is known. */
+  readonly size: number | undefined;
+  /** Opens the same version from `start`. From 0, it asks for zstd if the link calls for it. */
+  open(start: number): Promise<WholeResponse>;
+}
+
+export class AdaptiveBody implements DownloadBody {
+  #response: WholeResponse;
+  #isDestroyed = false;
+
+  constructor(
+    first: WholeResponse,
+    private readonly deps: AdaptiveBodyDeps,
+  ) {
+    this.#response = first;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+    let [at, skippedBytes] = [0, 0];
+    for (;;) {
+      const { body, isZstd } = this.#response;
+      let start: number | undefined;
+      // A compressed body has been measured before it was decompressed.
+      for await (const piece of isZstd ? body : measured(body, this.deps.link.down, () => true)) {
+        const unseen = skippedBytes === 0 ? piece : piece.subarray(skippedBytes);
+        skippedBytes -= piece.length - unseen.length;
+        at += unseen.length;
+        if (unseen.length > 0) yield unseen;
+        start = this.#restartOffset(at);
+        if (start !== undefined) break;
+      }
+      if (start === undefined) return;
+      this.#response = await this.deps.open(start);
+      if (this.#isDestroyed) this.destroy();
+      skippedBytes = at - start;
+    }
+  }
+
+  destroy(): void {
+    this.#isDestroyed = true;
+    this.#response.body.destroy();
+  }
+
+  /** Returns the offset from which to request the file again, or undefined to keep the current response. */
+  #restartOffset(at: number): number | undefined {
+    const { link, size = 0 } = this.deps;
+    const { askedForZstd, isZstd } = this.#response;
+    const isOutdated = link.compressesResponses ? !askedForZstd && link.hasZstd !== false : isZstd;
+    const start = isZstd ? at : 0;
+    return isOutdated && isWorthRestarting(at - start, size - at) ? start : undefined;
+  }
+}
+
+/** Decompresses a response, and reports its progress to the meter. Destroying the result destroys the response. */
+export function decompressedBody(response: Readable, meter: LinkMeter): Readable {
+  // Between frames, the client may be waiting for the server to compress the next one.
+  let isInsideFrame = false;
+  const pieces = decompressStream(
+    measured(response, meter, () => isInsideFrame),
+    {
+      bytesMax: Number.MAX_SAFE_INTEGER,
+      tooLong: () => new CairnError('too_large', 'the response is too large'),
+      memory: unaccounted,
+      onRead(isInside) {
+        isInsideFrame = isInside;
+      },
+    },
+  );
+  response.on('error', () => {});
+  return streamOf(pieces, response, (cause) =>
+    cause instanceof CairnError && cause.code === 'invalid_argument'
+      ? new CairnError('corrupt', `the response cannot be decompressed: ${cause.message}`, { cause })
+      : cause,
+  );
+}
+
+/** Destroying the stream destroys `body` first, because the generator cannot return while it awaits `body`. */
+export function streamOf(
+  pieces: AsyncGenerator<Uint8Array>,
+  body: DownloadBody,
+  translate = (error: Error) => error,
+): Readable {
+  return new Readable({
+    read() {
+      pieces.next().then(
+        ({ done, value }) => this.push(done ? null : value),
+        (error: Error) => this.destroy(translate(error)),
+      );
+    },
+    destroy(error, done) {
+      body.destroy();
+      pieces.return(undefined).then(() => done(error), done);
+    },
+  });
+}
+
+/** `waitsForLink` is asked before each read, and returns whether the time of that read counts. */
+function measured(
+  body: AsyncIterable<Uint8Array>,
+  meter: LinkMeter,
+  waitsForLink: () => boolean,
+): AsyncIterableIterator<Uint8Array> {
+  const pieces = body[Symbol.asyncIterator]();
+  return {
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+    async next() {
+      if (!waitsForLink()) return pieces.next();
+      meter.beginWait();
+      try {
+        const step = await pieces.next();
+        if (!step.done) meter.moved(step.value.length);
+        return step;
+      } finally {
+        meter.endWait();
+      }
+    },
+    return: async () => pieces.return?.() ?? { done: true, value: undefined },
+  };
+}
