@@ -40,9 +40,11 @@ export const compressionLimits = {
   linkProbeMillisecondsMax: 100,
   /** Outside a probe, a request's waiting counts only beyond this size. Before it, the server's latency dominates. */
   linkMeasuredBytesMin: 512 * kib,
+  /** A download counts as limited by the link if its reader has had to wait within this many bytes. */
+  linkStarvedBytesMax: 256 * kib,
   /** Size of a file's parts during a probe. */
   linkProbePartBytes: 512 * kib,
   /** A transfer restarts to change compression only if this much remains, and it repeats no more than that. */
   restartRemainingBytesMin: 256 * kib,
-  restartRepeatedBytesMax: 4 * mib,
+  restartRepeatedBytesMax: 8 * mib,
 } as const;

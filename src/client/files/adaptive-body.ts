@@ -3,6 +3,8 @@
 
 import { Readable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { idleMilliseconds } from '../../base/node/idle-time.js';
 import { decompressStream } from '../../lib/zstd/decompress-stream.js';
 import { unaccounted } from '../../lib/zstd/stream-input.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
@@ -118,28 +120,34 @@ export function streamOf(
   });
 }
 
-/** `waitsForLink` is asked before each read, and returns whether the time of that read counts. */
-function measured(
+/**
+ * Reports a body's progress to the meter. Bytes also arrive while the reader is busy, so that time counts as waiting
+ * too, as long as the reader keeps running out of bytes. `waitsForLink` returns whether the next read would wait for the
+ * link, and not for the server.
+ */
+async function* measured(
   body: AsyncIterable<Uint8Array>,
   meter: LinkMeter,
   waitsForLink: () => boolean,
-): AsyncIterableIterator<Uint8Array> {
-  const pieces = body[Symbol.asyncIterator]();
-  return {
-    [Symbol.asyncIterator]() {
-      return this;
-    },
-    async next() {
-      if (!waitsForLink()) return pieces.next();
-      meter.beginWait();
-      try {
-        const step = await pieces.next();
-        if (!step.done) meter.moved(step.value.length);
-        return step;
-      } finally {
-        meter.endWait();
-      }
-    },
-    return: async () => pieces.return?.() ?? { done: true, value: undefined },
+): AsyncGenerator<Uint8Array> {
+  let isWaiting = false;
+  const setWaiting = (waits: boolean) => {
+    if (waits && !isWaiting) meter.beginWait();
+    if (!waits && isWaiting) meter.endWait();
+    isWaiting = waits;
   };
+  let unawaitedBytes = 0;
+  let idleAtRead = idleMilliseconds();
+  try {
+    for await (const piece of body) {
+      unawaitedBytes = (idleMilliseconds() > idleAtRead ? 0 : unawaitedBytes) + piece.length;
+      if (isWaiting) meter.moved(piece.length);
+      setWaiting(isWaiting && unawaitedBytes < limits.linkStarvedBytesMax);
+      yield piece;
+      setWaiting(waitsForLink());
+      idleAtRead = idleMilliseconds();
+    }
+  } finally {
+    setWaiting(false);
+  }
 }

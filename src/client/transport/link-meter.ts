@@ -65,7 +65,11 @@ export class LinkMeter {
   transferred(bytes: number, milliseconds: number): void {
     const spanned = Math.max(milliseconds / limits.linkSampleMilliseconds, bytes / limits.linkSampleBytes);
     const count = Math.max(1, Math.min(Math.round(spanned), limits.fastLinkSamplesCount.most));
-    for (let index = 0; index < count; index++) this.#record(bytes / count, milliseconds / count);
+    // A transfer that starts a probe must not also conclude it.
+    const wasProbing = this.isProbing;
+    for (let index = 0; index < count && (wasProbing || !this.isProbing); index++) {
+      this.#record(bytes / count, milliseconds / count);
+    }
   }
 
   #account(): void {

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/client.js';
 import { decompressed } from '../../../src/client/grpc/compressed-envelope.js';
 import type { ConnectOptions } from '../../../src/client/transport/connect-options.js';
+import { compress } from '../../../src/lib/zstd/zstd.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { MemoryStore } from '../../support/memory-store.js';
@@ -46,10 +47,13 @@ describe('text', () => {
   });
 });
 
-it('rejects gzip that exceeds the message limit, and invalid gzip', () => {
-  expect(decompressed(gzipSync(value), 'gzip').length).toBe(value.length);
-  expect(() => decompressed(gzipSync(Buffer.alloc(20_000_000), { level: 1 }), 'gzip')).toThrow(
+it.each([
+  { encoding: 'gzip', encode: (bytes: Uint8Array) => gzipSync(bytes, { level: 1 }) },
+  { encoding: 'zstd', encode: (bytes: Uint8Array) => compress(bytes, 1) },
+] as const)('rejects $encoding that exceeds the message limit, or is invalid', ({ encoding, encode }) => {
+  expect(decompressed(encode(value), encoding).length).toBe(value.length);
+  expect(() => decompressed(encode(Buffer.alloc(20_000_000)), encoding)).toThrow(
     expect.objectContaining({ code: 'too_large' }),
   );
-  expect(() => decompressed(value, 'gzip')).toThrow(expect.objectContaining({ code: 'internal' }));
+  expect(() => decompressed(value, encoding)).toThrow(expect.objectContaining({ code: 'internal' }));
 });

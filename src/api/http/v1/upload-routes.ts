@@ -146,12 +146,12 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       data: uploadSession,
       async handle({ exchange, path, query: { offset, ...senders }, checkTag }) {
         cluster.refuseWrites();
-        const session = await uploads.info(path('upload_id'));
-        refuseLongPart(exchange, session, offset);
-        const options = { ...senders, signal: exchange.signal, when: whenUpload(checkTag) };
-        return sessionData(
-          await timedPart(exchange, (part) => uploads.append(session.uploadId, offset, part, options)),
-        );
+        return timedPart(exchange, async (part) => {
+          const session = await uploads.info(path('upload_id'));
+          refuseLongPart(exchange, session, offset);
+          const options = { ...senders, signal: exchange.signal, when: whenUpload(checkTag) };
+          return sessionData(await uploads.append(session.uploadId, offset, part(), options));
+        });
       },
     }),
     apiRoute({

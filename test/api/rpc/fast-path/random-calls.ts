@@ -17,6 +17,7 @@ import {
 } from '../../../../src/gen/cairn/v1/meta_service_pb.js';
 import { NegotiateBlobsRequestSchema } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
 import { DownloadRequestSchema, UploadRequestSchema } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
+import { compress } from '../../../../src/lib/zstd/zstd.js';
 import { chunkMessage, metadataMessage, namedBlob, type TestBlob } from '../../../conformance/wire-blobs.js';
 import { randomSplit, type SeededRandom } from '../../../support/random.js';
 import type { RawCall } from './raw-call.js';
@@ -79,10 +80,11 @@ export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall 
     headers['content-type'] = type;
     story.push(`type ${type}`);
   }
-  const isGzipped = random.chance(0.15);
-  if (isGzipped) headers[protocol.encoding] = 'gzip';
+  const encoding = random.chance(0.25) ? random.pick(['gzip', 'zstd']) : undefined;
+  if (encoding !== undefined) headers[protocol.encoding] = encoding;
+  const encode = (bytes: Uint8Array) => (encoding === 'gzip' ? gzipSync(bytes) : compress(bytes, 1));
   const envelope = (bytes: Uint8Array) =>
-    isGzipped && random.chance(0.7) ? framed(1, gzipSync(bytes)) : framed(0, bytes);
+    encoding !== undefined && random.chance(0.7) ? framed(1, encode(bytes)) : framed(0, bytes);
 
   const deadline = random.chance(0.1);
   const isValid = deadline || random.chance(0.4);
@@ -468,7 +470,7 @@ function spoil(
       if (at !== undefined) at[0]! |= random.pick([4, 8, 0x40]);
     },
     'compressed by nothing we know': () => {
-      headers[encoding] = random.pick(['br', 'zstd', 'identity', '']);
+      headers[encoding] = random.pick(['br', 'snappy', 'identity', '']);
     },
     'said to be compressed': () => {
       const at = random.pick(envelopes);

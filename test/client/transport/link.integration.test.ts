@@ -1,0 +1,225 @@
+// The compression of transfers by both clients, judged by the bytes that they move.
+
+import { createServer as createHttp1Server, request } from 'node:http';
+import { createServer, type Http2Server } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { connectNodeAdapter } from '@connectrpc/connect-node';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { type CairnClient, type ConnectOptions, connect, digestBlob, FileClient } from '../../../src/client/client.js';
+import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { FileServer } from '../../support/file-server.js';
+import { seededRandom } from '../../support/random.js';
+import { startSlowProxy } from '../../support/slow-proxy.js';
+import { compressibleBytes } from '../../support/zstd-frames.js';
+
+const mib = 2 ** 20;
+let server: FileServer;
+const opened: { close(): unknown }[] = [];
+beforeAll(async () => {
+  server = await FileServer.start();
+});
+afterEach(async () => {
+  for (const each of opened.splice(0).reverse()) await each.close();
+});
+afterAll(() => server.close());
+
+function closedLater<T extends { close(): unknown }>(resource: T): T {
+  opened.push(resource);
+  return resource;
+}
+
+const blobClient = (url: string, options: ConnectOptions = {}) => closedLater(connect(url, options));
+const fileClient = (url: string, options: ConnectOptions = {}) =>
+  closedLater(new FileClient({ addresses: [url], ...options }));
+const slowUrl = async () => closedLater(await startSlowProxy(server.url, 8_000_000)).url;
+
+let seed = 0;
+const newText = (length: number) => compressibleBytes(length, ++seed);
+
+function smallBlobs(content: Buffer) {
+  return Array.from({ length: content.length / 32_768 }, (_, index) => {
+    const bytes = content.subarray(index * 32_768, (index + 1) * 32_768);
+    return { digest: digestBlob(bytes), bytes };
+  });
+}
+
+/** Ways to upload content and download it again. Each direction uses a new client. */
+const transfers = [
+  {
+    name: 'a large blob',
+    size: 6 * mib,
+    up: (client: CairnClient, content: Buffer) => client.put(content),
+    down: (client: CairnClient, content: Buffer) => client.bytes(digestBlob(content)),
+  },
+  {
+    name: 'a verified range',
+    size: 6 * mib,
+    up: (client: CairnClient, content: Buffer) => client.put(content),
+    down: async (client: CairnClient, content: Buffer) =>
+      Buffer.concat([content.subarray(0, 7), await client.bytes(digestBlob(content), { start: 7, verify: true })]),
+  },
+  {
+    name: 'batches of small blobs',
+    size: 4 * mib,
+    up: (client: CairnClient, content: Buffer) => client.putSmall(smallBlobs(content)),
+    down: async (client: CairnClient, content: Buffer) =>
+      Buffer.concat((await client.readBatch(smallBlobs(content).map(({ digest }) => digest))) as Uint8Array[]),
+  },
+];
+
+/** Returns whether each direction moved clearly fewer bytes than the content has. */
+async function savings({ size, up, down }: (typeof transfers)[number], url: string, options?: ConnectOptions) {
+  const content = newText(size);
+  const [sender, receiver] = [blobClient(url, options), blobClient(url, options)];
+  await sender.missing([digestBlob(content)]);
+  await up(sender, content);
+  expect(content.equals(await down(receiver, content))).toBe(true);
+  return [sender.traffic().sentBytes < 0.8 * size, receiver.traffic().receivedBytes < 0.8 * size];
+}
+
+describe.each(transfers)('$name', (transfer) => {
+  it('is compressed on a slow link', async () => {
+    expect(await savings(transfer, await slowUrl())).toEqual([true, true]);
+  });
+
+  it('is not compressed on a fast link, unless the option asks for it', async () => {
+    expect(await savings(transfer, server.url)).toEqual([false, false]);
+    expect(await savings(transfer, server.url, { compression: 'always' })).toEqual([true, true]);
+  });
+});
+
+it('is not compressed on a slow link if the option forbids it', async () => {
+  const transfer = { ...transfers[2]!, size: 2 * mib };
+  expect(await savings(transfer, await slowUrl(), { compression: 'never' })).toEqual([false, false]);
+});
+
+it('compresses in the general handler too', async () => {
+  const general = closedLater(await FileServer.start({ fastPath: false }));
+  for (const transfer of transfers) {
+    expect(await savings({ ...transfer, size: mib }, general.url, { compression: 'always' })).toEqual([true, true]);
+  }
+});
+
+it('counts the bytes that the server receives, and adds none to content that does not shrink', async () => {
+  const proxy = closedLater(await startCuttingProxy(server.url));
+  const client = blobClient(proxy.url, { compression: 'always' });
+  await client.put(seededRandom(1).bytes(mib));
+  expect(client.traffic().sentBytes - mib).toBeLessThan(200);
+  await client.put(newText(mib));
+  expect(Math.abs(proxy.bytesToServer - client.traffic().sentBytes)).toBeLessThan(10_000);
+});
+
+describe('a file', () => {
+  it('is compressed on a slow link, but not on a fast one', async () => {
+    for (const [url, saves] of [
+      [await slowUrl(), true],
+      [server.url, false],
+    ] as const) {
+      const content = newText(8 * mib);
+      const [sender, receiver] = [fileClient(url), fileClient(url)];
+      const { file_id } = await sender.upload(`file ${seed}`, content);
+      expect(content.equals(await receiver.download(file_id))).toBe(true);
+      const moved = [sender.traffic().sentBytes, receiver.traffic().receivedBytes];
+      expect(moved.map((bytes) => bytes < 0.8 * content.length)).toEqual([saves, saves]);
+    }
+  });
+
+  it('resumes a compressed download that is interrupted', async () => {
+    const content = newText(2 * mib);
+    const proxy = closedLater(await startCuttingProxy(server.url));
+    const files = fileClient(proxy.url, { compression: 'always' });
+    const info = await files.info((await files.upload('interrupted', content)).file_id);
+    proxy.cutAfterBytes = 400_000;
+    proxy.cutAll();
+    const pieces: Uint8Array[] = [];
+    for await (const piece of files.downloadAll(info)) pieces.push(piece);
+    expect(content.equals(Buffer.concat(pieces))).toBe(true);
+  });
+});
+
+describe('a download on a link that becomes fast', () => {
+  it.each(['blob', 'file'])('stops compressing a %s', async (kind) => {
+    const content = newText(40 * mib);
+    const proxy = closedLater(await startSlowProxy(server.url, 8_000_000));
+    const [blobs, files] = [blobClient(proxy.url), fileClient(proxy.url)];
+    const pieces =
+      kind === 'blob'
+        ? blobs.get((await blobClient(server.url).put(content)).digest)
+        : files.downloadAll(await files.info((await fileClient(server.url).upload('long', content)).file_id));
+    let at = 0;
+    for await (const piece of pieces) {
+      if (!content.subarray(at, at + piece.length).equals(piece)) expect.fail(`wrong bytes at ${at}`);
+      at += piece.length;
+      if (at > 4 * mib) proxy.bytesPerSecond = Number.POSITIVE_INFINITY;
+    }
+    const share = (kind === 'blob' ? blobs : files).traffic().receivedBytes / content.length;
+    expect([at, share > 0.5, share < 1]).toEqual([content.length, true, true]);
+  });
+});
+
+describe('a server without zstd', () => {
+  async function listening(old: Http2Server | ReturnType<typeof createHttp1Server>): Promise<string> {
+    await new Promise<void>((resolve) => closedLater(old).listen(0, '127.0.0.1', resolve));
+    return `http://127.0.0.1:${(old.address() as AddressInfo).port}`;
+  }
+
+  it('gets blobs uncompressed after one refusal', async () => {
+    const encodings: unknown[] = [];
+    const handler = connectNodeAdapter({
+      routes: (router) => router.rpc(BlobService.method.batchWrite, () => ({ items: [{ status: {} }] })),
+    });
+    const url = await listening(
+      createServer((received, response) => {
+        encodings.push(received.headers['grpc-encoding']);
+        handler(received, response);
+      }),
+    );
+    const client = blobClient(url, { compression: 'always', retryCount: 0 });
+    for (const content of [newText(9000), newText(9000)]) await client.put(content);
+    expect(encodings).toEqual(['zstd', undefined, undefined]);
+  });
+
+  it('gets a file uncompressed after one refusal', async () => {
+    const url = await listening(
+      createHttp1Server((received, response) => {
+        // The server refuses an unknown encoding in the way that earlier ones refuse zstd.
+        const headers = {
+          ...received.headers,
+          ...(received.headers['content-encoding'] && { 'content-encoding': 'br' }),
+        };
+        const passed = request(server.url + received.url, { method: received.method, headers }, (reply) =>
+          reply.pipe(response.writeHead(reply.statusCode!, reply.headers)),
+        );
+        received.pipe(passed.on('error', () => response.destroy()));
+      }),
+    );
+    const content = newText(50_000);
+    const files = fileClient(url, { compression: 'always' });
+    expect(content.equals(await files.download((await files.upload('old', content)).file_id))).toBe(true);
+  });
+});
+
+describe('the option', () => {
+  it('is checked by the library', () => {
+    const invalid = expect.objectContaining({ code: 'invalid_argument' });
+    expect(() => connect(server.url, { compression: 'zstd' as 'auto' })).toThrow(invalid);
+  });
+
+  it('comes from the flag, or else from the environment', async () => {
+    const proxy = closedLater(await startCuttingProxy(server.url));
+    const put = async (variable: string, ...flags: string[]) => {
+      const before = proxy.bytesToServer;
+      const options = { input: newText(50_000).toString(), env: { CAIRN_COMPRESSION: variable } };
+      const { code } = await runCairn(['put', '-', '--server', proxy.url, ...flags], options);
+      return code === 0 ? proxy.bytesToServer - before < 40_000 : code;
+    };
+    expect([await put('always'), await put('always', '--compression', 'never'), await put('')]).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    expect(await put('sometimes')).toBe(2);
+  });
+});
