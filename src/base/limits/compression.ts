@@ -27,7 +27,7 @@ export const compressionLimits = {
   linkSampleBytes: mib,
   /** A measurement below this rate, about 300 Mbit/s, is slow. */
   slowLinkBytesPerMillisecond: 36 * kib,
-  /** A client compresses after this many consecutive slow measurements, or that many if it has found the link fast. */
+  /** A client compresses after this many slow measurements, or that many if it has found the link fast. */
   slowLinkSamplesCount: 4,
   slowedLinkSamplesCount: 16,
   /** It probes the link again after this many consecutive fast measurements. The count doubles each time. */

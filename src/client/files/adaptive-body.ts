@@ -136,13 +136,17 @@ async function* measured(
     if (!waits && isWaiting) meter.endWait();
     isWaiting = waits;
   };
-  let unawaitedBytes = 0;
+  // Undefined until the reader has consumed what had arrived before it began.
+  let unawaitedBytes: number | undefined;
   let idleAtRead = idleMilliseconds();
   try {
     for await (const piece of body) {
-      unawaitedBytes = (idleMilliseconds() > idleAtRead ? 0 : unawaitedBytes) + piece.length;
-      if (isWaiting) meter.moved(piece.length);
-      setWaiting(isWaiting && unawaitedBytes < limits.linkStarvedBytesMax);
+      if (idleMilliseconds() > idleAtRead) unawaitedBytes = 0;
+      if (unawaitedBytes !== undefined) {
+        unawaitedBytes += piece.length;
+        if (isWaiting) meter.moved(piece.length);
+      }
+      setWaiting(isWaiting && unawaitedBytes !== undefined && unawaitedBytes < limits.linkStarvedBytesMax);
       yield piece;
       setWaiting(waitsForLink());
       idleAtRead = idleMilliseconds();

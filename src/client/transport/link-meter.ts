@@ -1,7 +1,7 @@
 // Measures one direction of the link to a server, and decides whether compression would make transfers faster.
 //
 // The rate is the bytes moved, divided by the time in which a transfer was waiting for the link and the thread was idle.
-// A client that is limited by its own CPU therefore sees a fast link. Only several consecutive samples change the
+// A client that is limited by its own CPU therefore sees a fast link. Only a series of samples changes the
 // decision, because a server that pauses once is not a slow link, and a buffer that absorbs a burst is not a fast one.
 //
 // The meter starts with a probe, and probes again before it calls a slow link fast. During a probe, a sender should
@@ -13,8 +13,9 @@ export class LinkMeter {
   #isSlow = false;
   /** The bytes that the current probe has seen. Undefined between probes. */
   #probedBytes: number | undefined = 0;
-  /** The number of consecutive slow samples, and of consecutive fast ones. */
+  /** A slow sample adds one, a fast one resets it, and one in between subtracts one. */
   #slowCount = 0;
+  /** The number of consecutive fast samples. */
   #fastCount = 0;
   #slowCountNeeded: number = limits.slowLinkSamplesCount;
   /** Grows, so that a link near the threshold does not make the client change its decision often. */
@@ -80,8 +81,10 @@ export class LinkMeter {
 
   #record(bytes: number, milliseconds: number): void {
     const rate = bytes / milliseconds;
-    this.#slowCount = rate < limits.slowLinkBytesPerMillisecond ? this.#slowCount + 1 : 0;
-    this.#fastCount = rate > limits.linkSampleBytes / limits.linkSampleMilliseconds ? this.#fastCount + 1 : 0;
+    const isFast = rate > limits.linkSampleBytes / limits.linkSampleMilliseconds;
+    const change = rate < limits.slowLinkBytesPerMillisecond ? 1 : -1;
+    this.#slowCount = isFast ? 0 : Math.max(0, Math.min(this.#slowCount + change, this.#slowCountNeeded));
+    this.#fastCount = isFast ? this.#fastCount + 1 : 0;
     if (this.#probedBytes !== undefined) this.#probedBytes += bytes;
     if (this.#slowCount >= this.#slowCountNeeded) {
       this.#slowCountNeeded = limits.slowLinkSamplesCount;
