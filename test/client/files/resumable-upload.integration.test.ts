@@ -111,7 +111,7 @@ describe('behind a proxy', () => {
     const addresses = [`127.0.0.1:${(between.address() as AddressInfo).port}`];
     // This clock makes every part look fast.
     const clock: Clock = { ...systemClock, monotonic: () => 0 };
-    client = new FileClient({ addresses, retryCount: 1, retryIntervalMilliseconds: 1 }, clock);
+    client = new FileClient({ addresses, retryCount: 1, retryIntervalMilliseconds: 1, compression: 'never' }, clock);
   });
   afterAll(() => {
     client.close();
