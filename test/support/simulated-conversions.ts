@@ -83,7 +83,8 @@ export class SimulatedConversions {
       await sleep(bucket.clock, random.between(0, restMax));
       const { node, killed } = random.pick(bucket.convertingNodes());
       await Promise.race([step(node, random.pick(bucket.digests)), killed]).catch((error: unknown) => {
-        if (!['unavailable', 'timeout', 'conflict'].includes(errorCode(error))) throw error;
+        // A rebuild is canceled when its session ends.
+        if (!['unavailable', 'timeout', 'conflict', 'canceled'].includes(errorCode(error))) throw error;
       });
     }
   }

@@ -216,7 +216,9 @@ export class LiveSession {
       ...{ commitLog: this.#commitLog, rows: this.#rows, twoPhaseDelete, deadObjects: this.#deadObjects },
       largeObjectOf: async (hash) => (await findLargeObject(cache, this.#rows, hash))?.name,
     });
-    const found = { kv, objects, cache, commitLog: this.#commitLog, rows: this.#rows };
+    // Maintenance stays within this session, while a client's handle may read its chunks in the next.
+    const chunks: ChunkSource = { open: (hash) => this.store.openStored(hash) };
+    const found = { kv, objects, cache, chunks, commitLog: this.#commitLog, rows: this.#rows };
     const want = (hash: BlobHash) => deps.use?.want(hash);
     const format = new EncodedFormat(found);
     const items = new BlobItems({ objects, temporary, session: id, compressesChunks: deps.compressesChunks === true });

@@ -15,7 +15,7 @@ import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../src/store/bucket/log/heartbeat.js';
 import { convertToChunks, noPause, readBytes, storeChunks } from '../../support/bucket-chunks.js';
-import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
+import { type BucketNodes, blobItem, withTurningNodes } from '../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
 import { textBytes } from '../../support/text-bytes.js';
@@ -373,6 +373,44 @@ describe('the chunks of a blob', () => {
       await missed.promise;
       const storing = encodings.storeChunked(digest, manifest, { writer, creates: true });
       await expect(storing).rejects.toMatchObject({ code: 'unavailable' });
+    }));
+
+  it.each([{ metadata: 'lost' }, { metadata: 'restored' }])(
+    'may be gone when a rebuild of $metadata metadata finds its record, so a later plain copy wins',
+    ({ metadata }) =>
+      withTurningNodes(async (nodes) => {
+        const store = await nodes.start({ maintenanceIntervalMilliseconds: 2 ** 30 });
+        await store.write(chunked, { collectable: true });
+        await convertToChunks(store, chunked);
+        const chunk = hashOf(chunked.subarray(0, chunked.length / 3));
+        await store.delete([chunk]);
+        const snapshot = await nodes.backUp();
+        await store.encodings.reclaim();
+        await readBytes(store, hash).catch(() => {});
+        await store.write(chunked, { collectable: true });
+        await store.close();
+        await nodes.restore(metadata === 'lost' ? [] : snapshot);
+        const rebuilt = await nodes.start({ adoptsBucket: true });
+        await rebuilt.rebuild();
+        await expectBlobs(rebuilt, [chunked]);
+      }),
+  );
+
+  it('must all exist before the orphan scan deletes another copy of it', () =>
+    withTurningNodes(async (nodes) => {
+      const gone = await nodes.start();
+      await gone.write(medium);
+      await convertToChunks(gone, medium);
+      await gone.delete([hashOf(medium.subarray(0, medium.length / 3))]);
+      await gone.close();
+      const orphan = `log/${gone.encodings.writer}/99-1`;
+      nodes.leave(orphan, [blobItem(medium)]);
+      const store = await nodes.start();
+      await store.runMaintenance();
+      expect(nodes.objects.has(orphan)).toBe(true);
+      await storeChunks(store, medium);
+      await store.runMaintenance();
+      expect(nodes.objects.has(orphan)).toBe(false);
     }));
 
   it('mark it as damaged on all nodes when one is missing, until it is converted again', () =>

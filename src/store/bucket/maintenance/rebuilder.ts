@@ -225,8 +225,9 @@ export class Rebuilder {
         ? this.#hasLaterKeyRecord(entry, contents, isMissing)
         : this.#isStored(entry, isMissing);
     const take = async (written: PlacedEntry) => {
-      const { hash, collectable, isConversion } = written;
-      if (isConversion && found.isComplete && !this.deps.rows.catalog.has(hash)) return;
+      const { hash, collectable, encoding, isConversion } = written;
+      // An entry that never took effect may be about a blob, or rely on chunks, that were deleted since.
+      if (found.isComplete && (encoding === 'chunked' || (isConversion && !this.deps.rows.catalog.has(hash)))) return;
       const entry = collectable && found.isStandalone(hash) ? { ...written, collectable: undefined } : written;
       if (found.isDeletedSince(entry, contents) || (await isKnown(entry))) return;
       const item = await this.#itemOf(entry, bytes, name);
@@ -252,8 +253,11 @@ export class Rebuilder {
     return (rows.object(row.segment)?.position ?? 0) > revision;
   }
 
-  async #isStored({ hash, collectable }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
-    const isCollectable = this.deps.rows.catalog.find(hash)?.collectable !== undefined;
+  async #isStored({ hash, collectable, encoding }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
+    const row = this.deps.rows.catalog.find(hash);
+    // A client may have stored the blob again because a chunk is damaged.
+    if (row?.encoding === 'chunked' && encoding !== 'chunked') return false;
+    const isCollectable = row?.collectable !== undefined;
     return (collectable !== undefined || !isCollectable) && (await hasCopy(this.deps, hash, isMissing));
   }
 

@@ -12,7 +12,7 @@ import { blockCount } from '../../../lib/log/block-checksums.js';
 import { type LogPosition, type NewRecord, recordBytes } from '../../../lib/log/record.js';
 import { type BlobRow, roundStoredSize } from './table-slot.js';
 
-/** Types 8 and 9 occur only in a bucket. */
+/** Types 8, 9 and 13 occur only in a bucket. */
 const recordType = {
   ...{ packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, keyRecord: 6 },
   ...{ compressedPackedBlob: 10, compressedLargeBlob: 11, chunkedBlob: 12 },
