@@ -182,7 +182,7 @@ describe('stored forms', () => {
 
 describe('requests', () => {
   it('upload chunks once, and commit concurrent compressions together', () =>
-    withTurningNodes(async (nodes) => {
+    withTurningNodes(async (nodes, clock) => {
       const store = await nodes.start({ compressesChunks: true, maintenanceIntervalMilliseconds: 2 ** 30 });
       const commitsOf = async (work: () => Promise<unknown>) => {
         const before = namesIn(nodes, 'log/').length;
@@ -196,7 +196,8 @@ describe('requests', () => {
       expect(blobs.filter(({ size, encoding }) => size >= limits.compressedBlobBytesMin && !encoding)).toEqual([]);
       const many = Array.from({ length: 100 }, (_, i) => textBytes(random, 2000 + 1000 * i));
       await Promise.all(many.map((bytes) => store.write(bytes)));
-      expect(await commitsOf(() => Promise.all(many.map((bytes) => compress(store, bytes))))).toBe(1);
+      const slowly = (bytes: Buffer) => store.encodings.compress(hashOf(bytes), () => sleep(clock, 100));
+      expect(await commitsOf(() => Promise.all(many.map(slowly)))).toBe(1);
     }));
 });
 
@@ -240,13 +241,15 @@ describe('a conversion', () => {
 
   it('waits for a prepared delete, and does not withdraw the blob from it', () =>
     withTurningNodes(async (nodes, clock) => {
-      const [converter, deleter] = [await nodes.start(), await nodes.start()];
+      const [[converter, objects], deleter] = [await startHeld(nodes), await nodes.start()];
       const hash = hashOf(small);
       await converter.write(small);
       const prepared = await deleter.prepare([hash], 'ordered');
       const converting = compress(converter, small);
-      await sleep(clock, 5000);
-      expect((await prepared.commit([hash])).deleted).toEqual([hash]);
+      const committing = sleep(clock, 5000).then(() => prepared.commit([hash]));
+      // A conversion that did not wait would follow the delete.
+      void objects.hold('log/').then((resume) => committing.finally(resume));
+      expect((await committing).deleted).toEqual([hash]);
       await converting;
       expect(await deleter.stat([hash])).toEqual([undefined]);
     }));
