@@ -1,7 +1,6 @@
 // Zstandard compression of bytes in memory: `node:zlib` where it has it, otherwise WebAssembly. All functions are
 // synchronous and work in any thread. 64 KiB take about half a millisecond, so callers work in pieces of that order.
 
-import { concatBytes } from '../../base/bytes.js';
 import { assert } from '../../base/errors.js';
 import { type Frame, invalidZstd, splitFrames } from './frame-format.js';
 import { nodeEngine } from './node-engine.js';
@@ -24,28 +23,29 @@ export function compress(bytes: Uint8Array, level: number): Uint8Array {
 export function decompress(frames: Uint8Array, sizeBytes: number, target?: Uint8Array): Uint8Array {
   assert(target === undefined || target.length >= sizeBytes, 'the target is large enough for the content');
   const content = target?.subarray(0, sizeBytes) ?? new Uint8Array(sizeBytes);
-  let offset = 0;
-  for (const frame of splitFrames(frames)) {
-    const part = decompressFrame(frame, sizeBytes - offset);
-    if (part === undefined) throw invalidZstd(`the content is longer than ${sizeBytes} bytes`);
-    content.set(part, offset);
-    offset += part.length;
-  }
-  if (offset < sizeBytes) throw invalidZstd(`the content has ${offset} bytes instead of ${sizeBytes}`);
+  const filled = decompressInto(content, splitFrames(frames));
+  if (filled === undefined) throw invalidZstd(`the content is longer than ${sizeBytes} bytes`);
+  if (filled.length < sizeBytes) throw invalidZstd(`the content has ${filled.length} bytes instead of ${sizeBytes}`);
   return content;
 }
 
 /** Like `decompress`, for content of unknown size. Returns undefined if it is longer than `sizeBytesMax`. */
 export function decompressAtMost(frames: Uint8Array, sizeBytesMax: number): Uint8Array | undefined {
-  const parts: Uint8Array[] = [];
-  let sizeBytes = 0;
-  for (const frame of splitFrames(frames)) {
-    const part = decompressFrame(frame, sizeBytesMax - sizeBytes);
+  let capacity = 0;
+  for (const { contentBytesMax } of splitFrames(frames)) capacity += contentBytesMax;
+  return decompressInto(new Uint8Array(Math.min(capacity, sizeBytesMax)), splitFrames(frames));
+}
+
+/** Returns the filled part of `target`, or undefined if the content does not fit. */
+function decompressInto(target: Uint8Array, frames: Iterable<Frame>): Uint8Array | undefined {
+  let offset = 0;
+  for (const frame of frames) {
+    const part = decompressFrame(frame, target.length - offset);
     if (part === undefined) return undefined;
-    parts.push(new Uint8Array(part));
-    sizeBytes += part.length;
+    target.set(part, offset);
+    offset += part.length;
   }
-  return concatBytes(parts);
+  return target.subarray(0, offset);
 }
 
 /** Returns undefined if the content is longer than `sizeBytesMax`. The result is valid only until the next call. */
