@@ -42,10 +42,10 @@ export const wordsPerSlot = slotBytes / 4;
 export const hashWords = hashLength / 4;
 
 // Words of a slot after the 8 of the hash: size (low 32 bits); size (high 9 bits) and flags above them; segment; offset.
-export const sizeWord = 8;
-export const flagsWord = 9;
+const sizeWord = 8;
+const flagsWord = 9;
 export const segmentWord = 10;
-export const offsetWord = 11;
+const offsetWord = 11;
 export const sizeEnd = 2 ** 41;
 const sizeHighMask = 0x1ff;
 const largeFlag = 1 << 16;
