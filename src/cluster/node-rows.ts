@@ -32,10 +32,17 @@ export interface ClusterNode extends NodeDescription, Pick<NodeRow, 'isOnline' |
 
 export const nodesPrefix = 'cluster/nodes/';
 export const maintenancePrefix = 'cluster/maintenance/';
+/** Distinguishes a forgotten node from one that has yet to register. */
+export const forgottenPrefix = 'cluster/forgotten/';
 
 export function forgetNodeTxn(nodeId: string): Txn {
   const keys = [nodesPrefix, maintenancePrefix].map((prefix) => textKey(prefix + nodeId));
-  return { success: keys.map((start) => ({ kind: 'delete', range: { start } })) };
+  return {
+    success: [
+      ...keys.map((start) => ({ kind: 'delete', range: { start } }) as const),
+      { kind: 'put', key: textKey(forgottenPrefix + nodeId), value: new Uint8Array(0) },
+    ],
+  };
 }
 
 export function encodeNodeRow({ nodeId: _, isOnline, isDraining, capacityBytes, ...row }: NodeRow): Uint8Array {

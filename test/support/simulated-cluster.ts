@@ -2,7 +2,7 @@
 // stays readable, and at the end every blob is on its replicas.
 
 import { Semaphore } from '../../src/base/async/semaphore.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
+import type { BlobHandle, BlobStore } from '../../src/base/blob-store.js';
 import { sleep } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
@@ -340,10 +340,16 @@ export class SimulatedCluster {
     refuseSilence();
     const working = to!.thawed.then(work);
     working.catch(() => {});
-    const result = to!.isFrozen ? await Promise.race([working, this.#timeout()]) : await working;
-    await from.thawed;
-    refuseSilence();
-    return result;
+    try {
+      const result = to!.isFrozen ? await Promise.race([working, this.#timeout()]) : await working;
+      await from.thawed;
+      refuseSilence();
+      return result;
+    } catch (error) {
+      // A real node keeps no blob open for a caller that has missed the response.
+      working.then((result) => (result as Partial<BlobHandle> | undefined)?.close?.()).catch(() => {});
+      throw error;
+    }
   }
 
   async #timeout(): Promise<never> {

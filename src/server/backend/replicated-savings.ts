@@ -3,7 +3,7 @@
 
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import { storeIdsIn } from '../../store/replicated/placement/lost-store.js';
+import { hasStoreDeparted } from '../../store/replicated/placement/lost-store.js';
 import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
 import { localChunksFirst } from '../../store/replicated/read/local-chunks-first.js';
 import type { NodeView } from '../open/follow-nodes.js';
@@ -25,7 +25,7 @@ export function replicatedSavings(
     ...{ ...base, chunks },
     writerStatus(writer) {
       if (writer === disk.encodings.writer) return 'own';
-      return storeIdsIn(rows).includes(writer) || !rows.isCurrent ? 'replica' : 'departed';
+      return rows.isCurrent && hasStoreDeparted(rows, map, writer) ? 'departed' : 'replica';
     },
     replicas() {
       if (!replication.isReplicated) return undefined;

@@ -120,6 +120,7 @@ async function simulate(random: SeededRandom, faultsCount: number): Promise<Read
     await sleep(clock, 5000);
     // After faults, some claims wait for the daily check.
     for (const { savings } of faultsCount > 0 ? disks.running.values() : []) await savings.runStep('check-claims', {});
+    await sleep(clock, 2 * limits.claimRetryMilliseconds);
     expect((await listClaims(anyNode().kv)).map(({ writer }) => writer)).toEqual([]);
     await collect(anyNode());
     expect((await anyNode().store.list({ limit: 1000 })).map(({ hash }) => hashHex(hash))).toEqual([]);

@@ -2,19 +2,27 @@
 // store. Such a node must not count in any quorum. So the placement replaces its id with a placeholder that matches no
 // node, as if the machine were lost, and the node is backfilled like a new one.
 
+import { forgottenPrefix } from '../../../cluster/node-rows.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
 import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 import { TxnWriter } from '../../../meta/txn-writer.js';
+import type { ClusterMap } from './cluster-map.js';
 import { movedPrefix } from './move-reports.js';
 import { decodePlacement, encodePlacement, type Placement, placementKey } from './placement.js';
 import { staleMarkKey, staleMarksPrefix, unclaimedMark } from './stale-marks.js';
 
 const storesPrefix = 'cluster/stores/';
 
-/** The ids of the stores that the cluster's nodes use. */
-export function storeIdsIn(rows: Pick<FollowedRows, 'under'>): string[] {
-  return Array.from(rows.under(storesPrefix), ({ value }) => keyText(value));
+/** Whether a store was replaced, or belongs to a node that is offline or forgotten and whose blobs others have by now. */
+export function hasStoreDeparted(rows: Pick<FollowedRows, 'get' | 'under'>, map: ClusterMap, storeId: string): boolean {
+  const row = [...rows.under(storesPrefix)].find(({ value }) => keyText(value) === storeId);
+  if (row === undefined) return true;
+  const nodeId = keyText(row.key).slice(storesPrefix.length);
+  const absence = map.absenceOf(nodeId);
+  const isForgotten = absence === 'gone' && (rows.get(forgottenPrefix + nodeId)?.revision ?? 0) > row.revision;
+  if ((absence !== 'offline' && !isForgotten) || map.withPreexistingBlobs.includes(nodeId)) return false;
+  return !map.placement.partitions.some(({ replicas, joining }) => [...replicas, ...joining].includes(nodeId));
 }
 
 /** Records the node's store id, and returns whether it changed. Call before reading the placement or serving peers. */
