@@ -159,9 +159,9 @@ itRandom(
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number; symptom: RegExp }>([
-    { bug: 'readers are not counted', seed: 1, symptom: /is damaged/ },
-    { bug: 'chunks are not held', seed: 1, symptom: /is missing|was deleted/ },
-    { bug: 'claims are never released', seed: 1, symptom: /remain/ },
+    { bug: 'readers are not counted', seed: 2, symptom: /is damaged/ },
+    { bug: 'chunks are not held', seed: 2, symptom: /is missing|was deleted/ },
+    { bug: 'claims are never released', seed: 2, symptom: /remain/ },
   ])('$bug', async ({ bug, seed, symptom }) => {
     expect(String(await findPlantedBug(seed, (random) => new SavingLife(random, bug).run()))).toMatch(symptom);
   });

@@ -14,16 +14,16 @@ const offline =
   ({ down }) =>
     down.add(nodeId);
 const forget: Change = ({ kv }) => kv.txn(forgetNodeTxn('unregistered'));
-const withOwnBlobs: Change = ({ withPreexistingBlobs }) => withPreexistingBlobs.add('spare');
+const withOwnBlobs: Change = ({ withPreexistingBlobs }) => withPreexistingBlobs.add('idle');
 
 it.each<{ name: string; store: string; changes: Change[]; want: boolean }>([
-  { name: 'an online node', store: 'spare', changes: [], want: false },
+  { name: 'an online node', store: 'idle', changes: [], want: false },
   { name: 'an offline replica', store: 'placed', changes: [offline('placed')], want: false },
-  { name: 'an offline node that is no replica', store: 'spare', changes: [offline('spare')], want: true },
+  { name: 'an offline node that is no replica', store: 'idle', changes: [offline('idle')], want: true },
   {
     name: 'one that has not handed off its blobs',
-    store: 'spare',
-    changes: [offline('spare'), withOwnBlobs],
+    store: 'idle',
+    changes: [offline('idle'), withOwnBlobs],
     want: false,
   },
   {
@@ -39,9 +39,9 @@ it.each<{ name: string; store: string; changes: Change[]; want: boolean }>([
     ...{ store: 'new', changes: [forget, ({ kv }) => recordStoreId(kv, 'unregistered', 'new')], want: false },
   },
 ])('the store of $name: $want', async ({ store, changes, want }) => {
-  const cluster = await MemoryCluster.open({ names: ['placed', 'spare'], placement: roundPlacement(['placed'], 1) });
+  const cluster = await MemoryCluster.open({ names: ['placed', 'idle'], placement: roundPlacement(['placed'], 1) });
   const { kv } = cluster;
-  for (const nodeId of ['placed', 'spare', 'unregistered']) await recordStoreId(kv, nodeId, nodeId);
+  for (const nodeId of ['placed', 'idle', 'unregistered']) await recordStoreId(kv, nodeId, nodeId);
   for (const change of changes) await change(cluster);
   const rows = await FollowedRows.open({ kv, clock: systemClock, prefix: 'cluster/', onFailed: () => {} });
   expect(hasStoreDeparted(rows, cluster.mapAt('placed'), store)).toBe(want);
