@@ -1,6 +1,7 @@
 // Checks one chunked blob of this store against its chunks and its claim, and repairs what does not match:
 //   - a blob that lacks a chunk is marked as damaged, so that clients store it again;
 //   - a damaged blob whose chunks are all back is verified, and loses the mark;
+//   - a cache evicts a blob whose manifest is lost, because that would stop all eviction;
 //   - a claim that the metadata has lost, as after a restore, is written again.
 
 import { blobPieces } from '../base/blob-pieces.js';
@@ -22,7 +23,12 @@ export interface CheckChunkedDeps {
   readonly claims: ChunkClaims;
   /** False while the metadata may have lost rows. */
   isMetadataTrusted(): boolean;
+  /** Deletes a blob unless something references it, and returns whether it did. Only a cache has this. */
+  readonly evict?: ((hash: BlobHash) => Promise<boolean>) | undefined;
 }
+
+/** Unlike a missing chunk, a missing node hides which chunks the claim protects, and so suspends GC and eviction. */
+class MissingNode extends CairnError {}
 
 /** Returns false if the blob is left damaged. */
 export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Pause): Promise<boolean> {
@@ -46,6 +52,7 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
       await store.markChunksLost(hash, manifest.root, error);
+      if (error instanceof MissingNode && (await deps.evict?.(hash))) return true;
     }
     // An old copy of a node's directory has records of blobs that were collected since, together with their chunks.
     const replicas = backend.replicas();
@@ -58,14 +65,14 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
 
 /** Throws `corrupt` if a chunk or a manifest node is missing or known to be damaged. */
 async function refuseMissing({ backend, blobs }: CheckChunkedDeps, { root }: Manifest, pause: Pause): Promise<void> {
-  const missing = (hash: BlobHash) => new CairnError('corrupt', `its chunk ${formatHash(hash)} is missing or damaged`);
+  const missing = (hash: BlobHash) => `its chunk ${formatHash(hash)} is missing or damaged`;
   for await (const { hash, node } of manifestNodes(backend.chunks, root)) {
-    if (node === undefined) throw missing(hash);
+    if (node === undefined) throw new MissingNode('corrupt', missing(hash));
     await pause();
     const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
     const notHere = chunks.filter((chunk) => backend.store.findStored(chunk)?.isDamaged !== false);
     const absent = notHere.length === 0 ? -1 : (await blobs.stat(notHere)).indexOf(undefined);
-    if (absent >= 0) throw missing(notHere[absent]!);
+    if (absent >= 0) throw new CairnError('corrupt', missing(notHere[absent]!));
   }
 }
 

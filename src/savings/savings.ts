@@ -5,6 +5,7 @@ import type { BackgroundTime } from '../base/async/background-time.js';
 import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
+import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
@@ -24,6 +25,8 @@ export interface SavingsSettings {
   readonly chunking: Chunking;
   readonly durability: Durability;
   readonly nodeId: string;
+  /** Undefined unless the server is a cache. */
+  readonly cache?: unknown;
 }
 
 export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 'onFailed'> {
@@ -54,7 +57,12 @@ export class Savings implements NodeSavings {
     const claims = new ChunkClaims({ ...deps, retention: retaining });
     this.#pacer = pacer;
     this.claims = claims;
-    this.tracker = new ClaimTracker({ ...deps, claims, pacer });
+    this.tracker = new ClaimTracker({
+      ...deps,
+      claims,
+      pacer,
+      evict: config.cache ? (hash) => this.#evict(hash) : undefined,
+    });
     this.#sharing = new ChunkSharing({
       ...{ ...deps, store: retaining, claims, chunking: config.chunking },
       onUnused: (blob) => this.tracker.scheduleRelease(blob),
@@ -76,13 +84,26 @@ export class Savings implements NodeSavings {
     return this.#sharing.averageBytes;
   }
 
+  async #evict(hash: BlobHash): Promise<boolean> {
+    try {
+      return (await this.deps.retaining.delete([hash]))[0]!;
+    } catch (error) {
+      if (errorCode(error) === 'failed_precondition') return false;
+      throw error;
+    }
+  }
+
   async #obstacleTo(conversion: Conversion): Promise<string | undefined> {
-    const { backend, obstacle, isMetadataTrusted } = this.deps;
+    const { backend, config, obstacle, isMetadataTrusted } = this.deps;
     const general = (await obstacle()) ?? backend.obstacle?.();
     if (general !== undefined || conversion === 'compress') return general;
     if (!isMetadataTrusted()) return 'chunk sharing is suspended until the metadata is trusted';
     const replicas = backend.replicas();
     if (replicas !== undefined && replicas.required === undefined) return 'chunk sharing waits for a missing replica';
+    // A node can sync its own chunks before it gives up its plain copy, but not those on other nodes.
+    if (replicas !== undefined && config.durability === 'memory' && replicas.others.length >= replicas.required!) {
+      return 'with `--durability memory`, chunk sharing needs every node to be a replica of every blob';
+    }
     const isFull = this.claims.count >= limits.chunkClaimsCountMax;
     return isFull ? `the metadata has its limit of ${limits.chunkClaimsCountMax} chunk claims` : undefined;
   }

@@ -56,6 +56,19 @@ it('marks every blob that has a damaged chunk, until an upload brings the chunk 
   expect([formOf(second), await readBlob(store, second.digest.hash)]).toEqual(['chunked', second.bytes]);
 });
 
+it.each([
+  { name: 'a store', cache: undefined, claimsLeft: 1 },
+  { name: 'a cache', cache: {}, claimsLeft: 0 },
+])('leaves $claimsLeft claims in $name that has lost the manifest of a blob', async ({ cache, claimsLeft }) => {
+  const { local, kv, savings, share, pass, isPresent, writers } = await runServer({ settings: { cache } });
+  await share(first);
+  const [claim] = await listClaims(kv);
+  await local.delete([claim!.manifest.root]);
+  await savings.runStep('check-claims', {});
+  await pass(10);
+  expect([await isPresent(first), (await writers()).length]).toEqual([false, claimsLeft]);
+});
+
 it('does not check all blobs once more for each blob that it marks', async () => {
   const { store, disk, local, share, pass } = await runServer();
   await share(...[0, 2, 3, 4, 5, 6, 7, 8, 9].map((part) => blobOfParts(part, 1)));

@@ -3,6 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
 import { collectAndSave } from '../../src/savings/collect-and-save.js';
+import type { OtherNode } from '../../src/savings/savings-backend.js';
 import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 import { type SavingServerOptions, savingsSettings } from '../support/saving-server.js';
@@ -12,6 +13,8 @@ const { coldAfterSeconds } = savingsSettings;
 const random = seededRandom(1);
 const [small, other] = [named(compressibleBytes(random, 5000)), named(compressibleBytes(random, 5000))];
 const large = named(compressibleBytes(random, 2 ** 20));
+
+const idleNode = { nodeId: 'b', isOnline: true, runStep: async () => ({ obstacles: [] }) } as unknown as OtherNode;
 
 async function serverWithBlobs(options?: Partial<SavingServerOptions>) {
   const server = await runServer(options);
@@ -75,6 +78,17 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
       adaptBackend: (backend) => ({
         ...backend,
         replicas: () => ({ required: undefined, others: [], holdersOf: () => [], drop: async () => {} }),
+      }),
+    },
+    ...{ want: ['compressed', 'compressed'], isObstacle: true },
+  },
+  {
+    name: 'other nodes would have its chunks in memory only',
+    options: {
+      settings: { durability: 'memory' },
+      adaptBackend: (backend) => ({
+        ...backend,
+        replicas: () => ({ required: 1, others: [idleNode], holdersOf: () => ['a'], drop: async () => {} }),
       }),
     },
     ...{ want: ['compressed', 'compressed'], isObstacle: true },

@@ -156,13 +156,11 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     return { ...calls, collect };
   };
   const hasChunkedBlobs = () => (backend.savings?.store.chunkedCount ?? 0) > 0;
+  /** Whether another server's collector may not see this store's claims: it is too old, or the metadata has lost them. */
+  const mayMissClaims = () => config.meta !== 'level' && (olderNodes(deps).length > 0 || !isMetadataTrusted());
   return {
     ...{ store, retaining, holds, savings, startCollector },
-    // The collector of an older release does not know chunk claims, so it must not delete anything.
-    findHeld: async (blobs) =>
-      hasChunkedBlobs() && config.meta !== 'level' && olderNodes(deps).length > 0
-        ? [...blobs]
-        : retaining.findHeld(blobs),
+    findHeld: async (blobs) => (hasChunkedBlobs() && mayMissClaims() ? [...blobs] : retaining.findHeld(blobs)),
     async beforeJoin() {
       // With other metadata than before, this store's chunks have no claims, and other nodes would collect them.
       if (isMetadataTrusted() || !hasChunkedBlobs()) return;
