@@ -30,7 +30,7 @@ async function path(context: CommandContext, texts: readonly string[]): Promise<
     const located = found[i];
     if (located === undefined) fail(...absent(hash));
     else if (located.localPath === undefined) {
-      const reason = 'has no local file: it is at most 64 KiB, or the server is on another machine.';
+      const reason = 'has no local file: it is at most 64 KiB, or it is in a bucket or on another machine.';
       const instead = `Use \`${commandName()} get\` to read it`;
       fail(new CairnError('failed_precondition', `${digest} ${reason} ${instead}`), { digest });
     } else output.line(json ? JSON.stringify({ digest, path: located.localPath }) : located.localPath);

@@ -1,5 +1,6 @@
 // cairn.v1.BlobService: blob operations with a single request message.
 
+import { resolve } from 'node:path';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
@@ -81,7 +82,7 @@ async function statBlobs(
     return {
       hash,
       sizeBytes: BigInt(stat.size),
-      ...(localPath !== undefined && { localPath }),
+      ...(localPath !== undefined && { localPath: resolve(localPath) }),
       ...(checked !== undefined && { checkedSinceMs: BigInt(checked) }),
     };
   });
