@@ -45,7 +45,7 @@ export class ClaimTracker {
     };
     this.#releaseTimer = timer(() => this.releasePending());
     this.#checkTimer = timer(() => this.checkAll(pacer.pauser('soon')));
-    this.#recheckTimer = timer(() => this.#recheckDamaged(pacer.pauser('soon')));
+    this.#recheckTimer = timer(() => this.recheckDamaged(pacer.pauser('soon')));
   }
 
   start(): void {
@@ -129,7 +129,8 @@ export class ClaimTracker {
     this.#recheckTimer.set(limits.claimCheckRetryMilliseconds);
   }
 
-  #recheckDamaged(pause: Pause): Promise<void> {
+  /** Checks whether the damaged blobs have their chunks again. */
+  recheckDamaged(pause: Pause): Promise<void> {
     return this.#checks.run(async () => {
       for (const key of [...this.#damaged]) await this.#check(hashOfKey(key), pause).then(pause);
     });

@@ -1,6 +1,6 @@
 // `cairn gc` across all nodes: collects garbage, and then finishes compression and chunk sharing.
 
-import { errorCode } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import type { Collected, CollectOptions, Collector } from '../store/gc/collector.js';
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { savedBytes } from './space-saver.js';
@@ -21,6 +21,7 @@ export interface SpaceReport extends Omit<StepResult, 'obstacle'> {
   readonly savedBytes: number;
   /** Why work was left undone. */
   readonly obstacles: readonly string[];
+  readonly nodeCount: number;
 }
 
 export async function collectAndSave(
@@ -40,6 +41,9 @@ export async function collectAndSave(
   if (!saveSpace) return collected;
   const shared = await steps.run('share');
   const after = await steps.run('compress');
+  if (steps.failure !== undefined) {
+    throw new CairnError('failed_precondition', `the garbage was collected, but saving space failed: ${steps.failure}`);
+  }
   const sum = (of: (result: StepResult, node: NodeSavings) => number) =>
     [...after].reduce((total, [node, result]) => total + of(result, node), 0);
   const space: SpaceReport = {
@@ -51,6 +55,7 @@ export async function collectAndSave(
     ),
     keptPathBytes: sum(({ keptPathBytes }, node) => Math.max(keptPathBytes, shared.get(node)?.keptPathBytes ?? 0)),
     obstacles: [...steps.obstacles],
+    nodeCount: after.size,
   };
   return { ...collected, space };
 }
@@ -58,6 +63,8 @@ export async function collectAndSave(
 /** Runs each step on all nodes concurrently. */
 class Steps {
   readonly obstacles = new Set<string>();
+  /** The first error of a node that could be reached. */
+  failure: string | undefined;
   readonly #others;
 
   constructor(
@@ -69,7 +76,7 @@ class Steps {
     for (const { nodeId, isOnline } of others) if (!isOnline) this.obstacles.add(`${nodeId} is offline`);
   }
 
-  /** Unless `isVital`, a node's failure becomes an obstacle, because collecting garbage does not depend on it. */
+  /** Unless `isVital`, a node's failure is only recorded, because collecting garbage does not depend on it. */
   async run(step: SavingStep, isVital = false): Promise<Map<NodeSavings, StepResult>> {
     const results = new Map<NodeSavings, StepResult>();
     const runOn = async (node: NodeSavings, label: string) => {
@@ -81,7 +88,9 @@ class Steps {
         // A node of an older release has nothing to convert, and the other nodes report it.
         if (errorCode(error) === 'unimplemented') return;
         if (isVital || this.options.signal?.aborted) throw error;
-        this.obstacles.add(label + (error as Error).message);
+        const message = label + (error as Error).message;
+        if (errorCode(error) === 'unavailable') this.obstacles.add(message);
+        else this.failure ??= message;
       }
     };
     await Promise.all([runOn(this.deps.self, ''), ...this.#others.map((node) => runOn(node, `${node.nodeId}: `))]);

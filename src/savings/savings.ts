@@ -116,6 +116,8 @@ export class Savings implements NodeSavings {
     return this.#pacer.hurry(signal, async (pause) => {
       if (step === 'check-claims') await this.tracker.checkAll(pause);
       if (step === 'release-claims') await this.tracker.releasePending();
+      // Sharing may have brought back chunks that other blobs lacked.
+      if (step === 'compress') await this.tracker.recheckDamaged(pause);
       const converts = step === 'share' || step === 'compress';
       const pass = converts ? await this.#saver.run(step, { idleSecondsMin: 0, forgetPaths, pause }) : undefined;
       return { ...this.deps.backend.store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: pass?.obstacle };

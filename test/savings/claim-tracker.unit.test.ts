@@ -41,20 +41,23 @@ it('frees the chunks of a blob that was expanded', async () => {
   expect(await store.usage()).toEqual({ blobs: 1, bytes: first.digest.size });
 });
 
-it('marks every blob that has a damaged chunk, until an upload brings the chunk back', async () => {
-  const { store, disk, share, pass, isPresent, formOf } = await runServer();
-  const blobs = [first, second, unrelated];
-  await share(...blobs);
-  await pass(5);
-  damage(disk, common.bytes);
-  await expect(readBlob(store, hash)).rejects.toMatchObject({ code: 'corrupt' });
-  await pass(5);
-  expect(await Promise.all(blobs.map(isPresent))).toEqual([false, false, true]);
-  await share(first);
-  await pass(20);
-  expect(await Promise.all(blobs.map(isPresent))).toEqual([true, true, true]);
-  expect([formOf(second), await readBlob(store, second.digest.hash)]).toEqual(['chunked', second.bytes]);
-});
+it.each(['gc', 'time'])(
+  'marks every blob that has a damaged chunk, and unmarks them by %s once it is back',
+  async (by) => {
+    const { store, disk, savings, share, pass, isPresent, formOf } = await runServer();
+    const blobs = [first, second, unrelated];
+    await share(...blobs);
+    await pass(5);
+    damage(disk, common.bytes);
+    await expect(readBlob(store, hash)).rejects.toMatchObject({ code: 'corrupt' });
+    await pass(5);
+    expect(await Promise.all(blobs.map(isPresent))).toEqual([false, false, true]);
+    await share(first);
+    await (by === 'gc' ? savings.runStep('compress', {}) : pass(20));
+    expect(await Promise.all(blobs.map(isPresent))).toEqual([true, true, true]);
+    expect([formOf(second), await readBlob(store, second.digest.hash)]).toEqual(['chunked', second.bytes]);
+  },
+);
 
 it.each([
   { name: 'a store', cache: undefined, claimsLeft: 1 },

@@ -2,8 +2,9 @@
 
 import { expect, it, vi } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
+import { CairnError } from '../../src/base/errors.js';
 import { collectAndSave } from '../../src/savings/collect-and-save.js';
-import type { OtherNode } from '../../src/savings/savings-backend.js';
+import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backend.js';
 import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 import { type SavingServerOptions, savingsSettings } from '../support/saving-server.js';
@@ -15,6 +16,11 @@ const [small, other] = [named(compressibleBytes(random, 5000)), named(compressib
 const large = named(compressibleBytes(random, 2 ** 20));
 
 const idleNode = { nodeId: 'b', isOnline: true, runStep: async () => ({ obstacles: [] }) } as unknown as OtherNode;
+
+const withReplicas = (backend: SavingsBackend, required: number | undefined, others: OtherNode[]): SavingsBackend => ({
+  ...backend,
+  replicas: () => ({ required, others, holdersOf: () => ['a'], drop: async () => {} }),
+});
 
 async function serverWithBlobs(options?: Partial<SavingServerOptions>) {
   const server = await runServer(options);
@@ -75,10 +81,7 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
   {
     name: 'a replica is missing',
     options: {
-      adaptBackend: (backend) => ({
-        ...backend,
-        replicas: () => ({ required: undefined, others: [], holdersOf: () => [], drop: async () => {} }),
-      }),
+      adaptBackend: (backend) => withReplicas(backend, undefined, []),
     },
     ...{ want: ['compressed', 'compressed'], isObstacle: true },
   },
@@ -86,10 +89,7 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
     name: 'other nodes would have its chunks in memory only',
     options: {
       settings: { durability: 'memory' },
-      adaptBackend: (backend) => ({
-        ...backend,
-        replicas: () => ({ required: 1, others: [idleNode], holdersOf: () => ['a'], drop: async () => {} }),
-      }),
+      adaptBackend: (backend) => withReplicas(backend, 1, [idleNode]),
     },
     ...{ want: ['compressed', 'compressed'], isObstacle: true },
   },
@@ -102,6 +102,16 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
   const server = await serverWithBlobs(options);
   expect((await gc(server)).obstacles).toHaveLength(isObstacle ? 1 : 0);
   expect(server.forms()).toEqual(want);
+});
+
+it.each([
+  { code: 'unavailable', want: { obstacles: ['b: no good'], nodeCount: 1 } },
+  { code: 'internal', want: { message: 'the garbage was collected, but saving space failed: b: no good' } },
+] as const)('converts its own blobs, and reports that another node is $code', async ({ code, want }) => {
+  const others = [{ ...idleNode, runStep: () => Promise.reject(new CairnError(code, 'no good')) }];
+  const server = await serverWithBlobs({ adaptBackend: (backend) => withReplicas(backend, 1, others) });
+  expect(await gc(server).catch((error: unknown) => error)).toMatchObject(want);
+  expect(server.forms()).toEqual(['compressed', 'chunked']);
 });
 
 it('resumes when an obstacle is gone', async () => {

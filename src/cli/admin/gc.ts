@@ -46,9 +46,10 @@ async function gc({ client, signal, json, output }: CommandContext, flags: GcFla
   for (const line of space === undefined ? [] : describeSpace(space)) output.line(line);
 }
 
-function* describeSpace({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles }: SavedSpace) {
+function* describeSpace({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles, nodeCount }: SavedSpace) {
   if (savedBytes > 0 || storedBytes < logicalBytes) {
-    const totals = `${formatBytes(logicalBytes)} of blobs take ${formatBytes(storedBytes)}`;
+    const what = nodeCount > 1 ? `replicas on ${nodeCount} nodes` : 'blobs';
+    const totals = `${formatBytes(logicalBytes)} of ${what} take ${formatBytes(storedBytes)}`;
     yield `saved ${formatBytes(savedBytes)} by compression and shared chunks; ${totals}`;
   }
   if (keptPathBytes > 0) {

@@ -41,6 +41,8 @@ export interface SavedSpace {
   readonly keptPathBytes: number;
   /** Why work was left undone. */
   readonly obstacles: readonly string[];
+  /** The number of nodes in the sums. */
+  readonly nodeCount: number;
 }
 
 export interface CollectPartsOptions {
@@ -145,7 +147,7 @@ export class RetentionClient {
       const saved = space && {
         ...{ savedBytes: Number(space.savedBytes), logicalBytes: Number(space.logicalBytes) },
         ...{ storedBytes: Number(space.storedBytes), keptPathBytes: Number(space.keptPathBytes) },
-        obstacles: space.obstacles,
+        ...{ obstacles: space.obstacles, nodeCount: space.nodeCount },
       };
       yield { blobs: Number(blobCount), bytes: Number(blobBytes), ...(saved && { space: saved }) };
     }

@@ -103,10 +103,10 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
   };
 }
 
-function spaceMessage({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles }: SpaceReport) {
+function spaceMessage({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles, nodeCount }: SpaceReport) {
   return {
     ...{ savedBytes: BigInt(savedBytes), logicalBytes: BigInt(logicalBytes), storedBytes: BigInt(storedBytes) },
-    ...{ keptPathBytes: BigInt(keptPathBytes), obstacles: [...obstacles] },
+    ...{ keptPathBytes: BigInt(keptPathBytes), obstacles: [...obstacles], nodeCount },
   };
 }
 
