@@ -37,8 +37,8 @@ describe('every limit', () => {
     typeof value === 'number'
       ? [[name, value] as const]
       : Object.entries(value).map(([of, part]) => [`${name}.${of}`, part]);
-  it.each(Object.entries(limits).flatMap(parts))('%s is a positive integer', (_, value) => {
-    expect(Number.isSafeInteger(value)).toBe(true);
+  it.each(Object.entries(limits).flatMap(parts))('%s is a positive integer, or a fraction', (name, value) => {
+    expect(name.includes('Fraction') ? value < 1 : Number.isSafeInteger(value)).toBe(true);
     expect(value).toBeGreaterThan(0);
   });
 });

@@ -95,7 +95,7 @@ describe('get', () => {
   it.each(['1', '3'])('with --verify and %s jobs detects corruption in transit', async (jobs) => {
     const sevens = Buffer.alloc(9_000_000, 7);
     const { stdout } = await runCairn(['put', '-'], { server: server.url, input: sevens });
-    const get = [stdout.slice(0, 71), '--range', '10:', '--jobs', jobs, '-o', 'file'];
+    const get = [stdout.slice(0, 71), '--range', '10:', '--jobs', jobs, '-o', 'file', '--compression', 'never'];
     expect((await run([...get, '--verify'])).code).toBe(exitCodes.ok);
     expect((await readFile(join(work, 'file'))).equals(sevens.subarray(10))).toBe(true);
     await rm(join(work, 'file'));

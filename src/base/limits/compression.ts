@@ -20,7 +20,7 @@ export const compressionLimits = {
   /** Content is compressed only if a sample of this many runs, of this length each, shrinks to this share. */
   zstdSampleRunsCount: 16,
   zstdSampleRunBytes: 512,
-  zstdSampleShareMax: 7 / 8,
+  zstdSampleFractionMax: 7 / 8,
 
   /** A measurement of a link ends after this much waiting, or after this many bytes. */
   linkSampleMilliseconds: 10,

@@ -13,12 +13,12 @@ export const savingsLimits = {
   compressedBlobBytesMin: kib,
   compressedBlobBytesMax: 64 * gib,
   /** A block or a blob stays plain unless compression saves this fraction of it. */
-  compressionGainMin: 1 / 8,
+  compressionGainFractionMin: 1 / 8,
   /** A large blob is sampled first. The samples are shorter than blocks, and therefore need to shrink less. */
   compressionSampleBytes: 16 * kib,
   compressionSampleSpacingBytes: 256 * kib,
   compressionSamplesCountMax: 32,
-  compressionSampleGainMin: 1 / 10,
+  compressionSampleGainFractionMin: 1 / 10,
   /** Entries of a frame table that an open blob keeps in memory. They cover 256 MiB, and take 48 KiB. */
   framePageBlocks: 4096,
   /** Memory per thread for recently decompressed blocks. */

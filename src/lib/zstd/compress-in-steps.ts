@@ -57,5 +57,5 @@ function looksCompressible(piece: Uint8Array): boolean {
     const start = Math.floor((index * piece.length) / count);
     sample.set(piece.subarray(start, start + runBytes), index * runBytes);
   }
-  return compress(sample, 1).length <= sample.length * limits.zstdSampleShareMax;
+  return compress(sample, 1).length <= sample.length * limits.zstdSampleFractionMax;
 }

@@ -38,6 +38,7 @@ it('is equivalent to the flags, for every flag', async () => {
     'index-memory': '2GiB',
     'max-size': 1_000_000,
     keep: '2h',
+    'cold-after': '1d',
     'slow-calls': '5s',
     'cache-size': '1GiB',
     gateway: 'bazel,turbo',
@@ -75,6 +76,8 @@ it('is overridden by the command line', async () => {
     insecure: true,
     fastPath: false,
     ui: true,
+    chunkSharing: true,
+    compressionAtRest: true,
   });
 });
 

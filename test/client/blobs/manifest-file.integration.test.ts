@@ -38,7 +38,8 @@ async function read(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
 }
 
 describe.each<{ name: string; open: (url: string) => BlobClient }>([
-  { name: 'the Node client', open: connect },
+  // The proxy could not find the sevens in a compressed response.
+  { name: 'the Node client', open: (url) => connect(url, { compression: 'never' }) },
   { name: 'the browser client', open: connectPage },
 ])('$name', ({ open }) => {
   const content = seededRandom(6).bytes(700_123);

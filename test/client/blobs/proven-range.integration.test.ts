@@ -66,7 +66,8 @@ describe('a slice', () => {
 });
 
 describe.each<{ name: string; open: (url: string) => BlobClient }>([
-  { name: 'the Node client', open: connect },
+  // The proxy could not find the sevens in a compressed response.
+  { name: 'the Node client', open: (url) => connect(url, { compression: 'never' }) },
   { name: 'the browser client', open: connectPage },
 ])('$name', ({ open }) => {
   const blob = new Uint8Array(3_000_000).fill(7);

@@ -6,7 +6,6 @@ import { HeldBytes } from '../../flow/held-bytes.js';
 import { RunList } from '../../flow/run-list.js';
 import { decodedBody, isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
-import { declaredBytes } from '../request-body.js';
 
 /** Runs `store`, which gets the decoded body from `part`. */
 export async function timedPart<T>(
@@ -15,7 +14,8 @@ export async function timedPart<T>(
 ): Promise<T> {
   const begun = exchange.clock.monotonic();
   const { expectsContinue } = exchange;
-  const isProbe = !expectsContinue && !isEncoded(exchange) && declaredBytes(exchange) === limits.linkProbePartBytes;
+  const hasProbeLength = Number(exchange.header('content-length')) === limits.linkProbePartBytes;
+  const isProbe = hasProbeLength && !expectsContinue && !isEncoded(exchange);
   // Work that overlaps the transfer would hide a slow link.
   const received = isProbe ? await receiveWhole(exchange) : undefined;
   const stored = await store(() => received ?? decodedBody(exchange));

@@ -104,5 +104,7 @@ export class ChunkedBlob {
 function transientFrame(bytes: Uint8Array): Uint8Array {
   const sample = bytes.subarray(0, limits.compressionSampleBytes);
   const gain = 1 - compress(sample, limits.transientCompressionLevel).length / sample.length;
-  return gain < limits.compressionSampleGainMin ? rawFrame(bytes) : frameOf(bytes, limits.transientCompressionLevel);
+  return gain < limits.compressionSampleGainFractionMin
+    ? rawFrame(bytes)
+    : frameOf(bytes, limits.transientCompressionLevel);
 }

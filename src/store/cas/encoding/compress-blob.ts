@@ -31,7 +31,7 @@ export async function compressBlob(
 ): Promise<FrameTable | undefined> {
   const { hash, size } = source.digest;
   if (size > blockBytes && !(await samplesShrink(source))) return undefined;
-  const storedSizeMax = (1 - limits.compressionGainMin) * size;
+  const storedSizeMax = (1 - limits.compressionGainFractionMin) * size;
   const table = FrameTable.empty(blockCount(size));
   const decoded = new Uint8Array(Math.min(size, blockBytes));
   const hasher = createHasher();
@@ -62,7 +62,7 @@ export async function compressBlob(
 /** A compressed frame, or a raw one if that is nearly as small, because a raw frame is much faster to read. */
 export function frameOf(bytes: Uint8Array, level: number): Uint8Array {
   const frame = compress(bytes, level);
-  return frame.length <= (1 - limits.compressionGainMin) * bytes.length ? frame : rawFrame(bytes);
+  return frame.length <= (1 - limits.compressionGainFractionMin) * bytes.length ? frame : rawFrame(bytes);
 }
 
 /** Compresses a few evenly spaced samples, so that incompressible blobs cost little. */
@@ -76,5 +76,5 @@ async function samplesShrink(source: Source): Promise<boolean> {
     const sample = await source.read({ start, end: start + compressionSampleBytes });
     compressedBytes += compress(sample, limits.transientCompressionLevel).length;
   }
-  return compressedBytes <= (1 - limits.compressionSampleGainMin) * count * compressionSampleBytes;
+  return compressedBytes <= (1 - limits.compressionSampleGainFractionMin) * count * compressionSampleBytes;
 }
