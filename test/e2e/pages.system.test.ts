@@ -424,6 +424,13 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await run('bash', strict, commands)).toMatch(/\nblake3:ea8f163d\w+ 5 20\S+Z\n$/);
   });
 
+  it('save space', async () => {
+    const page = 'docs/operating/space.md';
+    await run('bash', strict, 'cairn path $(seq 100000 | cairn put - | head -c 71)');
+    expect(await bash('cairn gc', page)).toContain('see --forget-paths');
+    expect(await bash('--forget-paths', page)).toMatch(/^saved [1-9]/m);
+  });
+
   it('take a backup, check the stopped store, and restore it on an empty machine', async () => {
     const withRepository = (text: string) =>
       run('bash', strict, exampleWith(text, 'docs/operating/backup.md').replaceAll('/backup/cairn', '/tmp/backup'));
