@@ -13,6 +13,9 @@ export const compressedFlag = 1;
  * `stored` compresses none, but sends the frames of a blob that is stored compressed.
  */
 export const compressionHeader = 'cairn-compression';
+
+/** The request header with which a client asks the server to receive a part of an upload whole before it stores it. */
+export const probeHeader = 'cairn-link-probe';
 export type ResponseCompression = 'all' | 'stored';
 
 /** Protobuf tags of fields 1 to 3, as length-delimited (`bytes`) and as varint (`number`). */

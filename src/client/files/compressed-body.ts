@@ -3,6 +3,7 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { probeHeader } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
@@ -21,9 +22,12 @@ export async function gzipped(sent: SentBody): Promise<SentBody> {
 
 /** Parts are short while the link is probed. Compressed parts stay within what a server decompresses at any ratio. */
 export function nextPartBytes(link: Link, readyBytes: number): number {
-  if (link.probesRequests && readyBytes > 2 * limits.linkProbePartBytes) return limits.linkProbePartBytes;
+  if (probesParts(link) && readyBytes > 2 * limits.linkProbePartBytes) return limits.linkProbePartBytes;
   return link.compressesRequests ? Math.min(readyBytes, limits.decodedBodyBytesFree) : readyBytes;
 }
+
+/** The server keeps nothing of a probe that breaks off, so a link that has broken one gets no more. */
+const probesParts = (link: Link) => link.probesRequests && !link.hasBrokenProbe;
 
 interface PartResponse {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -37,7 +41,7 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
   send: (call: Call) => Promise<Response>,
 ): Promise<Response> {
   const { body, headers: { 'content-length': _, ...headers } = {} } = call;
-  const isProbe = link.probesRequests && partBytes === limits.linkProbePartBytes;
+  const isProbe = probesParts(link) && partBytes === limits.linkProbePartBytes;
   const compresses = !isProbe && link.compressesRequests && partBytes >= limits.fileCompressBytesMin;
   let sentBytes = partBytes;
   async function* frames(): AsyncGenerator<Uint8Array> {
@@ -49,8 +53,9 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
   }
   const begun = idleMilliseconds();
   try {
+    const plain = isProbe ? { ...call, headers: { ...call.headers, [probeHeader]: '1' } } : call;
     const response = await send(
-      compresses ? { ...call, headers: { ...headers, 'content-encoding': 'zstd' }, body: frames } : call,
+      compresses ? { ...call, headers: { ...headers, 'content-encoding': 'zstd' }, body: frames } : plain,
     );
     const work = /\bwork;dur=([\d.]+)/.exec(String(response.headers['server-timing']))?.[1];
     // Without the server's time there is nothing to probe for. The time of a short part is mostly latency.
@@ -60,6 +65,7 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
     }
     return response;
   } catch (error) {
+    if (isProbe) link.hasBrokenProbe = true;
     if (!compresses || !refusesEncoding(error)) throw error;
     link.hasZstd = false;
     return send(call);

@@ -1,6 +1,7 @@
 // Reports in `Server-Timing` how long the server has worked on a part of an upload. A client subtracts that from the time
 // of its request, to measure its link.
 
+import { probeHeader } from '../../../base/envelope.js';
 import { limits } from '../../../base/limits.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import { RunList } from '../../flow/run-list.js';
@@ -14,8 +15,8 @@ export async function timedPart<T>(
 ): Promise<T> {
   const begun = exchange.clock.monotonic();
   const { expectsContinue } = exchange;
-  const hasProbeLength = Number(exchange.header('content-length')) === limits.linkProbePartBytes;
-  const isProbe = hasProbeLength && !expectsContinue && !isEncoded(exchange);
+  const isShort = !isEncoded(exchange) && Number(exchange.header('content-length')) <= limits.linkProbePartBytes;
+  const isProbe = exchange.header(probeHeader) !== undefined && isShort && !expectsContinue;
   // Work that overlaps the transfer would hide a slow link.
   const received = isProbe ? await receiveWhole(exchange) : undefined;
   const stored = await store(() => received ?? decodedBody(exchange));
