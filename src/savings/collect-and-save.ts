@@ -63,7 +63,7 @@ export async function collectAndSave(
 /** Runs each step on all nodes concurrently. */
 class Steps {
   readonly obstacles = new Set<string>();
-  /** The first error of a node that could be reached. */
+  /** The first unexpected error. A node that is unreachable or full is only an obstacle. */
   failure: string | undefined;
   readonly #others;
 
@@ -89,8 +89,8 @@ class Steps {
         if (errorCode(error) === 'unimplemented') return;
         if (isVital || this.options.signal?.aborted) throw error;
         const message = label + (error as Error).message;
-        if (errorCode(error) === 'unavailable') this.obstacles.add(message);
-        else this.failure ??= message;
+        if (errorCode(error) === 'internal') this.failure ??= message;
+        else this.obstacles.add(message);
       }
     };
     await Promise.all([runOn(this.deps.self, ''), ...this.#others.map((node) => runOn(node, `${node.nodeId}: `))]);
