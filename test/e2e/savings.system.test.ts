@@ -71,7 +71,7 @@ describe('one server', () => {
       withServer(data, ['--workers', '1'], async (url) => {
         await put(url, ...all);
         const { savedBytes, storedBytes, ...space } = await gc(url);
-        expect(space).toEqual({ logicalBytes, keptPathBytes: 0, obstacles: [] });
+        expect(space).toEqual({ logicalBytes, keptPathBytes: 0, obstacles: [], nodeCount: 1 });
         expect(storedBytes).toBeLessThan(0.33 * logicalBytes);
         expect(savedBytes).toBe(logicalBytes - storedBytes);
         expect(await bytesOnDisk(data)).toBeLessThanOrEqual(storedBytes);

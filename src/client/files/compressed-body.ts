@@ -26,8 +26,8 @@ export function nextPartBytes(link: Link, readyBytes: number): number {
   return link.compressesRequests ? Math.min(readyBytes, limits.decodedBodyBytesFree) : readyBytes;
 }
 
-/** The server keeps nothing of a probe that breaks off, so a link that has broken one gets no more. */
-const probesParts = (link: Link) => link.probesRequests && !link.hasBrokenProbe;
+/** The server keeps nothing of an interrupted probe, so a link that has interrupted one gets no more. */
+const probesParts = (link: Link) => link.probesRequests && !link.hasInterruptedProbe;
 
 interface PartResponse {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -65,7 +65,7 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
     }
     return response;
   } catch (error) {
-    if (isProbe) link.hasBrokenProbe = true;
+    if (isProbe) link.hasInterruptedProbe = true;
     if (!compresses || !refusesEncoding(error)) throw error;
     link.hasZstd = false;
     return send(call);

@@ -13,7 +13,7 @@ export class Link implements Traffic {
   readonly down = new LinkMeter(idleMilliseconds);
   /** Undefined until a response has shown it. Servers before 0.3.0 do not support zstd. */
   hasZstd: boolean | undefined;
-  hasBrokenProbe = false;
+  hasInterruptedProbe = false;
   sentBytes = 0;
   receivedBytes = 0;
 
