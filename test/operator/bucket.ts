@@ -144,8 +144,12 @@ export const bucketActions: Actions<Bucket> = {
 
   async 'lose an object, and restore its blob from a backup'(operator) {
     const { objects, servers } = operator.setup;
+    // Once a blob is chunked, its large object is garbage, and deleting that would lose nothing.
+    operator.flags = ['--no-chunk-sharing'];
+    await rollingRestart(operator);
     const { bytes } = await writeLarge(operator, 1_500_000);
     await backUp(operator);
+    await operator.run(['gc']);
     const lost: string[] = [];
     for await (const { name } of objects.list('large/')) if (name.includes(blake3Of(bytes))) lost.push(name);
     expect(lost).not.toEqual([]);
@@ -162,6 +166,8 @@ export const bucketActions: Actions<Bucket> = {
       await trustMetadata(operator);
     }
     await operator.untilHealthy();
+    operator.flags = [];
+    await rollingRestart(operator);
   },
 
   async 'restore an old snapshot of etcd, and rebuild'(operator) {
