@@ -2,6 +2,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { hasTokenForm } from './signed-tokens.js';
 
 export interface Caller {
   /** The `Authorization` header, or its equivalent in another protocol. */
@@ -16,7 +17,10 @@ export type Credentials =
   | { readonly scheme: 'bearer'; readonly token: string }
   | { readonly scheme: 'basic'; readonly name: string; readonly password: string };
 
-/** Parses `Bearer TOKEN` (RFC 6750) or `Basic BASE64` (RFC 7617). Throws `unauthenticated` for anything else. */
+/**
+ * Parses `Bearer TOKEN` (RFC 6750) or `Basic BASE64` (RFC 7617). Throws `unauthenticated` for anything else. Many tools
+ * send only Basic, so a token may take the place of the password. The token names its account, and the name is ignored.
+ */
 export function parseAuthorization(text: string): Credentials {
   const found = /^(bearer|basic) +(\S+)\s*$/i.exec(text.slice(0, limits.credentialCharactersMax + 1));
   if (found === null || text.length > limits.credentialCharactersMax) {
@@ -27,5 +31,7 @@ export function parseAuthorization(text: string): Credentials {
   const pair = Buffer.from(value, 'base64').toString();
   const colon = pair.indexOf(':');
   if (colon < 0) throw new CairnError('unauthenticated', 'Basic credentials must have the form name:password');
-  return { scheme: 'basic', name: pair.slice(0, colon), password: pair.slice(colon + 1) };
+  const password = pair.slice(colon + 1);
+  if (hasTokenForm(password)) return { scheme: 'bearer', token: password };
+  return { scheme: 'basic', name: pair.slice(0, colon), password };
 }

@@ -2,7 +2,7 @@
 // account, its kind, and its login or token record. It is valid only while that record exists, which the authenticator
 // checks. Node tokens have no record.
 
-import { errors, jwtVerify, SignJWT } from 'jose';
+import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';
 import { type Clock, dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -28,6 +28,15 @@ const algorithm = 'HS256';
 
 /** The keys, or a function that fetches them on each use. */
 export type KeySource = SigningKeys | (() => Promise<SigningKeys>);
+
+/** Whether the text has the form of a token that some Cairn server issued. It may still be invalid. */
+export function hasTokenForm(text: string): boolean {
+  try {
+    return decodeJwt(text).iss === issuer;
+  } catch {
+    return false;
+  }
+}
 
 export class SignedTokens {
   #keys: KeySource;

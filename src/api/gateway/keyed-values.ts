@@ -4,11 +4,11 @@ import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type Reference, type ReferenceName, readReference } from '../../names/cache-key/reference.js';
-import { uploadedBlob } from '../http/decoded-body.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
+import { uploadedValue } from './uploaded-value.js';
 
 interface ValueView {
   headersOf?(details: Reference['details']): ResponseHeaders;
@@ -72,7 +72,7 @@ export async function writeValue(
   details: Reference['details'] = {},
 ): Promise<void> {
   checkedName(name);
-  const { size, pieces } = uploadedBlob(exchange);
+  const { size, pieces } = uploadedValue(exchange);
   await references.put(name, pieces, { signal: exchange.signal, size, details });
 }
 

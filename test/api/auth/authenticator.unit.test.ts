@@ -50,6 +50,18 @@ describe('authenticate', () => {
     expect(await nameOf(test, undefined, 'ann')).toBe('ann');
   });
 
+  it('accepts a token as the password under any name, with its limits, until it is revoked', async () => {
+    const { id, text } = await lasting('ann', ['read']);
+    const token = text.slice('Bearer '.length);
+    for (const name of ['ann', 'root', '']) {
+      const principal = await test.accounts.authenticator.authenticate(caller(basic(name, token)));
+      expect([principal.name, [...principal.operations], principal.session?.id]).toEqual(['ann', ['read'], id]);
+    }
+    expect(await outcome(test, basic('ann', `${token.slice(0, -4)}AAAA`))).toBe('unauthenticated');
+    await test.accounts.accountStore.revokeToken('ann', id);
+    await expect.poll(() => outcome(test, basic('ann', token))).toBe('unauthenticated');
+  });
+
   it.each([
     ['a wrong password', basic('ann', 'wrong horse')],
     ['an unknown name', basic('bob')],

@@ -11,15 +11,17 @@
 import { Type } from '@sinclair/typebox';
 import { allDone } from '../../../base/async/all-done.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
-import { type BlobHash, parseHash, toDigest } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { type BlobHash, hashHex, parseHash, toDigest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Exchange } from '../../http/exchange.js';
+import { consume } from '../../http/request-body.js';
 import { type HttpResponse, jsonResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
-import { readSha256, writeSha256 } from '../http-cache/http-cache.js';
+import { serveIfPresent } from '../http-cache/hashed-blobs.js';
+import { uploadedValue } from '../uploaded-value.js';
 
 const jsonType = 'application/vnd.git-lfs+json';
 
@@ -48,8 +50,7 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
         PUT: {
           need: 'write',
           async handle(exchange, repository, oid) {
-            await writeSha256(deps, exchange, parseHash(oid));
-            await deps.lfsObjects.add(repository, parseHash(oid));
+            await writeObject(deps, exchange, repository, parseHash(oid));
             return { status: 200, headers: {} };
           },
         },
@@ -75,12 +76,25 @@ async function readObject(
   repository: string,
   oid: BlobHash,
 ): Promise<HttpResponse> {
-  try {
-    return await readSha256(deps, exchange, oid);
-  } catch (error) {
-    if (errorCode(error) !== 'not_found' || !(await deps.lfsObjects.repairAlias(repository, oid))) throw error;
-    return readSha256(deps, exchange, oid);
-  }
+  const serve = () => serveIfPresent(deps, deps.sha256, exchange, oid);
+  const response =
+    (await serve()) ?? ((await deps.lfsObjects.repairAlias(repository, oid)) ? await serve() : undefined);
+  if (response === undefined) throw new CairnError('not_found', `there is no object sha256:${hashHex(oid)}`);
+  return response;
+}
+
+/** Throws `digest_mismatch` if the body has a different SHA-256. */
+async function writeObject(
+  { sha256, lfsObjects }: GatewayDeps,
+  exchange: Exchange,
+  repository: string,
+  oid: BlobHash,
+): Promise<void> {
+  const { size, pieces } = uploadedValue(exchange);
+  const [present] = await sha256.stat([oid], { intent: 'keep' });
+  if (present !== undefined) await consume(pieces);
+  else await sha256.write(pieces, { expect: { hash: oid, size }, signal: exchange.signal });
+  await lfsObjects.add(repository, oid);
 }
 
 /** Returns the size of each object that can be downloaded or needs no upload, and undefined for the others. */

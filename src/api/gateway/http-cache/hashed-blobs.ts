@@ -1,0 +1,129 @@
+// Blobs that HTTP clients address by a hash in the path. Bazel's HTTP protocol does not name its hash function, so a
+// blob there is accepted under either its SHA-256 or its BLAKE3 hash. Both resist preimages, so a hash has one content.
+
+import { createHash } from 'node:crypto';
+import type { NamedBlobs } from '../../../base/blob-store.js';
+import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
+import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
+import { encodeAlias } from '../../../names/cache-key/target.js';
+import type { Exchange } from '../../http/exchange.js';
+import { serveBlob } from '../../http/read-blob.js';
+import { consume } from '../../http/request-body.js';
+import type { HttpResponse } from '../../http/response.js';
+import type { GatewayDeps, GatewayReading } from '../gateway-deps.js';
+import { uploadedValue } from '../uploaded-value.js';
+
+const view = { contentType: 'application/octet-stream', headers: {}, size: undefined };
+
+/** Serves GET and HEAD of a blob. Undefined if the store lacks it. */
+export async function serveIfPresent(
+  { random }: Pick<GatewayDeps, 'random'>,
+  store: NamedBlobs,
+  exchange: Exchange,
+  hash: BlobHash,
+): Promise<HttpResponse | undefined> {
+  try {
+    return await serveBlob({ store, random }, exchange, hash, view);
+  } catch (error) {
+    if (errorCode(error) === 'not_found') return undefined;
+    throw error;
+  }
+}
+
+/** Serves GET and HEAD of the blob that has this SHA-256 or BLAKE3 hash. `name` is the request's path as a key. */
+export async function readHashed(
+  deps: GatewayDeps,
+  exchange: Exchange,
+  hash: BlobHash,
+  name: ReferenceName,
+): Promise<HttpResponse> {
+  const response =
+    (await serveIfPresent(deps, deps.sha256, exchange, hash)) ??
+    (await serveIfPresent(deps, deps.blobs, exchange, hash)) ??
+    (await serveUnverifiedValue(deps, exchange, hash, name));
+  if (response === undefined) throw new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
+  return response;
+}
+
+/** Below a prefix of several segments, 0.2.0 stored such blobs as the values of keys, without checking them. */
+async function serveUnverifiedValue(
+  deps: GatewayDeps,
+  exchange: Exchange,
+  hash: BlobHash,
+  name: ReferenceName,
+): Promise<HttpResponse | undefined> {
+  const reference = name.key.startsWith('cas/') ? undefined : await readReference(deps.keyRecords, name);
+  const handle = reference && (await deps.blobs.open(reference.blob.hash));
+  if (handle === undefined) return undefined;
+  const sha256 = createHash('sha256');
+  try {
+    const { size } = handle.digest;
+    for (let start = 0; start < size; start += limits.readBytesMax) {
+      exchange.signal.throwIfAborted();
+      sha256.update(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }));
+    }
+  } finally {
+    await handle.close();
+  }
+  if (!hashesEqual(sha256.digest(), hash)) return undefined;
+  return serveIfPresent(deps, deps.blobs, exchange, handle.digest.hash);
+}
+
+/** Stores the request body. Throws `digest_mismatch`, and stores nothing, unless one of its two hashes matches. */
+export async function writeHashed(deps: GatewayReading, exchange: Exchange, hash: BlobHash): Promise<void> {
+  const { size, pieces } = uploadedValue(exchange);
+  for (const store of [deps.sha256, deps.blobs]) {
+    const [present] = await store.stat([hash], { intent: 'keep' });
+    if (present !== undefined) return consume(pieces);
+  }
+  const { signal } = exchange;
+  if (size === undefined || size > limits.packedBlobBytesMax) {
+    const { digest } = await deps.blobs.write(checked(pieces, hash), { size, signal });
+    if (!hashesEqual(digest.hash, hash)) await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
+    return;
+  }
+  const bytes = await buffered(pieces, size);
+  const sha256 = sha256Digest(bytes).hash;
+  const isSha256 = hashesEqual(sha256, hash);
+  if (!isSha256) refuseMismatch(hash, sha256, hashBytes(bytes));
+  await (isSha256 ? deps.sha256 : deps.blobs).write(bytes, { expect: toDigest(hash, bytes.length), signal });
+}
+
+async function buffered(pieces: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
+  const bytes = new Uint8Array(size);
+  let length = 0;
+  for await (const piece of pieces) {
+    bytes.set(piece, length);
+    length += piece.length;
+  }
+  return bytes.subarray(0, length);
+}
+
+/** Yields the pieces, and throws instead of ending unless one of their two hashes matches. */
+async function* checked(pieces: AsyncIterable<Uint8Array>, hash: BlobHash): AsyncGenerator<Uint8Array> {
+  const [sha256, blake3] = [createHash('sha256'), createHasher()];
+  let isComplete = false;
+  try {
+    for await (const piece of pieces) {
+      sha256.update(piece);
+      blake3.update(piece);
+      yield piece;
+    }
+    isComplete = true;
+  } finally {
+    if (!isComplete) blake3.discard();
+  }
+  refuseMismatch(hash, toHash(sha256.digest()), blake3.digest().hash);
+}
+
+function refuseMismatch(expected: BlobHash, sha256: BlobHash, blake3: BlobHash): void {
+  if (hashesEqual(expected, sha256) || hashesEqual(expected, blake3)) return;
+  throw new CairnError(
+    'digest_mismatch',
+    `content hashes to sha256:${hashHex(sha256)} and blake3:${hashHex(blake3)}, expected ${hashHex(expected)}`,
+  );
+}
