@@ -56,7 +56,7 @@ export interface Effort {
   readonly runs: number;
 }
 
-export async function measure(scenario: Scenario, { warmUps, runs }: Effort): Promise<Measurement[]> {
+export async function measure(scenario: Pick<Scenario, 'subjects'>, { warmUps, runs }: Effort): Promise<Measurement[]> {
   const rates = scenario.subjects.map((): number[] => []);
   const times = scenario.subjects.map((): number[] => []);
   for (let round = -warmUps; round < runs; round++) {

@@ -35,7 +35,7 @@ import { aboutMetadata, metadataScenarios } from './scenarios/metadata.js';
 import { negotiations } from './scenarios/negotiate.js';
 import { placements } from './scenarios/placement.js';
 import { provenReads } from './scenarios/proven-reads.js';
-import { remoteCache, remoteCacheWorks } from './scenarios/remote-cache.js';
+import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { smallFiles } from './scenarios/small-files.js';
 import { smallDownloads } from './scenarios/small-reads.js';
@@ -60,14 +60,6 @@ async function metadata(directory: string, scale: number): Promise<string> {
   } finally {
     await close();
   }
-}
-
-async function remoteCaches(directory: string, scale: number): Promise<string> {
-  const sections: string[] = [];
-  for (const [index, work] of remoteCacheWorks(scale).entries()) {
-    sections.push(await compare(remoteCache(join(directory, `${index}`), work), effort));
-  }
-  return sections.join('\n');
 }
 
 async function blocks(directory: string, count: number): Promise<string> {
@@ -129,7 +121,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'find-missing': (directory) => compare(findMissing(directory, quick ? 4 : 200), effort),
   'many-blobs': (directory) => manyBlobs(directory, quick ? few : tenMillion),
   collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
-  'remote-cache': (directory) => remoteCaches(directory, quick ? 0.005 : 1),
+  'remote-cache': (directory) => remoteCache(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => compare(cachedBuild(directory, quick ? 10 : 5000), effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
   'bucket-nodes': (directory) => bucketNodes(directory, quick ? 0.02 : 1, effort),

@@ -32,7 +32,7 @@ it('runs every scenario to its end', async () => {
     'Find',
     'Many',
     'Garbage',
-    ...Array(9).fill('Remote'),
+    'Remote',
     'Build',
     ...Array(6).fill('Bucket'),
     'Hash',

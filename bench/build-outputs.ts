@@ -1,0 +1,18 @@
+// New blobs that compress like the outputs of a build. They are pieces of a real executable: Node's.
+
+import { createHash, randomBytes, randomInt } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { Sha256Digest } from './peers/remote-execution.js';
+
+export interface BuildOutput extends Sha256Digest {
+  readonly data: Uint8Array;
+}
+
+let executable: Buffer | undefined;
+
+export function buildOutput(size: number): BuildOutput {
+  executable ??= readFileSync(process.execPath);
+  const data = Buffer.alloc(size, executable.subarray(randomInt(Math.max(1, executable.length - size))));
+  data.set(randomBytes(Math.min(size, 16)));
+  return { data, size, sha256: createHash('sha256').update(data).digest('hex') };
+}

@@ -1,0 +1,25 @@
+// Cairn as a team deploys it: with its default workers, with accounts, and with a token for the client.
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { cairn, type ServerProcess, spawnCairn } from './processes.js';
+import { byDefault, defaultThreads } from './servers.js';
+
+export interface SecuredCairn extends ServerProcess {
+  /** A writer's token. */
+  readonly token: string;
+  /** The header that presents the token. */
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** The row label of such a server. */
+export const withToken = `${byDefault}, with a token`;
+
+export async function spawnSecuredCairn(directory: string, flags: readonly string[] = []): Promise<SecuredCairn> {
+  const offline = async (...args: string[]) =>
+    (await promisify(execFile)(process.execPath, [cairn, ...args, '--data', directory])).stdout.trim();
+  await offline('user', 'add', 'admin', '--role', 'admin', '--no-password');
+  const token = await offline('token', 'create', '--account', 'admin', '--allow', 'read,write');
+  const server = await spawnCairn(directory, [defaultThreads, ...flags]);
+  return { ...server, token, headers: { authorization: `Bearer ${token}` } };
+}
