@@ -6,6 +6,7 @@ import { keyText, prefixRange } from '../meta/keys.js';
 import type { KeyValue } from '../meta/kv.js';
 import { blockRoots } from '../names/block/block-roots.js';
 import { blockKeys, decodeBlockVersion } from '../names/block/block-rows.js';
+import { decodeLfsLock, lfsLockPrefix } from '../names/cache-key/lfs-locks.js';
 import { decodeLfsObject, lfsKeys, lfsPrefix, lfsRoots } from '../names/cache-key/lfs-rows.js';
 import { decodeReference, isReference } from '../names/cache-key/reference.js';
 import { decodeTarget } from '../names/cache-key/target.js';
@@ -134,6 +135,17 @@ const lfs: DataKind = {
   },
 };
 
+/** A file lock of git-lfs. */
+const lock: DataKind = {
+  name: 'lock',
+  evictable: false,
+  prefixes: [lfsLockPrefix],
+  list: listRows(lfsLockPrefix, ({ value }) => {
+    const { repository, path } = decodeLfsLock(value);
+    return `${repository}:${path}`;
+  }),
+};
+
 const key: DataKind = {
   name: 'key',
   evictable: true,
@@ -195,6 +207,6 @@ const row: DataKind = {
 };
 
 export const dataKinds: DataKinds = new DataKinds(
-  [blob, file, upload, tree, pin, blocks, stream, lfs, key, alias, chunks, account, row],
+  [blob, file, upload, tree, pin, blocks, stream, lfs, lock, key, alias, chunks, account, row],
   ['auth/', 'bucket/', 'cluster/', 'retain/'],
 );

@@ -35,8 +35,8 @@ async function start(name: string, ...flags: string[]) {
     });
     token = stdout.split('\n')[0];
   };
-  const http = async (method: string, path: string, body?: string) => {
-    const headers = token ? { authorization: `Bearer ${token}` } : {};
+  const http = async (method: string, path: string, body?: string, type?: string) => {
+    const headers = { ...(token && { authorization: `Bearer ${token}` }), ...(type && { 'content-type': type }) };
     return (await fetch(url + path, { method, headers, ...(body !== undefined && { body }) })).text();
   };
   if ((await run('ls')).code !== exitCodes.ok) await logIn();
@@ -132,6 +132,13 @@ const samples: Readonly<Record<string, Sample>> = {
     ),
     neededBy: /the git-lfs object \w+ of "team\/art"/,
     usage: 'lfs\tteam/art',
+  },
+  lock: {
+    async store(server) {
+      await server.http('POST', '/lfs/team/art/locks', '{"path":"a.psd"}', 'application/vnd.git-lfs+json');
+      return 'team/art:a.psd';
+    },
+    isWhole: async (server) => (await server.http('GET', '/lfs/team/art/locks')).includes('"path":"a.psd"'),
   },
   key: {
     ...overHttp(

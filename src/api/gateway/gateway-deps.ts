@@ -6,6 +6,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import type { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import type { References } from '../../names/cache-key/references.js';
 import type { Route } from '../http/router.js';
@@ -38,6 +39,7 @@ export interface GatewayDeps extends GatewayReading {
   readonly chunks: GatewayChunks;
   readonly references: References;
   readonly lfsObjects: LfsObjects;
+  readonly lfsLocks: LfsLocks;
   readonly random: Random;
   /** Whether the server uses TLS. */
   readonly isEncrypted: boolean;

@@ -7,12 +7,12 @@ import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { challengeFor } from '../auth/challenge.js';
-import type { Permission, Principal } from '../auth/principal.js';
+import { anonymousPrincipal, authorize, type Permission, type Principal } from '../auth/principal.js';
 import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { callRefusal } from '../rpc/call/call-refusal.js';
-import { jsonResponse, Refusal, type ResponseHeaders } from './response.js';
+import { describeErrorAsJson, type ErrorBody, jsonBody, Refusal, type ResponseHeaders } from './response.js';
 
 export interface ExchangeDeps {
   readonly clock: Clock;
@@ -39,8 +39,9 @@ export class Exchange {
   code: ErrorCode | 'ok' = 'ok';
   /** The cause, if the server was at fault. */
   fault: unknown;
-  /** Builds the JSON body of an error, except in the file API. */
-  describeError: (code: ErrorCode, message: string) => unknown = (code, message) => ({ code, message });
+  /** Builds the body of an error, except in the file API. */
+  describeError = describeErrorAsJson;
+  #principal = anonymousPrincipal;
   #search = '';
   #query: URLSearchParams | undefined;
   #cancelTimeout: (() => void) | undefined;
@@ -78,11 +79,17 @@ export class Exchange {
   /** Records the admitted caller, and aborts the exchange if it loses the permission. */
   admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
+    this.#principal = principal;
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {
       this.#fail('unauthenticated');
       this.abortResponse();
     });
+  }
+
+  /** For a permission that depends on the request's body. Throws `permission_denied` if the caller lacks it. */
+  require(permission: Permission): void {
+    authorize(this.#principal, permission);
   }
 
   /** Turns this exchange into a GET of the URL. */
@@ -181,11 +188,11 @@ export class Exchange {
       this.respond(refusal.status, { 'content-type': refusal.contentType, ...always }, refusal.body);
       return;
     }
-    const value = this.path.startsWith(numberedErrorsPath)
-      ? toLumeoError(error, this.clock.now())
+    const described: ErrorBody = this.path.startsWith(numberedErrorsPath)
+      ? { body: jsonBody(toLumeoError(error, this.clock.now())) }
       : this.describeError(code, publicMessage(error));
-    const respond = jsonResponse(status ?? httpStatus(code), value, { ...headers, ...always });
-    this.respond(respond.status, respond.headers, respond.body);
+    const allHeaders = { 'content-type': 'application/json', ...described.headers, ...headers, ...always };
+    this.respond(status ?? httpStatus(code), allHeaders, described.body);
   }
 
   /** Destroys the HTTP/1.1 connection or resets the HTTP/2 stream. */

@@ -1,5 +1,7 @@
 // The response that a route returns. The HTTP handler sends it.
 
+import type { ErrorCode } from '../../base/errors.js';
+
 export type ResponseHeaders = Readonly<Record<string, string | number | string[]>>;
 
 export interface BodyPieces {
@@ -22,9 +24,23 @@ export function jsonResponse(
   value: unknown,
   headers: ResponseHeaders = {},
 ): HttpResponse & { readonly body: Uint8Array } {
-  const body = Buffer.from(`${JSON.stringify(value)}\n`);
-  return { status, headers: { 'content-type': 'application/json', ...headers }, body };
+  return { status, headers: { 'content-type': 'application/json', ...headers }, body: jsonBody(value) };
 }
+
+export function jsonBody(value: unknown): Uint8Array {
+  return Buffer.from(`${JSON.stringify(value)}\n`);
+}
+
+/** The body of an error response. It is JSON unless the headers give another `content-type`. */
+export interface ErrorBody {
+  readonly headers?: ResponseHeaders;
+  readonly body: Uint8Array;
+}
+
+export type DescribeError = (code: ErrorCode, message: string) => ErrorBody;
+
+/** The format of errors unless a route has its own. */
+export const describeErrorAsJson: DescribeError = (code, message) => ({ body: jsonBody({ code, message }) });
 
 /** Thrown by a route to give an error response extra headers or a different status. */
 export class Refusal extends Error {

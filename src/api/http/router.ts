@@ -2,11 +2,11 @@
 // handler receives the matches undecoded. The first matching route wins. HEAD uses the GET handler, and OPTIONS lists
 // the route's methods unless it has its own handler.
 
-import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import type { Permission } from '../auth/principal.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
-import { type HttpResponse, Refusal } from './response.js';
+import { type DescribeError, type HttpResponse, Refusal } from './response.js';
 
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
 
@@ -27,9 +27,6 @@ export interface Route {
   /** Formats errors for this route's clients. */
   readonly describeError?: DescribeError | undefined;
 }
-
-/** Builds the JSON body of an error response. */
-export type DescribeError = (code: ErrorCode, message: string) => unknown;
 
 /** The result of routing. `name` identifies the method and route in logs and metrics. */
 export interface Found {

@@ -37,6 +37,10 @@ export const gatewayLimits = {
   lfsObjectsCountMax: 1000,
   /** Concurrent metadata lookups of git-lfs objects. */
   lfsLookupsCountMax: 32,
+  /** Locks per page of a git-lfs listing. */
+  lfsLocksPageCountMax: 1000,
+  /** Longest path of a git-lfs lock. */
+  lfsLockPathCharactersMax: 4096,
   /** The pause between a cache's scans of all aliases is at least this multiple of a scan's duration. */
   aliasScanPauseFactorMin: 16,
 } as const;

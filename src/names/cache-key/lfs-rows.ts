@@ -1,4 +1,4 @@
-// The metadata rows of git-lfs objects (docs/reference/formats.md, "git-lfs objects in the metadata"), one per
+// The metadata rows of git-lfs objects (docs/reference/formats.md, "git-lfs in the metadata"), one per
 // repository and object. Unlike a cache entry, a pushed object may be the only copy, so its row is a GC root.
 
 import { createHash } from 'node:crypto';

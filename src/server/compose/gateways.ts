@@ -9,6 +9,7 @@ import type { NamedBlobs } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
+import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
@@ -57,6 +58,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     ...gatewayReading({ store, keyRecords, durability: config.durability, countLookup }),
     references: new References({ keyRecords, store, retention, isShared, clock, valuesAreCollectable }),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
+    lfsLocks: new LfsLocks({ kv: deps.kv, clock, random }),
     chunks: gatewayChunks(deps),
     random,
     isEncrypted: config.tls !== undefined,

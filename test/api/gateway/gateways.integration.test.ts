@@ -113,7 +113,7 @@ describe('http', () => {
 });
 
 describe('turbo', () => {
-  const headers = { 'x-artifact-duration': '120', 'x-artifact-tag': 'c2lnbmVk' };
+  const headers = { 'x-artifact-duration': '120', 'x-artifact-tag': 'c2lnbmVk', 'x-artifact-sha': 'a1' };
 
   it('returns an artifact with its headers, only to its team', async () => {
     expect(await ask('GET', '/v8/artifacts/status?slug=a')).toMatchObject({ text: '{"status":"enabled"}\n' });
@@ -126,12 +126,16 @@ describe('turbo', () => {
     expect(await statusOf('POST', '/v8/artifacts/events?slug=a', '[]')).toBe(200);
     const json = { 'content-type': 'application/json' };
     const { text } = await ask('POST', '/v8/artifacts?slug=a', '{"hashes":["0123","4567"]}', json);
-    expect(JSON.parse(text)).toEqual({ '0123': { size: 4, taskDurationMs: 120, tag: 'c2lnbmVk' }, '4567': null });
+    expect(JSON.parse(text)).toEqual({
+      '0123': { size: 4, taskDurationMs: 120, tag: 'c2lnbmVk', sha: 'a1' },
+      '4567': null,
+    });
   });
 
   it('formats errors as the client expects', async () => {
     const { text } = await ask('GET', '/v8/artifacts/none?slug=a');
-    expect(JSON.parse(text)).toEqual({ error: { code: 'not_found', message: expect.any(String) } });
+    const error = { code: 'not_found', message: expect.any(String) };
+    expect(JSON.parse(text)).toEqual({ ...error, error });
   });
 });
 
@@ -264,5 +268,10 @@ it('lets CI write, and developers read', async () => {
     expect(await statusOf('GET', path, undefined, developer)).toBe(200);
   }
   const refused = await ask('PUT', '/v8/artifacts/built?slug=a', 'x', developer);
-  expect(JSON.parse(refused.text).error.code).toBe('remote_caching_disabled');
+  expect(JSON.parse(refused.text).error.code).toBe('permission_denied');
+  const preflight = await ask('OPTIONS', '/v8/artifacts/built?slug=a');
+  expect(preflight.headers.get('access-control-allow-headers')).toContain('Authorization');
+  expect(preflight.headers.get('access-control-allow-origin')).toBeNull();
+  const unknown = await ask('GET', '/v1/cache/11', undefined, { authorization: 'Bearer wrong' });
+  expect([unknown.status, unknown.headers.get('content-type')]).toEqual([401, 'text/plain']);
 });

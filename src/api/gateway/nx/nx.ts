@@ -10,7 +10,7 @@
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
 import { readReference } from '../../../names/cache-key/reference.js';
 import type { Exchange } from '../../http/exchange.js';
-import { type HttpResponse, Refusal } from '../../http/response.js';
+import { type DescribeError, describeErrorAsJson, type HttpResponse, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, writeValue } from '../keyed-values.js';
@@ -44,10 +44,16 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
     };
   };
   return [
-    { path: '/v1/cache/{hash}', methods: methodsFor(0) },
-    { path: '/nx/{namespace}/v1/cache/{hash}', methods: methodsFor(1) },
+    { path: '/v1/cache/{hash}', methods: methodsFor(0), describeError },
+    { path: '/nx/{namespace}/v1/cache/{hash}', methods: methodsFor(1), describeError },
   ];
 }
+
+/** Nx shows the message of a 401 or 403 only if its type is exactly `text/plain`. */
+const describeError: DescribeError = (code, message) =>
+  code === 'unauthenticated' || code === 'permission_denied'
+    ? { headers: { 'content-type': 'text/plain' }, body: Buffer.from(message) }
+    : describeErrorAsJson(code, message);
 
 /** Reports server failures with a status that Nx ignores, and logs the original error. */
 async function reportedAs(

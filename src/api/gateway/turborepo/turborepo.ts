@@ -6,16 +6,16 @@
 // | GET, HEAD, PUT `/v8/artifacts/HASH` | reads or stores a task's output with its `x-artifact-…` headers |
 // | POST `/v8/artifacts` | returns the sizes of several artifacts |
 // | POST `/v8/artifacts/events` | accepts and discards the client's hit and miss statistics |
+// | OPTIONS on any of these | allows a client with `--preflight` to send its token |
 
 import { Type } from '@sinclair/typebox';
 import { hashKey } from '../../../base/digest.js';
-import type { ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { type Reference, readReference } from '../../../names/cache-key/reference.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
-import { jsonResponse, type ResponseHeaders } from '../../http/response.js';
-import type { Route } from '../../http/router.js';
+import { type DescribeError, jsonBody, jsonResponse, type ResponseHeaders } from '../../http/response.js';
+import type { Route, RouteMethod } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
@@ -24,6 +24,7 @@ import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 const artifactHeaders = {
   duration: 'x-artifact-duration',
   tag: 'x-artifact-tag',
+  sha: 'x-artifact-sha',
   dirtyHash: 'x-artifact-dirty-hash',
 } as const;
 
@@ -81,13 +82,28 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
       },
     },
   ];
-  return routes.map((route) => ({ ...route, describeError }));
+  return routes.map(({ path, methods }) => ({
+    path,
+    methods: { ...methods, OPTIONS: preflight(Object.keys(methods)) },
+    describeError,
+  }));
 }
 
-/** Turborepo warns about error bodies in any other format, and disables the cache for `remote_caching_disabled`. */
-function describeError(code: ErrorCode, message: string): unknown {
-  return { error: { code: code === 'permission_denied' ? 'remote_caching_disabled' : code, message } };
+/** Without `Access-Control-Allow-Origin`, this response lets no page of another origin send requests. */
+function preflight(methods: readonly string[]): RouteMethod {
+  const allow = [...methods, ...(methods.includes('GET') ? ['HEAD'] : []), 'OPTIONS'].join(', ');
+  const allowedHeaders = ['Authorization', 'Content-Type', 'User-Agent', ...Object.values(artifactHeaders)].join(', ');
+  const headers = { allow, 'access-control-allow-methods': allow, 'access-control-allow-headers': allowedHeaders };
+  return { need: 'public', handle: () => ({ status: 204, headers }) };
 }
+
+/**
+ * The OpenAPI description has the fields at the top, and the client reads them from `error`. A code that starts with
+ * `remote_caching_` would make the client stop reading from the cache, too.
+ */
+const describeError: DescribeError = (code, message) => ({
+  body: jsonBody({ code, message, error: { code, message } }),
+});
 
 function detailsOf(exchange: Exchange): Reference['details'] {
   const details: Record<string, string> = {};
@@ -115,8 +131,8 @@ async function describeMany(
   const described = found.map((reference) => {
     if (reference === undefined || !here.has(hashKey(reference.blob.hash))) return null;
     const { blob, details } = reference;
-    const tag = details.tag === undefined ? {} : { tag: details.tag };
-    return { size: blob.size, taskDurationMs: Number(details.duration ?? 0), ...tag };
+    const { duration = 0, tag, sha, dirtyHash } = details;
+    return { size: blob.size, taskDurationMs: Number(duration), tag, sha, dirtyHash };
   });
   return Object.fromEntries(hashes.map((hash, index) => [hash, described[index]]));
 }

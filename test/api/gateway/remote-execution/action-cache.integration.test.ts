@@ -23,7 +23,7 @@ const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffe
 it('evicts the oldest results without delay, and retains all outputs of a hit', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { keyRecords } = local;
-    const deps: Omit<GatewayDeps, 'lfsObjects' | 'chunks'> = {
+    const deps: Omit<GatewayDeps, 'lfsObjects' | 'lfsLocks' | 'chunks'> = {
       ...{ blobs: store, keyRecords, sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }) },
       references: new References({
         ...{ keyRecords, store, retention: store, isShared: () => false, clock: { now: () => 1 } },
