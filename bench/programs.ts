@@ -6,7 +6,7 @@ import { join } from 'node:path';
 
 export type Program =
   | 'b3sum'
-  | 'bazel'
+  | 'bazel-real'
   | 'bazel-remote'
   | 'casync'
   | 'curl'

@@ -1,78 +1,87 @@
-// A clean Bazel build of many small, fully cached actions, against Cairn and bazel-remote with default settings. Bazel
-// looks up each result and downloads its output.
+// A real build with Bazel 9, first storing every action and then taking every action from the cache. Bazel takes most
+// of the elapsed time itself, so the figure that compares the servers is their CPU time.
 
-import { execFile } from 'node:child_process';
-import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import type { Scenario, Subject } from '../harness.js';
+import {
+  type BazelAction,
+  BazelWorkspace,
+  bazelProgram,
+  grpcCache,
+  printSlice,
+  remoteHits,
+} from '../../test/support/bazel-workspace.js';
+import type { Effort, Scenario, Subject } from '../harness.js';
 import { spawnBazelRemote } from '../peers/bazel-remote.js';
-import { closeAll } from '../processes.js';
+import { closeAll, type ServerProcess } from '../processes.js';
 import { findProgram, missingPrograms } from '../programs.js';
-import { byDefault, defaultThreads, openCairn } from '../servers.js';
+import { compare } from '../report.js';
+import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
 
-const actionsPerPackage = 100;
+const [outputBytesMin, outputBytesMax] = [2 ** 10, 2 ** 21];
+const baseline = 'bazel-remote, by default (zstd)';
 
-async function makeWorkspace(directory: string, actions: number): Promise<void> {
-  await mkdir(directory, { recursive: true });
-  await writeFile(join(directory, 'WORKSPACE'), '');
-  for (let first = 0; first < actions; first += actionsPerPackage) {
-    const folder = join(directory, `part-${first}`);
-    const range = `range(${first}, ${Math.min(actions, first + actionsPerPackage)})`;
-    await mkdir(folder);
-    await writeFile(
-      join(folder, 'BUILD'),
-      `[genrule(name = "g%d" % i, outs = ["o%d" % i], cmd = "echo made %d > $@" % i) for i in ${range}]\n`,
-    );
-  }
+interface Cache extends Pick<Subject, 'name' | 'cpuAtLeast'> {
+  readonly server: ServerProcess;
+  readonly flags: readonly string[];
 }
 
-export async function cachedBuild(directory: string, actions: number): Promise<Scenario> {
-  const program = findProgram('bazel');
-  const missing = missingPrograms(['bazel', 'bazel-remote']);
-  const title = `Build: ${actions.toLocaleString('en')} actions from the cache`;
-  if (program === undefined) {
-    return { title, unit: 'actions', subjects: [], missing, baselineCount: 1, close: async () => {} };
+/** The sizes are spread evenly on a logarithmic scale. */
+function actionsOf(count: number): Promise<BazelAction[]> {
+  return Promise.all(
+    Array.from({ length: count }, async (_, index) => {
+      const size = Math.round(outputBytesMin * (outputBytesMax / outputBytesMin) ** (index / (count - 1)));
+      return { name: `action-${index}`, script: `${await printSlice(index, size)} > "$0"` };
+    }),
+  );
+}
+
+async function openCaches(directory: string): Promise<Cache[]> {
+  const server = await spawnSecuredCairn(join(directory, 'cairn'), ['--gateway=bazel', '--max-size=100GiB']);
+  const caches: Cache[] = [];
+  for (const [name, mode] of [
+    [baseline, 'zstd'],
+    ['bazel-remote, uncompressed', 'uncompressed'],
+  ] as const) {
+    const peer = await spawnBazelRemote(join(directory, mode), { storage_mode: mode });
+    if (peer !== undefined) caches.push({ name, server: peer, flags: grpcCache(peer.grpcUrl) });
   }
-  const workspace = join(directory, 'workspace');
-  await makeWorkspace(workspace, actions);
-  const bazel = async (...args: readonly string[]) => {
-    const root = `--output_user_root=${join(directory, 'bazel')}`;
-    const { stderr } = await promisify(execFile)(program, [root, ...args], { cwd: workspace, maxBuffer: 2 ** 28 });
-    return stderr;
-  };
-  const cairn = await openCairn(join(directory, 'cairn'), defaultThreads, '--gateway=bazel');
-  const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
-  const subject = async (name: string, url: string): Promise<Subject> => {
-    const cache = `--remote_cache=grpc://${new URL(url).host}`;
-    // Only the first build runs the actions.
-    const build = () => bazel('build', '--noshow_progress', '--spawn_strategy=local', cache, '//...');
-    await bazel('clean');
-    await build();
-    return {
-      name,
-      prepare: async () => void (await bazel('clean')),
-      async run() {
-        const said = await build();
-        if (!said.includes(` ${actions} remote cache hit`))
-          throw new Error(`not every action was a cache hit: ${said}`);
-        return actions;
-      },
-    };
-  };
-  const theirs = bazelRemote && (await subject('bazel-remote', bazelRemote.grpcUrl));
-  const ours = await subject(`Cairn, ${byDefault}`, cairn.url);
-  return {
-    title,
-    about:
-      'After `bazel clean`. Bazel 2.1 finds every result in the cache, fetches every output, and takes most of the time itself.',
-    unit: 'actions',
-    baselineCount: 1,
-    missing,
-    subjects: [...(theirs ? [theirs] : []), { ...ours, ...(theirs && { budget: 1 }) }],
-    async close() {
-      await bazel('shutdown');
-      await closeAll([cairn, bazelRemote]);
+  const target = caches.length > 0 && { cpuAtLeast: { [baseline]: 1 } };
+  return [...caches, { name: `Cairn, ${withToken}`, server, flags: grpcCache(server.url, server.token), ...target }];
+}
+
+export async function cachedBuild(directory: string, count: number, effort: Effort): Promise<string> {
+  const program = findProgram(bazelProgram);
+  const workspace = program && (await BazelWorkspace.create(program, join(directory, 'bazel'), await actionsOf(count)));
+  const caches = workspace ? await openCaches(directory) : [];
+  let saltsCount = 0;
+  const lastSalts = new Map<Cache, number>();
+  const subject = (cache: Cache, isStoring: boolean, bazel: BazelWorkspace): Subject => ({
+    ...cache,
+    prepare: () => bazel.clean(),
+    async run() {
+      if (isStoring) lastSalts.set(cache, saltsCount++);
+      const log = await bazel.build({ salt: `${lastSalts.get(cache)}`, flags: cache.flags });
+      if (remoteHits(log) !== (isStoring ? 0 : count) || log.includes('WARNING: Remote Cache'))
+        throw new Error(`the build did not use the cache as intended: ${log}`);
+      return count;
     },
-  };
+  });
+  const scenario = (title: string, about: string, isStoring: boolean): Scenario => ({
+    title: `Build: ${count} actions ${title}`,
+    ...{ about, unit: 'actions', baselineCount: 1, missing: missingPrograms([bazelProgram, 'bazel-remote']) },
+    subjects: workspace ? caches.map((cache) => subject(cache, isStoring, workspace)) : [],
+    close: async () => {},
+  });
+  const storing =
+    'Bazel 9 runs every action and uploads its output, a slice of an executable of 1 KiB to 2 MiB. Bazel takes most of the elapsed time itself, so compare the CPU time of the servers.';
+  const hitting = 'After `bazel clean`. Bazel finds every result in the cache, and fetches every output.';
+  try {
+    return [
+      await compare(scenario('into the cache', storing, true), effort),
+      await compare(scenario('from the cache', hitting, false), effort),
+    ].join('\n');
+  } finally {
+    if (workspace) await workspace.close();
+    await closeAll(caches.map(({ server }) => server));
+  }
 }

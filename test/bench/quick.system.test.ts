@@ -34,6 +34,7 @@ it('runs every scenario to its end', async () => {
     'Garbage',
     'Remote',
     'Build',
+    'Build',
     ...Array(6).fill('Bucket'),
     'Hash',
     'Sync',

@@ -1,123 +1,140 @@
-// Bazel 9 from conda-forge, with a workspace that needs no network. Each call costs seconds of CPU time, so one
-// build stores and one hits.
+// Bazel 9 stores a build, cleans, and hits, against servers with accounts. Starting Bazel costs seconds of CPU time, so
+// the tests of one digest function share a Bazel server.
 
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import {
+  type BazelAction,
+  BazelWorkspace,
+  bazelProgram,
+  bearer,
+  grpcCache,
+  printSlice,
+  remoteHits,
+} from '../support/bazel-workspace.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { RaftProcesses } from '../support/raft-processes.js';
 import { describeWith } from '../support/shared.js';
-import { compressibleBytes } from '../support/zstd-frames.js';
 import { installed, run } from './toolchains.js';
 
-/** The modules that Bazel's built-in tools depend on. Empty ones take their place. */
-const implicitModules = [
-  'rules_license',
-  'buildozer',
-  'platforms',
-  'zlib',
-  'protobuf',
-  'rules_java',
-  'rules_cc',
-  'rules_python',
-  'rules_shell',
-  'apple_support',
-];
-/** Bazel accepts a replacement for these only if the workspace depends on them. */
-const declaredModules = ['bazel_features', 'rules_apple', 'rules_swift', 'abseil-cpp'];
-const modules = [...implicitModules, ...declaredModules];
-
-const content = compressibleBytes(5_000_000);
-
-const files: Readonly<Record<string, string | Uint8Array>> = {
-  'MODULE.bazel': declaredModules.map((name) => `bazel_dep(name = "${name}")\n`).join(''),
-  // `genrule` would need the real shell rules.
-  'copy.bzl': `
-def _copy(ctx):
-    output = ctx.actions.declare_file(ctx.label.name)
-    source = ctx.file.source
-    ctx.actions.run(executable = "/bin/cp", arguments = [source.path, output.path], inputs = [source], outputs = [output])
-    return DefaultInfo(files = depset([output]))
-
-copy = rule(implementation = _copy, attrs = {"source": attr.label(allow_single_file = True)})
-`,
-  BUILD: 'load(":copy.bzl", "copy")\nplatform(name = "here")\ncopy(name = "output", source = "input")\n',
-  input: content,
-  '.bazelignore': 'modules\n',
-  'registry/bazel_registry.json': '{}',
-  ...Object.fromEntries(
-    modules.flatMap((name) => [
-      [`modules/${name}/MODULE.bazel`, `module(name = "${name}")\n`],
-      [`modules/${name}/BUILD`, ''],
-    ]),
-  ),
-};
-
-const offline = [
-  '--registry=file://%workspace%/registry',
-  '--repository_disable_download',
-  '--lockfile_mode=off',
-  '--incompatible_autoload_externally=',
-  '--host_platform=//:here',
-  '--platforms=//:here',
-  '--spawn_strategy=local',
-  ...modules.map((name) => `--override_module=${name}=%workspace%/modules/${name}`),
+const largeBytes = 5_000_000;
+const actions: readonly BazelAction[] = [
+  { name: 'large', script: `{ echo "$SALT"; seq ${largeBytes} | head -c ${largeBytes}; } > "$0"` },
+  { name: 'empty', script: 'echo "printed for $SALT" >&2; : > "$0"' },
+  {
+    name: 'tree',
+    isTree: true,
+    script: `mkdir -p "$0/sub" && ${await printSlice(1, 1000)} > "$0/a" && ${await printSlice(2, 300_000)} > "$0/sub/b"`,
+  },
+  { name: 'linked', inputs: ['large', 'tree'], script: 'cat "$1" "$2/a" "$2/sub/b" | cksum > "$0"' },
 ];
 
-// The package's `bazel` is a script that hides the exit code of this program.
-describeWith('Bazel 9', 'Bazel from conda-forge', installed('bazel-real'), (bazel) => {
+describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () => {
   let directory: string;
   let server: CairnServerProcess;
+  let [writer, reader] = ['', ''];
+  let bazel: BazelWorkspace;
+
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-bazel-'));
-    server = await startCairnServer(['--data', join(directory, 'data'), '--gateway', 'bazel', '--workers', '1']);
-    for (const [path, bytes] of Object.entries(files)) {
-      await mkdir(dirname(join(directory, 'workspace', path)), { recursive: true });
-      await writeFile(join(directory, 'workspace', path), bytes);
-    }
+    const data = ['--data', join(directory, 'data')];
+    const tokenOf = async (name: string, role: string) => {
+      await runCairn(['user', 'add', name, '--role', role, '--no-password', ...data]);
+      return (await runCairn(['token', 'create', '--account', name, ...data])).stdout.trim();
+    };
+    await tokenOf('root', 'admin');
+    [writer, reader] = [await tokenOf('ci', 'writer'), await tokenOf('developer', 'reader')];
+    server = await startCairnServer([...data, '--gateway', 'bazel,http', '--max-size', '1GiB', '--workers', '1']);
   });
   afterAll(async () => {
     await server.stop();
-    await run('chmod', ['-R', 'u+w', directory]);
     await rm(directory, { recursive: true, force: true });
   });
 
-  /** Builds with an empty output directory. Returns Bazel's log, and the output. */
-  async function build(name: string, url: string): Promise<{ log: string; output: Buffer }> {
-    const cwd = join(directory, 'workspace');
-    const prefix = dirname(dirname((await run('sh', ['-c', 'command -v "$0"', bazel])).stdout));
-    // The package works only with the installation that it has unpacked itself, and with its own Java.
-    const installs = join(prefix, 'share/bazel/install');
-    const install = (await readdir(installs)).find((entry) => !entry.endsWith('.lock'))!;
-    const startup = [
-      '--batch',
-      '--ignore_all_rc_files',
-      `--install_base=${join(installs, install)}`,
-      `--server_javabase=${join(prefix, 'lib/jvm')}`,
-      `--output_user_root=${join(directory, name)}`,
-      // The JVM exits too soon to benefit from its optimizing compiler.
-      '--host_jvm_args=-XX:TieredStopAtLevel=1',
-    ];
-    const remote = [`--remote_cache=grpc://${new URL(url).host}`, '--remote_cache_compression'];
-    const { stderr } = await run(bazel, [...startup, 'build', ...offline, ...remote, '//:output'], [0], { cwd });
-    return { log: stderr, output: await readFile(join(cwd, 'bazel-bin/output')) };
+  function useDigestFunction(name: string): void {
+    beforeAll(async () => {
+      const program = (await run('sh', ['-c', 'command -v "$0"', bazelProgram])).stdout.trim();
+      bazel = await BazelWorkspace.create(program, join(directory, name), actions, [`--digest_function=${name}`]);
+    });
+    afterAll(() => bazel.close());
   }
 
-  it('stores and fetches an output with --remote_cache_compression', async () => {
-    const proxy = await startCuttingProxy(server.url);
-    let bytesToBazel = 0;
-    proxy.alter = (bytes) => {
-      bytesToBazel += bytes.length;
+  /** Builds from nothing. Returns Bazel's log. */
+  async function build(salt: string, flags: readonly string[]): Promise<string> {
+    await bazel.clean();
+    return bazel.build({ salt, flags });
+  }
+
+  async function outputs(): Promise<string[]> {
+    const files = ['large', 'empty', 'linked'].map((name) => bazel.outputOf(name));
+    files.push(...['a', 'sub/b'].map((path) => join(bazel.outputOf('tree'), path)));
+    return Promise.all(files.map((file) => readFile(file, 'base64')));
+  }
+
+  /** Returns a check that another build takes the same outputs from a cache. */
+  async function store(salt: string, flags: readonly string[]) {
+    const log = await build(salt, flags);
+    expect([remoteHits(log), log]).toEqual([0, expect.not.stringContaining('WARNING: Remote Cache')]);
+    const stored = await outputs();
+    return async (hitFlags: readonly string[]) => {
+      const hitLog = await build(salt, hitFlags);
+      expect(remoteHits(hitLog), hitLog).toBe(actions.length);
+      expect(hitLog).toContain(`printed for ${salt}`);
+      expect((await outputs()).map((output, index) => output === stored[index])).not.toContain(false);
     };
-    try {
-      expect((await build('first', proxy.url)).log).not.toContain('remote cache hit');
-      const { log, output } = await build('second', proxy.url);
-      expect(log).toContain('1 remote cache hit');
-      expect(output.equals(content)).toBe(true);
-      expect(Math.max(proxy.bytesToServer, bytesToBazel)).toBeLessThan(content.length / 2);
-    } finally {
-      await proxy.close();
-    }
+  }
+
+  const httpCache = (url: string, token: string) => [`--remote_cache=${url}/cache/main`, ...bearer(token)];
+
+  describe.each(['sha256', 'blake3'])('with %s', (digestFunction) => {
+    useDigestFunction(digestFunction);
+
+    it.each([
+      ['gRPC', (url: string, token: string) => [...grpcCache(url, token), '--remote_instance_name=team/main']],
+      ['HTTP', httpCache],
+    ])('stores as a writer and hits as a reader, over %s', async (protocol, cache) => {
+      const expectHits = await store(`${digestFunction} ${protocol}`, cache(server.url, writer));
+      await expectHits(cache(server.url, reader));
+    });
+
+    it('moves fewer bytes with --remote_cache_compression, and no outputs with --remote_download_minimal', async () => {
+      const proxy = await startCuttingProxy(server.url);
+      try {
+        const salt = `${digestFunction} compressed`;
+        const flags = [...grpcCache(proxy.url, writer), '--remote_cache_compression'];
+        const expectHits = await store(salt, flags);
+        expect(remoteHits(await build(salt, [...flags, '--remote_download_minimal']))).toBe(actions.length);
+        expect(await readdir(join(bazel.outputOf('large'), '..'))).not.toContain('large.out');
+        expect(proxy.bytesToClient).toBeLessThan(50_000);
+        await expectHits(flags);
+        expect(Math.max(proxy.bytesToServer, proxy.bytesToClient)).toBeLessThan(largeBytes / 2);
+      } finally {
+        await proxy.close();
+      }
+    });
+
+    if (digestFunction !== 'sha256') return;
+
+    it('builds as a reader without storing anything', async () => {
+      for (const cache of [grpcCache, httpCache]) {
+        await build('of a reader', cache(server.url, reader));
+        expect(remoteHits(await build('of a reader', cache(server.url, reader)))).toBe(0);
+      }
+    });
+
+    it('hits after the loss of the node that took the writes', async () => {
+      const cluster = await RaftProcesses.start(join(directory, 'cluster'), 3, { flags: ['--gateway', 'bazel'] });
+      try {
+        const [first, second] = cluster.names as [string, string];
+        const expectHits = await store('cluster', grpcCache(cluster.urlOf(first)!));
+        await cluster.kill(first);
+        await expectHits(grpcCache(cluster.urlOf(second)!));
+      } finally {
+        await cluster.stop();
+      }
+    });
   });
 });

@@ -1,12 +1,11 @@
 // Real, unmodified build tools against one shared server. Each builds, drops its local outputs, and gets a cache hit
 // from Cairn.
 
-import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { RaftProcesses } from '../support/raft-processes.js';
 import { describeWith } from '../support/shared.js';
 import { installed, npmTools, run } from './toolchains.js';
 
@@ -57,42 +56,6 @@ describeWith(
     let tools: string;
     beforeAll(async () => {
       tools = await npmTools();
-    });
-
-    it('Bazel, over gRPC, over HTTP, and after the loss of the node that took the writes', async () => {
-      const packaged = join(tools, '@bazel/bazel-linux_x64');
-      const bazel = join(packaged, (await readdir(packaged)).find((name) => /^bazel-.*x86_64$/.test(name))!);
-      const place = await workspace('bazel', {
-        WORKSPACE: '',
-        BUILD: 'genrule(name = "g", outs = ["made"], cmd = "echo made > $@")',
-      });
-      // The JVM exits too soon to benefit from its optimizing compiler.
-      const startup = [
-        `--output_user_root=${join(directory, 'bazel-root')}`,
-        '--host_jvm_args=-XX:TieredStopAtLevel=1',
-      ];
-      const buildWith = async (remote: string) => {
-        const instance = remote.startsWith('grpc') ? ['--remote_instance_name=team/main'] : [];
-        const build = ['build', '--jobs=1', `--remote_cache=${remote}`, ...instance, '//:g'];
-        const said = await runTool(place, bazel, [...startup, ...build]);
-        await runTool(place, bazel, [...startup, 'clean']);
-        return said;
-      };
-      const grpc = (url: string) => `grpc://${new URL(url).host}`;
-      const cluster = await RaftProcesses.start(join(directory, 'cluster'), 3, { flags: ['--gateway', 'bazel'] });
-      try {
-        for (const remote of [grpc(server.url), `${server.url}/cache/bazel`]) {
-          expect(await buildWith(remote)).not.toContain('remote cache hit');
-          expect(await buildWith(remote)).toContain('1 remote cache hit');
-        }
-        const [first, second] = cluster.names as [string, string];
-        expect(await buildWith(grpc(cluster.urlOf(first)!))).not.toContain('remote cache hit');
-        await cluster.kill(first);
-        expect(await buildWith(grpc(cluster.urlOf(second)!))).toContain('1 remote cache hit');
-      } finally {
-        await cluster.stop();
-        await runTool(place, bazel, [...startup, 'shutdown']);
-      }
     });
 
     it('moon', async () => {
