@@ -40,6 +40,9 @@ const commandGroups: Readonly<Record<string, Readonly<Record<string, Loader>>>> 
     block: async () => (await import('./block.js')).addBlockCommand,
     stream: async () => (await import('./stream.js')).addStreamCommand,
   },
+  'Cache builds:': {
+    gocacheprog: async () => (await import('./gocacheprog/gocacheprog.js')).addGocacheprogCommand,
+  },
   'Manage space:': {
     du: async () => (await import('./admin/du.js')).addDuCommand,
     why: async () => (await import('./why.js')).addWhyCommand,

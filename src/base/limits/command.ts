@@ -73,6 +73,26 @@ export const commandLimits = {
   /** Lines per lookup batch of `cairn missing`. */
   missingLinesCountMax: 8192,
 
+  /** Longest request line of the go command, without its body. */
+  goRequestCharactersMax: 64 * kib,
+  /** Concurrent downloads and uploads of `cairn gocacheprog`, and the uploads that may wait. */
+  goLookupsCountMax: 32,
+  goUploadsCountMax: 8,
+  goQueuedUploadsCountMax: 100_000,
+  /** Its connect and idle timeouts. A build waits for downloads, and uploads wait for the server's disk. */
+  goConnectMilliseconds: 2000,
+  goDownloadSilenceMilliseconds: 5000,
+  goUploadSilenceMilliseconds: 15_000,
+  /** Longest download, and longest wait for uploads when the go command ends. */
+  goDownloadMillisecondsMax: 120_000,
+  goDrainMillisecondsMax: 120_000,
+  /** How often a running `cairn gocacheprog` shows that it is alive, and when other processes assume that it is not. */
+  goRunRefreshMilliseconds: 60_000,
+  goRunStaleMilliseconds: 3_600_000,
+  /** Runs after which its directory is measured again, and the share of `--max-size` that trimming leaves. */
+  goUsageLinesCountMax: 1000,
+  goTrimTargetFraction: 0.8,
+
   /** Directories that a checkout keeps open, besides the ancestors of the current one. */
   openDirectoriesCountMax: 512,
   /** Bytes of tree nodes that a checkout caches between validating the tree and writing its files. */
