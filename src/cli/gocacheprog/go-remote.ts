@@ -6,9 +6,9 @@ import { createReadStream } from 'node:fs';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
+import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { HttpCall, StreamedBody } from '../../client/files/http-call.js';
 import { HttpCaller, type HttpResponse } from '../../client/files/http-caller.js';
 import { piecesOf } from '../../client/files/read-body.js';
@@ -66,7 +66,11 @@ export class GoRemote {
     };
     const cancel = this.deps.clock.after(limits.goDownloadMillisecondsMax, () => giveUp('a download is too slow'));
     try {
-      const { body } = await call(this.#downloader, { method: 'GET', path: this.#pathOf(actionId), isIdempotent: true });
+      const { body } = await call(this.#downloader, {
+        method: 'GET',
+        path: this.#pathOf(actionId),
+        isIdempotent: true,
+      });
       try {
         const { entry, output } = await decodeValue(piecesOf(body, undefined));
         return await this.deps.directory.put(actionId, entry, output);

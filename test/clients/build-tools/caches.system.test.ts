@@ -1,0 +1,279 @@
+// Real, unmodified build tools, configured as docs/guides/build-tools.md says, against one server with accounts. Every
+// build starts without a local cache. A writer stores a result; a reader gets it, and can build what it cannot store.
+
+import { readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { bundledCairn } from '../../support/cairn-process.js';
+import { freePorts } from '../../support/free-ports.js';
+import { describeWith } from '../../support/shared.js';
+import { installed, npmTools } from '../toolchains.js';
+import { openWorkbench, type Workbench, type Workspace } from './workbench.js';
+
+let bench: Workbench;
+beforeAll(async () => {
+  bench = await openWorkbench();
+});
+afterAll(() => bench.close());
+
+const json = (value: unknown) => JSON.stringify(value);
+const read = ({ path }: Workspace, name: string) => readFile(join(path, name), 'latin1');
+
+/** Builds an output that contains the input. */
+type Build = (token: string, input: string) => Promise<{ isHit: boolean; output: string }>;
+
+async function expectSharedCache(build: Build): Promise<void> {
+  const { ci, developer } = bench.tokens;
+  const stored = await build(ci, 'merged');
+  expect(stored).toEqual({ isHit: false, output: expect.stringContaining('merged') });
+  expect(await build(developer, 'edited')).toEqual({ isHit: false, output: expect.stringContaining('edited') });
+  expect(await build(developer, 'merged')).toEqual({ isHit: true, output: stored.output });
+}
+
+const isLinuxOnX64 = process.platform === 'linux' && process.arch === 'x64';
+describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, () => {
+  let tools: string;
+  beforeAll(async () => {
+    tools = await npmTools();
+  });
+
+  it.each(['grpc', 'http'])('moon over %s', (api) =>
+    expectSharedCache(async (token, input) => {
+      const host = api === 'grpc' ? `grpc://${new URL(bench.url).host}` : `${bench.url}/cache`;
+      const place = await bench.workspace({
+        '.moon/workspace.yml': json({
+          projects: ['app'],
+          telemetry: false,
+          remote: { host, api, auth: { token: 'CAIRN_TOKEN' } },
+        }),
+        'app/moon.yml': json({ tasks: { build: { command: 'cp in out', inputs: ['in'], outputs: ['out'] } } }),
+        'app/in': input,
+      });
+      await place.run('git', ['init', '-q', '.']);
+      const author = ['-c', 'user.name=a', '-c', 'user.email=a@example.org'];
+      await place.run('git', [...author, 'commit', '-q', '--allow-empty', '-m', 'a']);
+      // Keeps moon from contacting other hosts, for example to check for updates.
+      const env = { CAIRN_TOKEN: token, MOON_TOOLCHAIN_FORCE_GLOBALS: 'true', PROTO_OFFLINE: 'true' };
+      const said = await place.run(join(tools, '@moonrepo/core-linux-x64-gnu/moon'), ['run', 'app:build'], env);
+      return { isHit: said.includes('cached from remote'), output: await read(place, 'app/out') };
+    }),
+  );
+
+  const turbo = async (token: string, team: string, inputs: Record<string, string>, ...flags: string[]) => {
+    const names = Object.keys(inputs);
+    // Each package waits for the one before it, but its hash does not depend on that package's input.
+    const packages = names.flatMap((name, index) => {
+      const wait = index === 0 ? 'true' : `until [ -e ../${names[index - 1]}/out ]; do sleep 0.1; done; sleep 1`;
+      return [
+        [`${name}/package.json`, json({ name, scripts: { wait, build: 'cp in out' } })],
+        [`${name}/in`, inputs[name]],
+      ];
+    });
+    const place = await bench.workspace({
+      'package.json': json({ name: 'web', private: true, packageManager: 'npm@10.0.0', workspaces: names }),
+      'package-lock.json': json({ name: 'web', lockfileVersion: 3, packages: {} }),
+      'turbo.json': json({ tasks: { wait: { cache: false }, build: { dependsOn: ['wait'], outputs: ['out'] } } }),
+      ...Object.fromEntries(packages),
+    });
+    const env = { TURBO_API: bench.url, TURBO_TOKEN: token, TURBO_TEAM: team, npm_config_update_notifier: 'false' };
+    return { place, said: await place.run(join(tools, '.bin/turbo'), ['run', 'build', ...flags], env) };
+  };
+
+  it.each([[[]], [['--preflight']]])('Turborepo %j', (flags) =>
+    expectSharedCache(async (token, input) => {
+      const { place, said } = await turbo(token, `web${flags.length}`, { app: input }, ...flags);
+      return { isHit: said.includes('app:build: cache hit'), output: await read(place, 'app/out') };
+    }),
+  );
+
+  it('Turborepo still reads after the server has refused an upload', async () => {
+    await turbo(bench.tokens.ci, 'refused', { first: 'merged', second: 'merged' });
+    const { said } = await turbo(bench.tokens.developer, 'refused', { first: 'edited', second: 'merged' });
+    expect(said).toContain('first:build: cache miss');
+    expect(said).toContain('second:build: cache hit');
+  });
+
+  const nx = async (token: string, input: string, codes = [0]) => {
+    const build = { command: 'cp in out', cache: true, inputs: ['{projectRoot}/in'], outputs: ['{projectRoot}/out'] };
+    const place = await bench.workspace({
+      'package.json': json({ name: 'web', private: true }),
+      'nx.json': json({ analytics: false, neverConnectToCloud: true }),
+      'project.json': json({ name: 'app', targets: { build } }),
+      in: input,
+    });
+    await symlink(tools, join(place.path, 'node_modules'));
+    const env = {
+      NX_SELF_HOSTED_REMOTE_CACHE_SERVER: `${bench.url}/nx/web`,
+      NX_SELF_HOSTED_REMOTE_CACHE_ACCESS_TOKEN: token,
+      ...{ NX_DAEMON: 'false', NX_NO_CLOUD: 'true', NX_TUI: 'false' },
+    };
+    return { place, said: await place.run(join(tools, '.bin/nx'), ['run', 'app:build'], env, codes) };
+  };
+
+  it('Nx', () =>
+    expectSharedCache(async (token, input) => {
+      const { place, said } = await nx(token, input);
+      return { isHit: said.includes('read the output from the cache'), output: await read(place, 'out') };
+    }));
+
+  it('Nx shows why a token is refused', async () => {
+    expect((await nx('wrong', 'merged', [1])).said).toContain('the token is invalid');
+  });
+});
+
+const sourceInC = (input: string) => ({ 'a.c': `const char *input = "${input}";\n` });
+
+describeWith('ccache', 'ccache', installed('ccache'), () => {
+  it.each(['flat', 'subdirs', 'bazel'])('with the layout %s', (layout) =>
+    expectSharedCache(async (token, input) => {
+      const place = await bench.workspace(sourceInC(input));
+      const env = {
+        CCACHE_DIR: join(place.path, 'local'),
+        CCACHE_REMOTE_STORAGE: `${bench.url}/cache/ccache-${layout}|layout=${layout}|bearer-token=${token}`,
+      };
+      await place.run('ccache', ['gcc', '-c', 'a.c', '-o', 'a.o'], env);
+      const stats = await place.run('ccache', ['--print-stats'], env);
+      return { isHit: /^remote_storage_hit\t[1-9]/m.test(stats), output: await read(place, 'a.o') };
+    }),
+  );
+});
+
+describeWith('sccache', 'sccache', installed('sccache'), () => {
+  it('over WebDAV', async () => {
+    // Paths are a part of sccache's keys.
+    const place = await bench.workspace();
+    await expectSharedCache(async (token, input) => {
+      await writeFile(join(place.path, 'a.c'), sourceInC(input)['a.c']);
+      const [port] = await freePorts(1);
+      const env = {
+        SCCACHE_WEBDAV_ENDPOINT: `${bench.url}/cache/sccache`,
+        SCCACHE_WEBDAV_TOKEN: token,
+        ...{ SCCACHE_SERVER_PORT: `${port}`, SCCACHE_CONF: join(place.path, 'none'), SCCACHE_IDLE_TIMEOUT: '120' },
+      };
+      await place.run('sccache', ['--start-server'], env);
+      let stats: string;
+      try {
+        await place.run('sccache', ['gcc', '-c', 'a.c', '-o', 'a.o'], env);
+        // The upload follows the compilation.
+        const outcome = /^(Cache hits +[1-9]|Cache write errors +[1-9]|Average cache write +(?!0\.000)\d)/m;
+        await expect.poll(() => place.run('sccache', ['--show-stats'], env)).toMatch(outcome);
+      } finally {
+        stats = await place.run('sccache', ['--stop-server'], env);
+      }
+      return { isHit: /^Cache hits +1$/m.test(stats), output: await read(place, 'a.o') };
+    });
+  });
+});
+
+describeWith('Gradle', 'gradle', installed('gradle'), () => {
+  it('with a token as the password', async () => {
+    const home = await bench.workspace();
+    await expectSharedCache(async (token, input) => {
+      const place = await bench.workspace({
+        'settings.gradle': `rootProject.name = 'app'
+          buildCache {
+            local(DirectoryBuildCache) { enabled = false }
+            remote(HttpBuildCache) {
+              url = '${bench.url}/cache/gradle/'
+              push = true
+              credentials { username = 'token'; password = System.getenv('CAIRN_TOKEN') }
+            }
+          }`,
+        'build.gradle': `task make {
+          inputs.property 'input', file('in').text
+          outputs.file 'out'
+          outputs.cacheIf { true }
+          doLast { file('out').text = file('in').text }
+        }`,
+        in: input,
+      });
+      const env = { GRADLE_USER_HOME: home.path, CAIRN_TOKEN: token };
+      const said = await place.run('gradle', ['--no-daemon', '--build-cache', '--console=plain', 'make'], env);
+      return { isHit: said.includes('FROM-CACHE'), output: await read(place, 'out') };
+    });
+  });
+});
+
+describeWith('Maven', 'Maven 3.9 or later', installed('mvn'), () => {
+  it('with the build cache extension, and a token as the password', () =>
+    expectSharedCache(async (token, input) => {
+      const place = await bench.workspace({
+        '.mvn/extensions.xml': `<extensions><extension>
+            <groupId>org.apache.maven.extensions</groupId>
+            <artifactId>maven-build-cache-extension</artifactId>
+            <version>1.2.0</version>
+          </extension></extensions>`,
+        '.mvn/maven-build-cache-config.xml': `<cache xmlns="http://maven.apache.org/BUILD-CACHE-CONFIG/1.0.0">
+            <configuration><remote enabled="true" id="cairn"><url>${bench.url}/cache/maven</url></remote></configuration>
+          </cache>`,
+        'settings.xml': `<settings><servers><server>
+            <id>cairn</id><username>token</username><password>\${env.CAIRN_TOKEN}</password>
+          </server></servers></settings>`,
+        'pom.xml': `<project>
+            <modelVersion>4.0.0</modelVersion>
+            <groupId>example</groupId><artifactId>app</artifactId><version>1</version>
+          </project>`,
+        [`src/main/resources/${input}.properties`]: input,
+      });
+      const flags = [
+        '-Dmaven.build.cache.remote.save.enabled=true',
+        `-Dmaven.build.cache.location=${place.path}/local`,
+      ];
+      const env = { CAIRN_TOKEN: token, MAVEN_OPTS: '-XX:TieredStopAtLevel=1' };
+      const said = await place.run(
+        'mvn',
+        ['--batch-mode', '--global-settings', 'settings.xml', ...flags, 'package'],
+        env,
+      );
+      expect(said, 'the extension needs Maven 3.9').toContain('Going to calculate checksum');
+      return { isHit: said.includes('Found cached build'), output: await read(place, 'target/app-1.jar') };
+    }));
+});
+
+describeWith('Go', 'Go 1.24 or later', installed('go'), () => {
+  it('through cairn gocacheprog', () =>
+    expectSharedCache(async (token, input) => {
+      // A package without imports, so that the standard library is not compiled.
+      const place = await bench.workspace({
+        'go.mod': 'module example.org/app\n\ngo 1.24\n',
+        'app.go': `package app\n\nvar Input = "${input}"\n`,
+      });
+      const env = {
+        GOCACHEPROG: `"${process.execPath}" "${bundledCairn}" gocacheprog`,
+        ...{ CAIRN_SERVER: bench.url, CAIRN_TOKEN: token },
+        ...{ XDG_CACHE_HOME: join(place.path, '.cache'), GOCACHE: join(place.path, '.go') },
+        ...{ GOTOOLCHAIN: 'local', GOFLAGS: '-buildvcs=false', GOPROXY: 'off' },
+      };
+      const said = await place.run('go', ['build', '-x', '-trimpath', '-o', 'app.a'], env);
+      expect(said).not.toContain('cairn gocacheprog:');
+      return { isHit: !/\/compile /.test(said), output: await read(place, 'app.a') };
+    }));
+});
+
+describeWith('Nix', 'nix', installed('nix'), () => {
+  it('copies a path to the cache and back, with a token as the password', async () => {
+    const place = await bench.workspace({ merged: 'merged', edited: 'edited' });
+    const env = {
+      NIX_STATE_DIR: join(place.path, 'var'),
+      NIX_STORE_DIR: join(place.path, 'store'),
+      NIX_LOG_DIR: join(place.path, 'log'),
+      NIX_CONF_DIR: place.path,
+      NIX_CONFIG: `experimental-features = nix-command\nbuild-users-group =\nsubstituters =\nnetrc-file = ${place.path}/netrc`,
+      HOME: place.path,
+    };
+    const nix = async (args: string[], codes = [0]) => (await place.run('nix', args, env, codes)).trim();
+    const become = async (token: string) => {
+      await writeFile(join(place.path, 'netrc'), `machine 127.0.0.1 login token password ${token}\n`);
+      await rm(join(place.path, '.cache'), { recursive: true, force: true });
+    };
+    const cache = `${bench.url}/cache/nix`;
+    const [merged, edited] = [await nix(['store', 'add-file', 'merged']), await nix(['store', 'add-file', 'edited'])];
+    await become(bench.tokens.ci);
+    await nix(['copy', '--to', cache, merged]);
+    await become(bench.tokens.developer);
+    expect(await nix(['copy', '--to', cache, edited], [1])).toContain('403');
+    await nix(['store', 'delete', merged]);
+    await nix(['copy', '--no-check-sigs', '--from', cache, merged]);
+    expect(await readFile(merged, 'utf8')).toBe('merged');
+  });
+});

@@ -1,0 +1,91 @@
+// The real git-lfs against a server with accounts, with tokens as passwords.
+
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { describeWith } from '../../support/shared.js';
+import { installed } from '../toolchains.js';
+import { openWorkbench, type Workbench } from './workbench.js';
+
+describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
+  let bench: Workbench;
+  beforeAll(async () => {
+    bench = await openWorkbench();
+  });
+  afterAll(() => bench.close());
+
+  /** A repository in which `ci` has pushed `a.psd`. */
+  async function repository(name: string) {
+    const origin = await bench.workspace();
+    await origin.run('git', ['init', '-q', '--bare', '-b', 'main', '.']);
+    const clone = async (account: keyof Workbench['tokens']) => {
+      const home = await bench.workspace({
+        '.gitconfig': `[user]\nname = ${account}\nemail = a@example.org\n[credential]\nhelper = store\n[lfs]\nurl = ${bench.url}/lfs/${name}\nlocksverify = true\n`,
+        '.git-credentials': `http://token:${bench.tokens[account]}@${new URL(bench.url).host}\n`,
+      });
+      const place = await bench.workspace();
+      const env = { HOME: home.path, XDG_CONFIG_HOME: home.path, GIT_TERMINAL_PROMPT: '0' };
+      const git = (...args: string[]) => place.run('git', args, env);
+      await git('lfs', 'install', '--skip-repo');
+      await git('clone', '-q', origin.path, '.');
+      await git('lfs', 'install', '--local');
+      return {
+        git,
+        fails: (...args: string[]) => place.run('git', args, env, [1, 2]),
+        read: () => readFile(join(place.path, 'a.psd'), 'utf8'),
+        async commit(content: string) {
+          await writeFile(join(place.path, 'a.psd'), content);
+          await git('add', '.');
+          await git('commit', '-q', '-m', content);
+        },
+      };
+    };
+    const ci = await clone('ci');
+    await ci.git('lfs', 'track', '*.psd');
+    await ci.commit('first');
+    await ci.git('push', '-q', 'origin', 'HEAD:main');
+    return { ci, clone };
+  }
+
+  it('lets a writer push, and a reader only fetch', async () => {
+    const developer = await (await repository('team/objects')).clone('developer');
+    expect(await developer.read()).toBe('first');
+    await developer.commit('second');
+    expect(await developer.fails('push')).toContain('lacks the "write" permission');
+    expect(await developer.fails('lfs', 'lock', 'a.psd')).toContain('lacks the "write" permission');
+  });
+
+  it('keeps others from pushing a locked file until it is unlocked', async () => {
+    const { ci, clone } = await repository('team/locks');
+    const [artist, developer] = [await clone('artist'), await clone('developer')];
+    await ci.git('lfs', 'lock', 'a.psd');
+    expect(await developer.git('lfs', 'locks')).toMatch(/^a\.psd\s+ci\s+ID:/);
+    expect(await artist.fails('lfs', 'lock', 'a.psd')).toContain('is locked by "ci"');
+    expect(await artist.fails('lfs', 'unlock', 'a.psd')).toContain('--force');
+    await artist.commit('second');
+    expect(await artist.fails('push')).toContain('Unable to push locked files');
+    await artist.git('lfs', 'unlock', '--force', 'a.psd');
+    await artist.git('lfs', 'lock', 'a.psd');
+    expect(await artist.git('push')).toContain('Consider unlocking your own locked files');
+    await artist.git('lfs', 'unlock', 'a.psd');
+    expect(await developer.git('lfs', 'locks')).toBe('');
+    await developer.git('pull', '-q');
+    expect(await developer.read()).toBe('second');
+  });
+
+  it('lists and verifies more locks than fit in a page', async () => {
+    const { ci } = await repository('team/pages');
+    const count = limits.lfsLocksPageCountMax + 1;
+    const headers = { authorization: `Bearer ${bench.tokens.artist}`, 'content-type': 'application/vnd.git-lfs+json' };
+    const lockEach = async (first: number) => {
+      for (let index = first; index < count; index += 16) {
+        const body = JSON.stringify({ path: `${index}.psd` });
+        await (await fetch(`${bench.url}/lfs/team/pages/locks`, { method: 'POST', headers, body })).text();
+      }
+    };
+    await Promise.all(Array.from({ length: 16 }, (_, first) => lockEach(first)));
+    expect(JSON.parse(await ci.git('lfs', 'locks', '--json'))).toHaveLength(count);
+    expect(JSON.parse(await ci.git('lfs', 'locks', '--verify', '--json')).theirs).toHaveLength(count);
+  });
+});

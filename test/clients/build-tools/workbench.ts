@@ -1,0 +1,82 @@
+// A server with accounts and all gateways, and directories in which real build tools run against it.
+
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { connect } from '../../../src/client/connect.js';
+import { password } from '../../support/accounts.js';
+import { startCairnServer } from '../../support/cairn-process.js';
+import { run } from '../toolchains.js';
+
+export interface Workspace {
+  readonly path: string;
+  /** Returns the program's output. Throws unless it exits with one of the codes. */
+  run(program: string, args: readonly string[], env?: NodeJS.ProcessEnv, codes?: readonly number[]): Promise<string>;
+}
+
+export interface Workbench {
+  readonly url: string;
+  /** By account. None has a password. `ci` and `artist` are writers, and `developer` is a reader. */
+  readonly tokens: Readonly<Record<'ci' | 'artist' | 'developer', string>>;
+  /** Makes a new directory with these files. */
+  workspace(files?: Readonly<Record<string, string>>): Promise<Workspace>;
+  close(): Promise<void>;
+}
+
+const quiet = {
+  DO_NOT_TRACK: '1',
+  TURBO_TELEMETRY_DISABLED: '1',
+  TURBO_NO_UPDATE_NOTIFIER: '1',
+  CI: 'true',
+  NO_COLOR: '1',
+};
+
+export async function openWorkbench(): Promise<Workbench> {
+  const directory = await mkdtemp(join(tmpdir(), 'cairn-build-tools-'));
+  const flags = ['--gateway', 'all', '--max-size', '1GiB', '--workers', '1'];
+  const server = await startCairnServer(['--data', join(directory, 'data'), ...flags]);
+  return {
+    url: server.url,
+    tokens: await createTokens(server.url),
+    async workspace(files = {}) {
+      const path = await mkdtemp(join(directory, 'workspace-'));
+      for (const [name, text] of Object.entries(files)) {
+        await mkdir(dirname(join(path, name)), { recursive: true });
+        await writeFile(join(path, name), text);
+      }
+      return {
+        path,
+        async run(program, args, env = {}, codes = [0]) {
+          const { stdout, stderr } = await run(program, args, codes, {
+            cwd: path,
+            env: { ...process.env, ...quiet, ...env },
+          });
+          return stdout + stderr;
+        },
+      };
+    },
+    async close() {
+      await server.stop();
+      await rm(directory, { recursive: true, force: true });
+    },
+  };
+}
+
+async function createTokens(url: string): Promise<Workbench['tokens']> {
+  const open = connect(url);
+  await (await open.accounts()).addAccount({ name: 'root', roles: ['admin'], password });
+  open.close();
+  const client = connect(url, { user: 'root', password });
+  const accounts = await client.accounts();
+  const tokenOf = async (name: string, role: 'reader' | 'writer') => {
+    await accounts.addAccount({ name, roles: [role] });
+    return (await accounts.createToken({ account: name })).token;
+  };
+  const tokens = {
+    ci: await tokenOf('ci', 'writer'),
+    artist: await tokenOf('artist', 'writer'),
+    developer: await tokenOf('developer', 'reader'),
+  };
+  client.close();
+  return tokens;
+}
