@@ -1,4 +1,4 @@
-// The HTTP gateways at the protocol level. `test/clients/build-tools.system.test.ts` runs the tools themselves.
+// The HTTP gateways at the protocol level. `test/clients/build-tools` runs the tools themselves.
 
 import { createHash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,6 +1,7 @@
 // Real, unmodified build tools, configured as docs/guides/build-tools.md says, against one server with accounts. Every
 // build starts without a local cache. A writer stores a result; a reader gets it, and can build what it cannot store.
 
+import { spawnSync } from 'node:child_process';
 import { readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -18,6 +19,9 @@ afterAll(() => bench.close());
 
 const json = (value: unknown) => JSON.stringify(value);
 const read = ({ path }: Workspace, name: string) => readFile(join(path, name), 'latin1');
+
+const hasVersion = (version: RegExp, program: string, flag: string) =>
+  version.test(`${spawnSync(program, [flag]).stdout}`) || undefined;
 
 /** Builds an output that contains the input. */
 type Build = (token: string, input: string) => Promise<{ isHit: boolean; output: string }>;
@@ -140,7 +144,7 @@ describeWith('ccache', 'ccache', installed('ccache'), () => {
 
 describeWith('sccache', 'sccache', installed('sccache'), () => {
   it('over WebDAV', async () => {
-    // Paths are a part of sccache's keys.
+    // sccache's keys include the directory.
     const place = await bench.workspace();
     await expectSharedCache(async (token, input) => {
       await writeFile(join(place.path, 'a.c'), sourceInC(input)['a.c']);
@@ -151,16 +155,21 @@ describeWith('sccache', 'sccache', installed('sccache'), () => {
         ...{ SCCACHE_SERVER_PORT: `${port}`, SCCACHE_CONF: join(place.path, 'none'), SCCACHE_IDLE_TIMEOUT: '120' },
       };
       await place.run('sccache', ['--start-server'], env);
-      let stats: string;
       try {
         await place.run('sccache', ['gcc', '-c', 'a.c', '-o', 'a.o'], env);
-        // The upload follows the compilation.
-        const outcome = /^(Cache hits +[1-9]|Cache write errors +[1-9]|Average cache write +(?!0\.000)\d)/m;
-        await expect.poll(() => place.run('sccache', ['--show-stats'], env)).toMatch(outcome);
+        const outcomes = async () => {
+          const { stats } = JSON.parse(await place.run('sccache', ['--show-stats', '--stats-format=json'], env));
+          return {
+            hits: stats.cache_hits.counts['C/C++'] ?? 0,
+            uploads: stats.cache_writes + stats.cache_write_errors,
+          };
+        };
+        // An upload follows the compilation.
+        await expect.poll(outcomes).not.toEqual({ hits: 0, uploads: 0 });
+        return { isHit: (await outcomes()).hits === 1, output: await read(place, 'a.o') };
       } finally {
-        stats = await place.run('sccache', ['--stop-server'], env);
+        await place.run('sccache', ['--stop-server'], env);
       }
-      return { isHit: /^Cache hits +1$/m.test(stats), output: await read(place, 'a.o') };
     });
   });
 });
@@ -194,7 +203,7 @@ describeWith('Gradle', 'gradle', installed('gradle'), () => {
   });
 });
 
-describeWith('Maven', 'Maven 3.9 or later', installed('mvn'), () => {
+describeWith('Maven', 'Maven 3.9 or later', hasVersion(/Maven (3\.9|[4-9])\./, 'mvn', '--version'), () => {
   it('with the build cache extension, and a token as the password', () =>
     expectSharedCache(async (token, input) => {
       const place = await bench.workspace({
@@ -225,12 +234,11 @@ describeWith('Maven', 'Maven 3.9 or later', installed('mvn'), () => {
         ['--batch-mode', '--global-settings', 'settings.xml', ...flags, 'package'],
         env,
       );
-      expect(said, 'the extension needs Maven 3.9').toContain('Going to calculate checksum');
       return { isHit: said.includes('Found cached build'), output: await read(place, 'target/app-1.jar') };
     }));
 });
 
-describeWith('Go', 'Go 1.24 or later', installed('go'), () => {
+describeWith('Go', 'Go 1.24 or later', hasVersion(/go1\.(2[4-9]|[3-9]\d)/, 'go', 'version'), () => {
   it('through cairn gocacheprog', () =>
     expectSharedCache(async (token, input) => {
       // A package without imports, so that the standard library is not compiled.

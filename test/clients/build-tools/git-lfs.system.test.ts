@@ -4,6 +4,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
+import { RaftProcesses } from '../../support/raft-processes.js';
 import { describeWith } from '../../support/shared.js';
 import { installed } from '../toolchains.js';
 import { openWorkbench, type Workbench } from './workbench.js';
@@ -87,5 +88,28 @@ describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
     await Promise.all(Array.from({ length: 16 }, (_, first) => lockEach(first)));
     expect(JSON.parse(await ci.git('lfs', 'locks', '--json'))).toHaveLength(count);
     expect(JSON.parse(await ci.git('lfs', 'locks', '--verify', '--json')).theirs).toHaveLength(count);
+  });
+
+  it('finds a lock at another node after the node that granted it is killed', async () => {
+    const place = await bench.workspace({ 'a.psd': 'first' });
+    const cluster = await RaftProcesses.start(join(place.path, 'cluster'), 3, { flags: ['--gateway', 'lfs'] });
+    try {
+      const [first, second] = cluster.names as [string, string];
+      const lockAt = (node: string, codes: number[]) =>
+        place.run(
+          'git',
+          ['-c', `lfs.url=${cluster.urlOf(node)}/lfs/art`, 'lfs', 'lock', 'a.psd'],
+          { HOME: place.path },
+          codes,
+        );
+      await place.run('git', ['init', '-q', '.']);
+      await lockAt(first, [0]);
+      await cluster.kill(first);
+      const locks = async () => (await fetch(`${cluster.urlOf(second)}/lfs/art/locks`)).text();
+      await expect.poll(locks, { interval: 500 }).toContain('a.psd');
+      expect(await lockAt(second, [2])).toContain('"a.psd" is locked');
+    } finally {
+      await cluster.stop();
+    }
   });
 });
