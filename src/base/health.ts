@@ -8,6 +8,7 @@ export const healthParts = [
   'cache',
   'metadata',
   'bucket',
+  'upstream',
   'nodes',
   'replicas',
   'scrub',

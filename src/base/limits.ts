@@ -30,6 +30,7 @@ import { savingsLimits } from './limits/savings.js';
 import { scrubLimits } from './limits/scrub.js';
 import { storeLimits } from './limits/store.js';
 import { streamsLimits } from './limits/streams.js';
+import { tierLimits } from './limits/tier.js';
 import { tracesLimits } from './limits/traces.js';
 import { treesLimits } from './limits/trees.js';
 
@@ -63,6 +64,7 @@ export const limits = {
   ...scrubLimits,
   ...storeLimits,
   ...streamsLimits,
+  ...tierLimits,
   ...tracesLimits,
   ...treesLimits,
 } as const;

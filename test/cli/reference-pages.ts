@@ -117,6 +117,7 @@ async function renderAllMetrics(): Promise<string> {
     scrub: () => ({ damaged: 0, unreadable: 0, checkedSince: 0 }) as ScrubState,
     difference: () => ({ forgotten: 0, missing: 0 }),
     cacheReads: () => ({ hits: 0, misses: 0 }),
+    upstream: () => ({ isConnected: true, hits: 0, misses: 0, fetchedBytes: 0 }),
     health: async () => healthReport(['server'], [condition]),
     isReadOnly: () => false,
     freeBytes: async () => 0,

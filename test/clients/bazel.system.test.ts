@@ -38,6 +38,20 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
   let [writer, reader] = ['', ''];
   let bazel: BazelWorkspace;
 
+  function startServer(...more: readonly string[]): Promise<CairnServerProcess> {
+    const flags = [
+      '--data',
+      join(directory, 'data'),
+      '--gateway',
+      'bazel,http',
+      '--max-size',
+      '1GiB',
+      '--workers',
+      '1',
+    ];
+    return startCairnServer([...flags, ...more], { ownProcess: true });
+  }
+
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-bazel-'));
     const data = ['--data', join(directory, 'data')];
@@ -47,7 +61,7 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
     };
     await tokenOf('root', 'admin');
     [writer, reader] = [await tokenOf('ci', 'writer'), await tokenOf('developer', 'reader')];
-    server = await startCairnServer([...data, '--gateway', 'bazel,http', '--max-size', '1GiB', '--workers', '1']);
+    server = await startServer();
   });
   afterAll(async () => {
     await server.stop();
@@ -122,6 +136,35 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
       for (const cache of [grpcCache, httpCache]) {
         await build('of a reader', cache(server.url, reader));
         expect(remoteHits(await build('of a reader', cache(server.url, reader)))).toBe(0);
+      }
+    });
+
+    it('stores and hits through a tier, also after its upstream was killed', async () => {
+      const startTier = (name: string) =>
+        startCairnServer(['--data', join(directory, name), '--upstream', server.url], {
+          env: { CAIRN_UPSTREAM_TOKEN: writer },
+        });
+      const [office, laptop] = [await startTier('office'), await startTier('laptop')];
+      try {
+        const expectHits = await store('tiers', grpcCache(office.url, writer));
+        await expectHits([...grpcCache(laptop.url, reader), '--remote_cache_compression']);
+        const expectHttpHits = await store('tiers over HTTP', httpCache(office.url, writer));
+        await expectHttpHits(httpCache(laptop.url, reader));
+
+        await server.stop('SIGKILL');
+        await expectHits(grpcCache(office.url, writer));
+        await expectHits(grpcCache(laptop.url, reader));
+        await expectHttpHits(httpCache(laptop.url, reader));
+        const log = await build('during the outage', grpcCache(office.url, writer));
+        expect([remoteHits(log), log]).toEqual([0, expect.stringContaining('the upstream is away')]);
+
+        server = await startServer('--listen', new URL(server.url).host);
+        const status = async () => (await runCairn(['status', '--token', writer], { server: office.url })).stdout;
+        await expect.poll(status, { timeout: 30_000 }).toContain('is connected');
+        const expectLaterHits = await store('during the outage', grpcCache(office.url, writer));
+        await expectLaterHits(grpcCache(server.url, reader));
+      } finally {
+        await Promise.all([office.stop(), laptop.stop()]);
       }
     });
 

@@ -32,6 +32,8 @@ export interface StoreSupports {
   readonly readsAfterDelete: boolean;
   /** A source's error is rethrown as is. Otherwise it becomes the cause of a `CairnError`, unless it is one. */
   readonly sourceErrorsAsTheyAre: boolean;
+  /** The store ignores `collectable`, and treats all blobs as standalone. */
+  readonly allStandalone?: boolean;
   /** `usage` is exact. Otherwise it is not tested. */
   readonly usage: boolean;
 }

@@ -160,7 +160,7 @@ class ModelRun {
     const source = random.chance(0.5)
       ? sample.bytes
       : piecesOf(randomSplit(random, sample.bytes, random.between(1, 100_000) + (sample.bytes.length >> 6)));
-    const collectable = random.chance(0.4) || undefined;
+    const collectable = (random.chance(0.4) && !this.subject.allStandalone) || undefined;
     const result = random.chance(0.2)
       ? (await this.#store.writeMany([sample], { collectable }))[0]!
       : await this.#store.write(source, { collectable, ...(random.chance(0.5) && { expect: sample.digest }) });

@@ -18,6 +18,7 @@ import { MetaService } from '../../src/gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { ScrubService } from '../../src/gen/cairn/v1/scrub_service_pb.js';
 import { StreamService } from '../../src/gen/cairn/v1/stream_service_pb.js';
+import { TierService } from '../../src/gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../src/gen/cairn/v1/tree_service_pb.js';
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { Health } from '../../src/gen/grpc/health/v1/health_pb.js';
@@ -38,6 +39,7 @@ export const services: readonly DescService[] = [
   BlockService,
   StreamService,
   ScrubService,
+  TierService,
   AgentService,
   ClusterService,
   EventService,

@@ -120,7 +120,10 @@ export class Authenticator {
     const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
     const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
     if (ends <= this.deps.clock.now()) throw ended();
-    return { principal, until: Math.min(soon, ends) };
+    return {
+      principal: { ...principal, ...(Number.isFinite(ends) && { expiresAt: ends }) },
+      until: Math.min(soon, ends),
+    };
   }
 
   async #lookUpSession(name: string, session: Session): Promise<CacheEntry> {

@@ -20,6 +20,7 @@ import { MetaService } from '../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../gen/cairn/v1/retention_service_pb.js';
 import { ScrubService } from '../../gen/cairn/v1/scrub_service_pb.js';
 import { StreamService } from '../../gen/cairn/v1/stream_service_pb.js';
+import { TierService } from '../../gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { ByteStream } from '../../gen/google/bytestream/bytestream_pb.js';
 import { Health } from '../../gen/grpc/health/v1/health_pb.js';
@@ -89,6 +90,14 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     deleteStream: 'delete',
   }),
   ...service(ScrubService, { getScrubState: 'read', checkBlobs: 'admin', listDamagedBlobs: 'read' }),
+  // WriteKeys also requires `delete` for a deletion, which it checks itself.
+  ...service(TierService, {
+    listTiers: 'public',
+    getUpstreamInfo: 'read',
+    getCaller: 'read',
+    readKeys: 'read',
+    writeKeys: 'write',
+  }),
   ...service(AgentService, {
     ...{ describe: 'node', listBlobs: 'node', verify: 'node', fill: 'node', awaitWrites: 'node' },
     ...{ shareHold: 'node', condemnParts: 'node', findHeldParts: 'node', endSweep: 'node' },

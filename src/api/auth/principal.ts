@@ -40,6 +40,8 @@ export interface Principal {
    * account after a password change. Undefined for callers without an account.
    */
   readonly accountStamp?: string;
+  /** When the presented token expires, in Unix milliseconds, if it does. */
+  readonly expiresAt?: number;
   /** Set if the authenticator has cached this principal: when its entry expires, in Unix milliseconds. */
   readonly cachedUntil?: number;
 }

@@ -30,6 +30,8 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   readonly logger: Logger;
   /** Additional routes: the file API, the web UI and gateways. */
   readonly apiRoutes?: readonly Route[] | undefined;
+  /** Applied to every route, to restrict what the server offers. */
+  readonly guardRoute?: ((route: Route) => Route) | undefined;
   nextCallId(): string;
   readonly onCall: CallObserver;
 }
@@ -46,7 +48,8 @@ export interface HttpHandler {
 
 export function httpHandler(deps: HttpDeps): HttpHandler {
   const find = (path: string) => router.find('GET', path);
-  const router: Router = new Router([...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])]);
+  const all = [...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])];
+  const router: Router = new Router(deps.guardRoute ? all.map(deps.guardRoute) : all);
   const inFlight = new Set<Promise<void>>();
 
   function run(

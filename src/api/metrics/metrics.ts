@@ -17,6 +17,7 @@ import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
 import { CallTallies, OperationTallies } from './counters.js';
+import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
 
 export interface MetricsDeps {
   connections(): number;
@@ -29,6 +30,8 @@ export interface MetricsDeps {
     readonly difference?: (() => { readonly forgotten: number; readonly missing: number }) | undefined;
     /** The hits and misses of the bucket's local read cache. Undefined without a bucket. */
     readonly cacheReads?: (() => { readonly hits: number; readonly misses: number }) | undefined;
+    /** Undefined unless the server is a tier. */
+    readonly upstream?: (() => UpstreamCounts) | undefined;
     health(): Promise<HealthReport>;
     isReadOnly(): boolean;
     /** Undefined without a data directory. */
@@ -141,6 +144,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
         },
       });
     }
+    if (once.upstream !== undefined) addUpstreamMetrics(registry, once.upstream);
     if (difference !== undefined) {
       const forgotten = 'Objects in the bucket that are unknown to the metadata, as after restoring older metadata.';
       gauge('cairn_bucket_forgotten_objects', forgotten, () => difference().forgotten);

@@ -19,6 +19,7 @@ export function addServeCommand(program: Command): void {
     examples: [
       'cairn serve --data /var/lib/cairn',
       'cairn serve --gateway all --max-size 100GiB',
+      'cairn serve --upstream https://cache.example.com:9000 --upstream-token-file token',
       'cairn serve --meta raft --node-id node-2 --peer-listen 127.0.0.1:9102 --join 127.0.0.1:9100',
       'cairn serve --config /etc/cairn.toml',
     ],
@@ -85,7 +86,7 @@ function stopSignal(): Promise<void> {
   });
 }
 
-function hint({ listeners }: RunningServer, { ui }: Pick<ServerConfig, 'ui'>): string {
+function hint({ listeners }: RunningServer, { ui, upstream }: Pick<ServerConfig, 'ui' | 'upstream'>): string {
   const http = listeners.find(({ protocol }) => protocol !== 'grpc')?.url;
   const grpc = listeners.find(({ protocol }) => protocol !== 'http')?.url;
   const server = grpc === undefined || grpc === 'http://127.0.0.1:9000' ? '' : ` --server ${grpc}`;
@@ -95,7 +96,7 @@ function hint({ listeners }: RunningServer, { ui }: Pick<ServerConfig, 'ui'>): s
     grpc && `  ${command} ls${server}`,
     http && `  curl --data-binary @README.md ${http}/blobs`,
   ];
-  const page = http === undefined || !ui ? '' : `Or open ${http} in a browser.\n`;
+  const page = http === undefined || !ui || upstream !== undefined ? '' : `Or open ${http} in a browser.\n`;
   return `Try, from another terminal:\n${lines.filter(Boolean).join('\n')}\n${page}`;
 }
 

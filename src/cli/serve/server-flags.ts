@@ -22,9 +22,10 @@ import { addRenamedOption } from '../command/help.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { parseCount } from '../terminal/format.js';
 import { applyConfigFile, RepeatableOption } from './config-file.js';
+import { parseUpstream, type UpstreamFlags, upstreamSettings } from './upstream-flags.js';
 
 /** The options that need translation, as commander returns them. The others have the name and value of a setting. */
-interface ServeFlags extends RaftFlags {
+interface ServeFlags extends RaftFlags, UpstreamFlags {
   allowRegistration?: NonNullable<ServerConfig['registrationRole']>;
   tlsCert?: string;
   tlsKey?: string;
@@ -136,6 +137,18 @@ export function addServerFlags(command: Command): void {
     parseDuration,
   );
 
+  command.optionsGroup('Tier options:');
+  option(
+    '--upstream <url>',
+    'run as a tier: keep local copies (--max-size, default 10GiB) of the blobs and cache keys of this server; a comma-separated list for failover',
+    parseUpstream,
+  );
+  command.option(
+    '--upstream-token-file <file>',
+    "the tier's own token for the upstream (default: $CAIRN_UPSTREAM_TOKEN)",
+  );
+  command.option('--upstream-ca <file>', 'CA bundle for verifying the upstream');
+
   command.optionsGroup('Security options:');
   command.option('--tls-cert <file>', 'serve TLS with this certificate chain (PEM)');
   command.option('--tls-key <file>', 'private key for --tls-cert');
@@ -212,7 +225,7 @@ export function addServerFlags(command: Command): void {
   command.optionsGroup('Tuning options:');
   option(
     '--workers <count>',
-    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count, at most 4; 0 with one CPU or --store)',
+    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count, at most 4; 0 with one CPU, --store or --upstream)',
     (text) => parseCount(text, 'the count'),
   );
   option(
@@ -253,6 +266,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
   const { corsOrigin, allowHost, drainSeconds: seconds, slowCalls, indexMemory, gateway, allowRegistration } = flags;
   const { store, cacheSize, maxSize, keep, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
   const raft = raftConfig(flags);
+  const ofTier = upstreamSettings(flags, process.env);
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
   }
@@ -285,6 +299,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(indexMemory !== undefined && { indexMemoryBytes: indexMemory }),
     ...(seconds !== undefined && { drainMilliseconds: seconds * 1000 }),
     ...(slowCalls !== undefined && { slowCallMilliseconds: slowCalls * 1000 }),
+    ...ofTier,
   });
 }
 

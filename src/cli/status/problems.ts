@@ -51,6 +51,9 @@ const silent = new Set<CairnError['code']>(['unavailable', 'timeout', 'canceled'
 
 function ofError({ code, message }: CairnError, credentialsAdvice: string | undefined): Condition {
   const unknown = { part: 'server', state: 'unknown', code, message } as const;
+  if (code === 'unavailable' && /\bupstream\b/.test(message)) {
+    return { ...unknown, part: 'upstream', advice: "check the upstream, and read this tier's log" };
+  }
   if (silent.has(code)) {
     return {
       ...{ ...unknown, part: 'metadata', code: 'no_metadata' },

@@ -47,6 +47,8 @@ interface Stored {
   readonly unreadable: number;
   /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
   readonly bucket?: { readonly forgotten: number; readonly missing: number } | undefined;
+  /** Undefined unless the server is a tier. The counts are of blob reads since its start. */
+  readonly upstream?: { readonly connected: boolean; readonly local_hits: number; readonly local_misses: number };
 }
 
 interface Totals {
@@ -145,12 +147,17 @@ function parseStored(metrics: string): Stored {
   const numberOf = (name: string) => Number(textOf(name) ?? 0);
   const forgotten = textOf('cairn_bucket_forgotten_objects');
   const missing = numberOf('cairn_bucket_missing_objects');
+  const connected = textOf('cairn_upstream_connected');
+  const readsOf = (outcome: string) => numberOf(`cairn_tier_reads_total\\{outcome="${outcome}"\\}`);
   return {
     blobs: numberOf('cairn_store_blobs'),
     bytes: numberOf('cairn_store_bytes'),
     stored_bytes: Number(textOf('cairn_store_stored_bytes') ?? numberOf('cairn_store_bytes')),
     damaged: numberOf('cairn_store_damaged_blobs'),
     unreadable: numberOf('cairn_store_unreadable_blobs'),
+    ...(connected !== undefined && {
+      upstream: { connected: connected === '1', local_hits: readsOf('hit'), local_misses: readsOf('miss') },
+    }),
     ...(forgotten !== undefined && { bucket: { forgotten: Number(forgotten), missing } }),
   };
 }

@@ -63,12 +63,19 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
     const taken = stored.stored_bytes === stored.bytes ? '' : ` in ${formatBytes(stored.stored_bytes)}`;
     const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}${taken}`];
     if (known !== undefined) {
-      parts.push(count(known.files, 'file', 'files'));
+      if (stored.upstream === undefined) parts.push(count(known.files, 'file', 'files'));
       const free = `${formatBytes(known.freeBytes)} free${known.nodes > 1 ? ' for replicas on all nodes' : ''}`;
       // The capacity of a bucket is unknown.
       parts.push(stored.bucket === undefined ? free : 'in an object store');
     }
     lines.push(`stored  ${parts.join(', ')}`);
+    if (stored.upstream !== undefined) {
+      const { connected, local_hits: hits, local_misses: misses } = stored.upstream;
+      const reads = hits + misses;
+      const rate =
+        reads === 0 ? '' : `; ${Math.round((100 * hits) / reads)} % of ${count(reads, 'read', 'reads')} were local`;
+      lines.push(`tier    the upstream is ${connected ? 'connected' : 'away'}${rate}`);
+    }
   }
   if (problems.length === 0) return [...lines, 'all is well'];
   return [...lines, ...conditionLines(problems, known?.nodes !== 1)];

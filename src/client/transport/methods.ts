@@ -6,7 +6,7 @@ const reads =
 const idempotentWrites = /\/(Upload|BatchWrite|Promote|StopStream)$/;
 /** Methods that transfer blobs or run full scans. */
 const long =
-  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
+  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteKeys|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
 const watches = /\/Watch\w*$/;
 const streams =
   /\/(Download|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|MeasureNames|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold|TakeBlob|RunSavingStep|ShareBlob)$/;

@@ -12,14 +12,18 @@ export async function mergeKeyRecords(
   store: Pick<KeyRecordStore, 'read' | 'write'>,
   keyRecords: readonly KeyRecord[],
 ): Promise<void> {
-  if (!keyRecords.every(isWellFormed))
-    throw new CairnError('invalid_argument', 'malformed key record: neither an alias nor a cache key');
+  refuseMalformed(keyRecords);
   const known = await store.read(keyRecords.map(({ key }) => key));
   const newer = keyRecords.filter(({ bytes }, index) => {
     const other = known[index];
     return other === undefined || (isReference(bytes.length) && isLater(bytes, other));
   });
   if (newer.length > 0) await store.write(newer);
+}
+
+export function refuseMalformed(keyRecords: readonly KeyRecord[]): void {
+  if (keyRecords.every(isWellFormed)) return;
+  throw new CairnError('invalid_argument', 'malformed key record: neither an alias nor a cache key');
 }
 
 function isWellFormed({ key, bytes }: KeyRecord): boolean {

@@ -1,5 +1,5 @@
-// A backend is where a server's blobs and key records are stored: on its own disk, on the replicas of a cluster, or in
-// a bucket. The rest of the server uses this interface, and does not depend on the kind of backend.
+// A backend is where a server's blobs and key records are stored: on its own disk, on the replicas of a cluster, in a
+// bucket, or on an upstream server. The rest of the server uses this interface, and does not depend on the kind of backend.
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { MetricsDeps } from '../../api/metrics/metrics.js';
@@ -34,10 +34,10 @@ export interface Backend {
   /** Undefined unless the blobs can have replicas on other nodes. */
   readonly replication: Replication | undefined;
   readonly gc: BackendGc;
-  /** Undefined for an injected store, which keeps its blobs as it likes. */
+  /** Undefined for a tier, and for an injected store, which keeps its blobs as it likes. */
   readonly savings: SavingsBackend | undefined;
   readonly healthChecks: readonly HealthCheck[];
-  readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes'>;
+  readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes' | 'upstream'>;
   /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */
   hasPeers(): boolean;
   /** The free space for blobs. */

@@ -5,6 +5,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { Tracer } from '../../base/tracer.js';
 import { Leases } from '../../store/gc/leases.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import type { Upstream } from '../../tier/upstream.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { openBucket } from '../open/open-bucket.js';
 import type { Cache } from '../open/open-cache.js';
@@ -17,6 +18,7 @@ import { bucketBackend } from './bucket-backend.js';
 import { injectedBackend, localBackend } from './local-backend.js';
 import { replicatedBackend } from './replicated-backend.js';
 import { openReplication } from './replication.js';
+import { tierBackend } from './tier-backend.js';
 
 export interface StorageDeps extends BackendDeps, Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting'> {
   readonly tracer: Tracer | undefined;
@@ -24,6 +26,8 @@ export interface StorageDeps extends BackendDeps, Pick<OpenStoresDeps, 'setReadO
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
   readonly voter: DeleteVoter;
+  /** Undefined unless the server is a tier. */
+  readonly upstream: Upstream | undefined;
 }
 
 export interface Storage {
@@ -48,6 +52,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
   }
   const { store, metadata } = await openServedStores({ ...deps, quota: cache?.evictor });
   const openBackend = async (nodeView: ThisNode) => {
+    if (deps.upstream !== undefined) return tierBackend(deps, store, deps.upstream);
     if (config.meta === 'level') return localBackend(deps, store);
     const replication = await openReplication({
       ...{ ...deps, store, kv: metadata.kv, members: metadata.members, nodeView, findHeld },

@@ -10,6 +10,7 @@ import type { Closers } from '../open/closers.js';
 import type { NodeView } from '../open/follow-nodes.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
+import type { Tier } from '../tier/open-tier.js';
 
 export interface Foundation extends Runtime {
   readonly config: ServerConfig;
@@ -20,6 +21,8 @@ export interface Foundation extends Runtime {
   readonly kv: KvStore;
   readonly nodeView: NodeView;
   readonly backend: Backend;
+  /** Undefined unless the server has an upstream. */
+  readonly tier: Tier | undefined;
   /** Receives the cleanup of what a step opens. */
   readonly closers: Closers;
   /** Throws during maintenance. */

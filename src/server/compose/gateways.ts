@@ -29,6 +29,8 @@ export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared
 }
 
 export interface Gateways {
+  /** What the gateways read and write, for the tiers in front of this server. */
+  readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'references'>;
   readonly routes: readonly Route[];
   services(rpc: GatewayRpcDeps): RpcService[];
   fastPathMethods(rpc: GatewayRpcDeps): FastPathMethod[];
@@ -65,6 +67,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   };
   const gateways = enabledGateways(config.gateways);
   return {
+    keys: gatewayDeps,
     routes: gateways.routes(gatewayDeps),
     services: (rpc) => gateways.services(gatewayDeps, rpc),
     fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),

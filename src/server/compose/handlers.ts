@@ -55,6 +55,7 @@ export interface HandlersDeps extends Foundation {
   readonly retentionCalls: RetentionCalls;
   readonly files: NamesComposition;
   readonly gateways: Gateways | undefined;
+  readonly tiers: ServiceDeps['tiers'];
 }
 
 export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
@@ -90,14 +91,17 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   closers.add(() => ownOutboards.close());
   const outboards = replication === undefined ? ownOutboards : new Outboards(backend.blobs);
   closers.add(() => outboards.close());
-  const blobs = { store, outboards, keptUntil: keptUntil(clock, numbers.leases) };
+  const { tier } = deps;
+  const blobs = { store, outboards, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
 
   const http = httpHandler({
     ...{ ...blobs, ...calls, treeNames, authorizer, clock, budget, random, logger, metrics, serving },
+    guardRoute: tier && ((route) => tier.guard.route(route)),
     apiRoutes: [...apiRoutes, ...(deps.gateways?.routes ?? [])],
   });
   const lmof = lmofHandler({
-    ...{ ...calls, files, cluster: cluster.cluster, authorizer, clock, logger },
+    ...{ ...calls, files, cluster: cluster.cluster, clock, logger },
+    authorizer: tier?.guard.lmof(authorizer) ?? authorizer,
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
   const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
@@ -145,10 +149,12 @@ function rpcDepsOf(deps: HandlersDeps) {
   const { kv, members } = metadata;
   const { transportTokens, advertise, recommendedConcurrency, negotiateConcurrency, nodeId } = config;
   const tokenHolders = new TokenHolders();
+  const admit = admission({ authorizer: accounts.authorizer, tokens, tokenHolders, transportTokens });
   return {
     ...{ logger, clock, serving, kv, members, treeNames, numberedFiles, streams, tokens, tokenHolders, budget },
     ...{ advertise, recommendedConcurrency, negotiateConcurrency },
-    admit: admission({ authorizer: accounts.authorizer, tokens, tokenHolders, transportTokens }),
+    admit: deps.tier?.guard.rpc(admit) ?? admit,
+    tiers: deps.tiers,
     watchRevocation: accounts.authorizer.watch,
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),

@@ -20,12 +20,14 @@ import { openCache } from '../open/open-cache.js';
 import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
+import { openTier } from '../tier/open-tier.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
 import { composeNames } from './names.js';
 import { composeRetention } from './retention.js';
 import { encodesBlobs } from './savings.js';
+import { composeTierCalls } from './tier-calls.js';
 
 export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
@@ -58,7 +60,10 @@ export function compose(deps: ComposeDeps): Promise<Composition> {
 }
 
 async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
-  const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = deps;
+  const { logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = deps;
+  const tier = deps.config.upstream && (await openTier(deps.config, deps.config.upstream, deps));
+  closers.add(() => tier?.upstream.close());
+  const config = tier?.config ?? deps.config;
   const serving = new ServingState();
   const common = { config, logger, clock, random, tracer, serving };
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
@@ -69,7 +74,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // The blobs and the metadata.
   const voter = new DeleteVoter();
   const storage = await openStorage({
-    ...{ ...common, monitor, cache, numbers, voter, setReadOnly: diskReporter(monitor) },
+    ...{ ...common, monitor, cache, numbers, voter, upstream: tier?.upstream, setReadOnly: diskReporter(monitor) },
     onWaiting(peers) {
       serving.awaited = peers;
       deps.onWaiting(peers);
@@ -78,17 +83,23 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { metadata } = storage;
   const { kv } = metadata;
   closers.add(() => storage.store.close());
+  await tier?.startSaving();
+  closers.add(() => tier?.stopSaving());
   const stackClosers = closers.reserve();
   closers.add(() => metadata.close());
 
   // Accounts, and the keys that sign the tokens of users and nodes.
-  const accounts = await openAccounts({
+  const ownAccounts = await openAccounts({
     ...{ kv, clock, random, logger, passwordCost },
     onExist: () => Atomics.store(numbers.accountsExist, 0, 1),
     onInvalidate: () => Atomics.add(numbers.credentialGeneration, 0, 1),
     onKeysRead: () => Atomics.add(numbers.keyGeneration, 0, 1),
   });
-  closers.add(() => accounts.close());
+  closers.add(() => ownAccounts.close());
+  const accounts = {
+    ...ownAccounts,
+    ...(tier && { authorizer: tier.authorizer, exist: () => !tier.authorizer.isOpen() }),
+  };
 
   // The other nodes, and the backend. The node leaves its cluster only after replication has stopped.
   const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
@@ -101,7 +112,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => replication?.close());
   const refuseWrites = () =>
     replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
-  const base = { ...common, monitor, numbers, metadata, kv, nodeView, backend, closers, refuseWrites };
+  const base = { ...common, monitor, numbers, metadata, kv, nodeView, backend, tier, closers, refuseWrites };
 
   // Scrubbing, health and metrics.
   const background = new BackgroundTime(clock);
@@ -153,6 +164,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...{ ...base, metrics, tokens, budget, accounts, scrub },
     ...{ retention, retentionCalls, files, gateways },
+    tiers: gateways && (await composeTierCalls(base, gateways, accounts.authorizer)),
   });
 
   // On a drain, readers and publishers of streams move to other nodes, and this node leaves its cluster.

@@ -13,6 +13,7 @@
 //   replicated   ReplicatedStore → LocalReplica → LocalStore   ReplicatedStore → LocalReplicaProxy → SharedStore
 //                                → RemoteStore, for each peer                  → RemoteStore, for each peer
 //   bucket       BatchingStore → BucketStore                   (a bucket has no workers)
+//   tier         TierStore → upstream, and LocalStore          (a tier has no workers)
 //
 // A replicated cache has a ReadReportingStore above its ReplicatedStore. Until a cluster has its first placement, a node that
 // already stores blobs uses UnreplicatedStore → LocalStore instead. Calls of other nodes skip the stack, and go to

@@ -70,6 +70,17 @@ export interface BucketConfig {
   readonly objects?: ObjectStore | undefined;
 }
 
+/** The server in front of which a tier stands. A tier needs `cache`, the `level` metadata engine, and no workers. */
+export interface UpstreamConfig {
+  /** Addresses of one deployment, in order of preference. */
+  readonly urls: readonly string[];
+  /** The tier's own token, or the path of a file with it, which takes precedence. */
+  readonly token?: string | undefined;
+  readonly tokenFile?: string | undefined;
+  /** The path of the CA bundle for verifying the upstream. */
+  readonly caFile?: string | undefined;
+}
+
 export interface ServerConfig {
   readonly listen: readonly ListenAddress[];
   /** The data directory, with the store and its metadata. It is created if it is missing. */
@@ -141,6 +152,8 @@ export interface ServerConfig {
   readonly drainMilliseconds: number;
   /** Stores blobs in a bucket instead of in `data`. */
   readonly bucket: BucketConfig | undefined;
+  /** Runs the server as a tier. Empty `gateways` then stand for those of the upstream. */
+  readonly upstream: UpstreamConfig | undefined;
   /** A store to serve instead of the one in `data`. The server closes it. */
   readonly store: BlobStore | undefined;
 }
@@ -190,6 +203,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     openTelemetry: {},
     drainMilliseconds: 10_000,
     bucket: undefined,
+    upstream: undefined,
     store: undefined,
     ...settings,
   };

@@ -16,6 +16,7 @@ import { DeltaService } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
+import { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
 import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
@@ -51,7 +52,7 @@ const ofMethods: MessageLimitTable = new Map([
   ...limitEntries(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
   ...limitEntries(lists, DeltaService.method.promote),
   ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite, DeltaService.method.assemble),
-  ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes),
+  ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes, TierService.method.writeKeys),
   ...limitEntries(dataMessage, StorageService.method.write, StorageService.method.streamWrite),
   ...limitEntries(dataMessage, StreamService.method.publish, StreamService.method.appendRecords),
 ]);

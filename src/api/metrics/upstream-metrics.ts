@@ -1,0 +1,43 @@
+// The metrics of a tier.
+
+import { Counter, Gauge, type Registry } from 'prom-client';
+
+export interface UpstreamCounts {
+  readonly isConnected: boolean;
+  readonly hits: number;
+  readonly misses: number;
+  readonly fetchedBytes: number;
+}
+
+export function addUpstreamMetrics(registry: Registry, read: () => UpstreamCounts): void {
+  const registers = [registry];
+  new Gauge({
+    name: 'cairn_upstream_connected',
+    help: '1 while a tier can use its upstream; otherwise 0.',
+    registers,
+    collect() {
+      this.set(Number(read().isConnected));
+    },
+  });
+  new Counter({
+    name: 'cairn_tier_reads_total',
+    help: "A tier's reads of blobs that exist, by whether it had a local copy (hit or miss).",
+    labelNames: ['outcome'],
+    registers,
+    collect() {
+      const { hits, misses } = read();
+      this.reset();
+      this.inc({ outcome: 'hit' }, hits);
+      this.inc({ outcome: 'miss' }, misses);
+    },
+  });
+  new Counter({
+    name: 'cairn_upstream_fetched_bytes_total',
+    help: 'Bytes of blobs that a tier has fetched from its upstream, before compression.',
+    registers,
+    collect() {
+      this.reset();
+      this.inc(read().fetchedBytes);
+    },
+  });
+}

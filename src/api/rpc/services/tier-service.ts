@@ -1,0 +1,139 @@
+// cairn.v1.TierService: what this server offers to the tiers in front of it. A tier is an ordinary client, so the
+// service grants nothing that the gateways would not: it verifies aliases, and stamps keys with this server's time.
+
+import { createHash } from 'node:crypto';
+import type { ServiceImpl } from '@connectrpc/connect';
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { Durability, NamedBlobs } from '../../../base/blob-store.js';
+import { hashesEqual, hashHex, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
+import { limits } from '../../../base/limits.js';
+import type { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
+import { refuseMalformed } from '../../../names/cache-key/merge-key-records.js';
+import { decodeReference, deletedAt, type Reference } from '../../../names/cache-key/reference.js';
+import type { References } from '../../../names/cache-key/references.js';
+import { decodeTarget, encodeAlias } from '../../../names/cache-key/target.js';
+import type { Authorizer } from '../../auth/authorizer.js';
+import { authorize, type Principal } from '../../auth/principal.js';
+import { refuseTooMany } from '../blobs/missing-digests.js';
+import { callerKey, principalKey } from '../call/call-state.js';
+import { concurrently } from '../call/concurrently.js';
+
+export interface TierServiceDeps {
+  readonly blobs: NamedBlobs;
+  readonly keyRecords: KeyRecordStore;
+  readonly references: Pick<References, 'set' | 'delete'>;
+  readonly authorizer: Pick<Authorizer, 'admit' | 'isOpen'>;
+  readonly gateways: readonly string[];
+  /** The fields of the same names in `ListTiersResponse` and `GetUpstreamInfoResponse`. */
+  describe(): {
+    readonly tierIds: readonly string[];
+    readonly clusterId: string;
+    readonly credentialsVersion: string;
+    readonly leaseSeconds: number;
+    readonly durability: Durability;
+    readonly isCutOff: boolean;
+  };
+}
+
+const none = new Uint8Array(0);
+
+export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierService> {
+  const { authorizer, keyRecords, blobs } = deps;
+  return {
+    listTiers: () => ({ tierIds: [...deps.describe().tierIds] }),
+    getUpstreamInfo(_request, { values }) {
+      const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff } = deps.describe();
+      return {
+        ...{ clusterId, credentialsVersion, leaseSeconds, isCutOff, isDurable: durability === 'disk' },
+        ...{ hasAccounts: !authorizer.isOpen(), gateways: [...deps.gateways] },
+        operations: [...values.get(principalKey).operations],
+      };
+    },
+    async getCaller({ authorization }, { values }) {
+      try {
+        const caller = { authorization, address: values.get(callerKey).address, certificateName: undefined };
+        const { name, roles, operations, session, expiresAt = 0 } = await authorizer.admit(caller, 'account');
+        return {
+          ...{ account: name, roles: [...roles], operations: [...operations], expiresAtMs: BigInt(expiresAt) },
+          ...(session && { sessionKind: session.kind, sessionId: session.id }),
+        };
+      } catch (error) {
+        if (!(error instanceof CairnError) || !['unauthenticated', 'overloaded'].includes(error.code)) throw error;
+        return { refusalCode: error.code, refusalMessage: error.message };
+      }
+    },
+    async readKeys({ keys }) {
+      refuseTooMany(keys.length, limits.keyRecordsInResponseCountMax, 'keys');
+      const found = await keyRecords.read(keys.map(toHash));
+      const live = found.map((record) => (record && deletedAt(record) === undefined ? record : undefined));
+      const targets = live.flatMap((record) => (record ? [decodeTarget(record).hash] : []));
+      const stats = (await blobs.stat(targets, { intent: 'hold' })).values();
+      return { values: live.map((record) => (record && stats.next().value ? record : none)) };
+    },
+    async writeKeys(request, { values, signal }) {
+      refuseTooMany(request.records.length, limits.keyRecordsInResponseCountMax, 'records');
+      const records = request.records.map(({ key, value }) => ({ key: toHash(key), bytes: value }));
+      refuseMalformed(records);
+      const written = await concurrently(records, limits.batchConcurrencyMax, signal, (record) => {
+        const reference = decodeReference(record.bytes);
+        return reference
+          ? writeKey(deps, record, reference, values.get(principalKey))
+          : writeAlias(deps, record, signal);
+      });
+      return { values: written.map((record) => record ?? none) };
+    },
+  };
+}
+
+async function writeKey(
+  { gateways, references, keyRecords, blobs }: TierServiceDeps,
+  { key }: KeyRecord,
+  reference: Reference,
+  principal: Principal,
+): Promise<Uint8Array | undefined> {
+  const { namespace, blob, details } = reference;
+  if (!gateways.some((gateway) => namespace.startsWith(`${gateway}/`))) {
+    throw new CairnError('failed_precondition', `no gateway serves the namespace ${JSON.stringify(namespace)}`);
+  }
+  if (blob === undefined) {
+    authorize(principal, 'delete');
+    await references.delete(reference);
+    return undefined;
+  }
+  const [stat] = await blobs.stat([blob.hash], { intent: 'hold' });
+  if (stat?.size !== blob.size) throw new CairnError('not_found', `blob ${hashHex(blob.hash)} not found`);
+  await references.set(reference, blob, details);
+  const [stored] = await keyRecords.read([key]);
+  return stored && deletedAt(stored) === undefined ? stored : undefined;
+}
+
+async function writeAlias(
+  { blobs, keyRecords }: TierServiceDeps,
+  { key, bytes }: KeyRecord,
+  signal: AbortSignal,
+): Promise<Uint8Array | undefined> {
+  const handle = await blobs.open(decodeTarget(bytes).hash);
+  if (handle === undefined) return undefined;
+  try {
+    const alias = encodeAlias(handle.digest);
+    const [known] = await keyRecords.read([key]);
+    if (known !== undefined && hashesEqual(decodeTarget(known).hash, handle.digest.hash)) return alias;
+    const sha256 = createHash('sha256');
+    for await (const piece of blobPieces(handle)) {
+      signal.throwIfAborted();
+      sha256.update(piece);
+    }
+    if (!hashesEqual(sha256.digest(), key)) {
+      throw new CairnError(
+        'digest_mismatch',
+        `the SHA-256 of blob ${hashHex(handle.digest.hash)} is not ${hashHex(key)}`,
+      );
+    }
+    await keyRecords.keep([{ key, bytes: alias }]);
+    return alias;
+  } finally {
+    await handle.close();
+  }
+}

@@ -1,0 +1,36 @@
+// The backend of a tier: the upstream's blobs and key records, with copies in the local store. The evictor and the
+// scrubber work on the copies alone.
+
+import { errorCode } from '../../base/errors.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { TemporaryFiles } from '../../store/cas/files/temporary-files.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
+import { Outboards } from '../../store/cas/outboards/outboards.js';
+import { tierStores } from '../../tier/tier-stores.js';
+import type { Upstream } from '../../tier/upstream.js';
+import { upstreamCheck } from '../health/upstream-check.js';
+import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';
+import { localBackend } from './local-backend.js';
+
+export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upstream): Backend {
+  const { config, clock, random, logger } = deps;
+  const local = localBackend(deps, store);
+  const { blobs, keyRecords, counts } = tierStores({
+    ...{ upstream, clock, local: store, bytesMax: config.cache!.bytesMax },
+    temporary: new TemporaryFiles(nodeFileSystem, random, config.data),
+    // The health checks report a lack of space.
+    onLocalFailure: (err) => logger[errorCode(err) === 'no_space' ? 'debug' : 'warn']({ err }, 'a local copy failed'),
+  });
+  // The upstream decides whether a blob may be deleted, and a local key must not keep a copy from being evicted.
+  const referenced = { find: async () => [] };
+  return {
+    ...{ ...local, blobs, disk: undefined, savings: undefined },
+    keyRecords: {
+      ...{ ...local.keyRecords!, ...forwardKeyRecords(() => keyRecords) },
+      ...{ referenced, referencedAnywhere: referenced },
+    },
+    healthChecks: [...local.healthChecks, upstreamCheck(upstream)],
+    metrics: { ...local.metrics, upstream: () => ({ ...counts, isConnected: upstream.failure === undefined }) },
+    openOutboards: () => new Outboards(blobs),
+  };
+}

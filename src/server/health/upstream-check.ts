@@ -1,0 +1,24 @@
+// Reports the state of a tier's upstream. A tier whose upstream is away stays ready, since it still serves its copies.
+
+import { limits } from '../../base/limits.js';
+import { type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
+import type { HealthCheck } from './health-monitor.js';
+
+export function upstreamCheck(upstream: Pick<Upstream, 'writeFailure'>): HealthCheck {
+  return {
+    part: 'upstream',
+    everyMilliseconds: limits.upstreamProbePauseMilliseconds,
+    read() {
+      const failure = upstream.writeFailure;
+      if (failure === undefined) return [];
+      const { message } = failure;
+      if (failure instanceof UpstreamUnusable) {
+        const advice = 'fix the cause; until then this tier refuses all requests';
+        return [{ code: 'upstream_unusable', state: 'failing', message, advice, refusesWrites: true }];
+      }
+      const advice =
+        'check the upstream and the network; until it returns, this tier serves its copies and refuses writes';
+      return [{ code: 'upstream_away', state: 'failing', message, advice }];
+    },
+  };
+}

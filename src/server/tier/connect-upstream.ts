@@ -1,0 +1,98 @@
+// Connects a starting tier to its upstream, and refuses the configurations that cannot work. It writes nothing.
+
+import { readFile } from 'node:fs/promises';
+import { hostname, networkInterfaces } from 'node:os';
+import { isLoopback } from '../../api/listener/origin-check.js';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import type { UpstreamInfo } from '../../client/services/tier-client.js';
+import { addressOf } from '../../client/transport/address.js';
+import { Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
+import type { ServerConfig, UpstreamConfig } from '../config/config.js';
+import type { TierState } from './tier-file.js';
+
+export interface ConnectUpstreamDeps {
+  readonly config: ServerConfig & { readonly upstream: UpstreamConfig };
+  readonly id: string;
+  readonly clock: Clock;
+  /** From the last run. */
+  readonly saved: TierState | undefined;
+}
+
+export async function connectUpstream({ config, id, clock, saved }: ConnectUpstreamDeps): Promise<Upstream> {
+  const { urls, token, tokenFile, caFile } = config.upstream;
+  for (const url of urls) refuseOwnAddress(config, url);
+  const ca = caFile === undefined ? undefined : await readText(caFile, '--upstream-ca');
+  const credentials = async () => ({ ca, token: tokenFile === undefined ? token : await readToken(tokenFile) });
+  await credentials();
+  const isSameAddress = saved?.urls.some((url) => urls.includes(url)) === true;
+  const accept = (info: UpstreamInfo) => refuseExposure(config, info);
+  const upstream = await Upstream.open(
+    { urls, id, clock, credentials, accept },
+    isSameAddress && !saved?.isUnusable ? saved?.contact : undefined,
+  ).catch((error: unknown) => {
+    if (!(error instanceof UpstreamAway)) throw error;
+    // The client's advice names the flags of other commands.
+    const cause = (error.cause as Error).message.replace(/--ca, .*/, '--upstream-ca');
+    const message = `a tier must reach its upstream at its first start: ${cause}`;
+    throw new CairnError('unavailable', message, { cause: error });
+  });
+  try {
+    const { info } = upstream.contact;
+    accept(info);
+    refuseMissingGateways(config, info);
+    // An upstream that was rebuilt at the same address has a new id too, and must not need an operator at each tier.
+    if (saved !== undefined && !isSameAddress && saved.contact.info.clusterId !== info.clusterId) {
+      throw new UpstreamUnusable(
+        `${config.data} has copies from another upstream, ${saved.urls.join(',')}: pass a new directory to --data, or delete this one`,
+      );
+    }
+    return upstream;
+  } catch (error) {
+    upstream.close();
+    throw error;
+  }
+}
+
+/** The tier does not listen yet, so a probe would report only a refused connection. */
+function refuseOwnAddress({ listen }: ServerConfig, url: string): void {
+  const { origin, isTls } = addressOf(url);
+  const parsed = new URL(origin);
+  const [target, port] = [parsed.hostname.replace(/^\[|\]$/g, ''), Number(parsed.port || (isTls ? 443 : 80))];
+  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+  const reaches = (host: string) =>
+    host === '0.0.0.0' || host === '::'
+      ? isLoopback(target) || target === hostname() || own.includes(target)
+      : host === target || ([host, target].includes('localhost') && isLoopback(host) && isLoopback(target));
+  if (!listen.some((address) => address.port === port && reaches(address.host))) return;
+  throw new UpstreamUnusable(`the upstream ${url} is this server itself: change --upstream or --listen`);
+}
+
+function refuseExposure({ listen, insecure }: ServerConfig, { hasAccounts }: UpstreamInfo): void {
+  const exposed = listen.find(({ host }) => !isLoopback(host));
+  if (exposed === undefined || insecure || hasAccounts) return;
+  throw new UpstreamUnusable(
+    `${exposed.host} can be reached from other machines, and the upstream has no accounts: create one there, ` +
+      'or listen on 127.0.0.1, or pass --insecure to serve any client',
+  );
+}
+
+function refuseMissingGateways({ gateways }: ServerConfig, info: UpstreamInfo): void {
+  const missing = gateways.filter((name) => !info.gateways.includes(name));
+  if (missing.length === 0) return;
+  throw new UpstreamUnusable(
+    `the upstream does not serve the gateway ${missing.join(', ')}: add it to the upstream's --gateway, or remove it here`,
+  );
+}
+
+async function readToken(path: string): Promise<string> {
+  const token = (await readText(path, '--upstream-token-file')).trim();
+  if (/^[\x21-\x7e]+$/.test(token)) return token;
+  throw new CairnError('invalid_argument', `--upstream-token-file ${path} must contain one token, and nothing else`);
+}
+
+function readText(path: string, flag: string): Promise<string> {
+  return readFile(path, 'utf8').catch((cause: Error) => {
+    throw new CairnError('invalid_argument', `cannot read ${flag}: ${cause.message}`, { cause });
+  });
+}

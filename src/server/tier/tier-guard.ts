@@ -1,0 +1,107 @@
+// Decides which requests a tier serves. It serves blobs and cache keys, and refuses by name whatever needs the
+// upstream's metadata. While the upstream is away, it refuses every request that would change or lease something,
+// before the request's body is read.
+
+import type { Authorizer } from '../../api/auth/authorizer.js';
+import { permissionOfMethod } from '../../api/auth/method-permissions.js';
+import type { Permission } from '../../api/auth/principal.js';
+import type { Exchange } from '../../api/http/exchange.js';
+import { Refusal } from '../../api/http/response.js';
+import type { Route, RouteMethod } from '../../api/http/router.js';
+import type { Admission } from '../../api/rpc/call/rpc-deps.js';
+import { isHashText } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { Upstream } from '../../tier/upstream.js';
+
+/** A list of what is allowed, so that a new RPC cannot work on the tier's empty metadata unnoticed. */
+const servedMethods = new RegExp(
+  `^(${[
+    /(zako\.v1|grpc|build\.bazel|google\.bytestream)\..*/,
+    /cairn\.v1\.(Blob|Scrub|Tier)Service\/.*/,
+    /cairn\.v1\.DeltaService\/Promote/,
+    /cairn\.v1\.RetentionService\/ExtendLease/,
+    /cairn\.v1\.TreeService\/(ListTree|StatTree|DiffTrees|CheckTree)/,
+    /cairn\.v1\.ClusterService\/(GetClusterInfo|GetNode|ListNodes|GetNodeHealth)/,
+  ]
+    .map(({ source }) => source)
+    .join('|')})$`,
+);
+/** Reads whose callers conclude that blobs need no upload. Bazel's is not among them, since its result is refused. */
+const leasingMethods = /\/(FindMissing|NegotiateBlobs|ExtendLease|CheckTree)$/;
+const bazelMethods = /^(build\.bazel|google\.bytestream)\./;
+
+const refusedPaths: readonly (readonly [path: RegExp, feature: string])[] = [
+  [/^\/lfs\//, 'git-lfs'],
+  [/^\/streams\//, 'live streams'],
+  [/^\/api\/v1\/(?!openapi|health$|cluster\/status$|raft\/status$)|^\/save$/, 'files or cluster operations'],
+];
+
+function notServed(feature: string): CairnError {
+  return new CairnError('unimplemented', `this server is a tier, and does not serve ${feature}: use its upstream`);
+}
+
+const isChange = (need: Permission) => need === 'write' || need === 'delete';
+
+export class TierGuard {
+  constructor(private readonly upstream: Pick<Upstream, 'writeFailure'>) {}
+
+  rpc(admit: Admission): Admission {
+    return (method, ...rest) => {
+      if (!servedMethods.test(method)) throw notServed(method);
+      const admitted = admit(method, ...rest);
+      const failure = this.upstream.writeFailure;
+      if (failure === undefined || !(isChange(permissionOfMethod(method)) || leasingMethods.test(method)))
+        return admitted;
+      // Bazel would retry UNAVAILABLE for seconds. After a permanent error it warns and continues.
+      const refusal = bazelMethods.test(method) ? new CairnError('failed_precondition', failure.message) : failure;
+      return Promise.resolve(admitted).then(() => Promise.reject(refusal));
+    };
+  }
+
+  route(route: Route): Route {
+    const methods = Object.entries(route.methods).map(([name, method]) => [name, this.#method(route.path, method)]);
+    return { ...route, methods: Object.fromEntries(methods) };
+  }
+
+  /** LMOF transfers only files. */
+  lmof(authorizer: Authorizer): Authorizer {
+    return {
+      ...authorizer,
+      admit(caller, need) {
+        if (need !== 'public') throw notServed('files');
+        return authorizer.admit(caller, need);
+      },
+    };
+  }
+
+  #method(path: string, method: RouteMethod): RouteMethod {
+    const feature = refusedPaths.find(([pattern]) => pattern.test(path))?.[1];
+    if (feature !== undefined)
+      return { need: 'public', isConditional: true, handle: () => Promise.reject(notServed(feature)) };
+    if (path.startsWith('/trees/')) {
+      return {
+        ...method,
+        handle: (exchange, tree, ...rest) =>
+          isHashText(tree) ? method.handle(exchange, tree, ...rest) : Promise.reject(notServed('named trees')),
+      };
+    }
+    if (!isChange(method.need)) return method;
+    return {
+      ...method,
+      handle: async (exchange, ...parts) => {
+        this.#refuseWhileAway(exchange);
+        const response = await method.handle(exchange, ...parts);
+        // If the outage began meanwhile, the handler may have taken a local copy for the upstream's.
+        this.#refuseWhileAway(exchange);
+        return response;
+      },
+    };
+  }
+
+  #refuseWhileAway(exchange: Exchange): void {
+    const failure = this.upstream.writeFailure;
+    if (failure === undefined) return;
+    // After any other error, Gradle stops reading from the cache too.
+    throw exchange.header('user-agent')?.startsWith('Gradle/') ? new Refusal(failure, {}, 413) : failure;
+  }
+}

@@ -1,0 +1,156 @@
+// Authenticates a tier's callers with the accounts of its upstream. A result is remembered under the upstream's
+// credentials version, which each probe reports. When the version changes, no earlier result admits anyone, and all
+// are checked again in the background. So a revocation takes effect within one probe, and stays in effect if the
+// upstream goes away afterwards.
+
+import { createHash } from 'node:crypto';
+import type { Caller } from '../../api/auth/credentials.js';
+import { type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
+import { Semaphore } from '../../base/async/semaphore.js';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { UpstreamCaller } from '../../client/services/tier-client.js';
+import { SingleFlight } from '../../tier/single-flight.js';
+import { type Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
+
+/** A caller as the tier saves it. `key` is the SHA-256 of the credentials. */
+export interface SavedCaller {
+  readonly key: string;
+  readonly caller: UpstreamCaller;
+  readonly version: string;
+}
+
+interface Entry extends SavedCaller {
+  readonly principal: Principal;
+  /** Undefined for a saved caller that has not called since the start. */
+  readonly checked?: { readonly authorization: string; readonly at: number };
+}
+
+export interface UpstreamCallersDeps {
+  readonly upstream: Pick<Upstream, 'call' | 'contact' | 'failure'>;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly saved: readonly SavedCaller[];
+  /** Called when `saved` has changed. */
+  onChange(): void;
+}
+
+/** Whether the tier's own token is too weak to pass on this operation. */
+export function exceedsTier({ contact }: Pick<Upstream, 'contact'>, operation: string): boolean {
+  return (operation === 'write' || operation === 'delete') && !contact.info.operations.includes(operation);
+}
+
+export class UpstreamCallers {
+  /** Least recently checked first. */
+  readonly #entries = new Map<string, Entry>();
+  readonly #keys = new WeakMap<Principal, string>();
+  readonly #checks = new SingleFlight<Principal>();
+  readonly #rechecks = new Semaphore(limits.tierCallerRechecksCountMax);
+  #isRechecking = false;
+
+  constructor(private readonly deps: UpstreamCallersDeps) {
+    for (const saved of deps.saved) this.#remember(saved);
+  }
+
+  /** The callers with tokens. A fast hash of a password must not reach the disk. */
+  get saved(): SavedCaller[] {
+    const withTokens = [...this.#entries.values()].filter(({ caller }) => caller.session !== undefined);
+    return withTokens.map(({ key, caller, version }) => ({ key, caller, version }));
+  }
+
+  /** Throws `unauthenticated` as the upstream would, and `unavailable` for an unknown caller while it is away. */
+  authenticate({ authorization }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
+    if (authorization === undefined) throw new CairnError('unauthenticated', 'this server requires credentials');
+    if (authorization.length > limits.credentialCharactersMax) {
+      throw new CairnError('unauthenticated', 'the Authorization header is too long');
+    }
+    const key = createHash('sha256').update(authorization).digest('base64');
+    return (
+      this.#remembered(key) ??
+      this.#check(key, authorization).catch((error: unknown) => {
+        if (!(error instanceof UpstreamAway)) throw error;
+        return this.#remembered(key) ?? Promise.reject(this.#unknownWhileAway());
+      })
+    );
+  }
+
+  /** Returns an earlier principal with its current permissions. */
+  async reauthenticate(principal: Principal): Promise<Principal> {
+    const key = this.#keys.get(principal) ?? '';
+    const authorization = this.#entries.get(key)?.checked?.authorization;
+    return this.#remembered(key) ?? this.authenticate({ authorization });
+  }
+
+  /** Checks the callers again that were remembered under another version. Call it after each probe. */
+  async recheck(): Promise<void> {
+    const { upstream, onChange } = this.deps;
+    if (this.#isRechecking || upstream.failure !== undefined) return;
+    this.#isRechecking = true;
+    const { credentialsVersion } = upstream.contact.info;
+    const outdated = [...this.#entries.values()].filter(({ version }) => version !== credentialsVersion);
+    const recheck = async ({ key, checked }: Entry) => {
+      if (checked !== undefined) await this.#rechecks.run(() => this.#check(key, checked.authorization));
+      else if (this.#entries.delete(key)) onChange();
+    };
+    await Promise.allSettled(outdated.map(recheck));
+    this.#isRechecking = false;
+  }
+
+  #remembered(key: string): Principal | undefined {
+    const { failure, contact } = this.deps.upstream;
+    if (failure instanceof UpstreamUnusable) throw failure;
+    const entry = this.#entries.get(key);
+    const now = this.deps.clock.now();
+    if (entry?.version !== contact.info.credentialsVersion) return undefined;
+    if ((entry.caller.expiresAt ?? Number.POSITIVE_INFINITY) <= now) {
+      throw new CairnError('unauthenticated', 'the token has expired');
+    }
+    const until =
+      failure === undefined
+        ? (entry.checked?.at ?? 0) + limits.tierCallerRecheckMilliseconds
+        : contact.at + limits.tierOfflineAccessMilliseconds;
+    return now < until ? entry.principal : undefined;
+  }
+
+  #check(key: string, authorization: string): Promise<Principal> {
+    const { upstream, clock, onChange } = this.deps;
+    // The version from before the call, so that a change during the call outdates the result.
+    const version = upstream.contact.info.credentialsVersion;
+    return this.#checks.run(`${version} ${key}`, async () => {
+      const caller = await upstream.call(({ tier }) => tier.caller(authorization));
+      const before = this.#entries.get(key);
+      if (caller instanceof CairnError) {
+        if (caller.code === 'unauthenticated' && this.#entries.delete(key)) onChange();
+        throw caller;
+      }
+      const principal = this.#remember({ key, caller, version, checked: { authorization, at: clock.now() } });
+      if (before?.version !== version) onChange();
+      return principal;
+    });
+  }
+
+  #remember(entry: Omit<Entry, 'principal'>): Principal {
+    const { account, session, expiresAt, ...granted } = entry.caller;
+    const isAllowed = (operation: Operation) =>
+      granted.operations.includes(operation) && !exceedsTier(this.deps.upstream, operation);
+    const principal: Principal = {
+      ...{ name: account, session, ...(expiresAt !== undefined && { expiresAt }) },
+      roles: roles.filter((role) => granted.roles.includes(role)),
+      operations: new Set(operations.filter(isAllowed)),
+    };
+    this.#keys.set(principal, entry.key);
+    this.#entries.delete(entry.key);
+    this.#entries.set(entry.key, { ...entry, principal });
+    const [oldest] = this.#entries.keys();
+    if (this.#entries.size > limits.tierCallersCountMax) this.#entries.delete(oldest!);
+    return principal;
+  }
+
+  /** Does not name the upstream, since the caller is not authenticated. */
+  #unknownWhileAway(): CairnError {
+    return new CairnError(
+      'unavailable',
+      'the upstream is away, and this tier cannot check these credentials without it',
+    );
+  }
+}

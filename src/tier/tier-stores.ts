@@ -1,0 +1,39 @@
+// Assembles the blobs and key records of a tier, from its upstream and its local store.
+
+import type { BlobStore } from '../base/blob-store.js';
+import type { Clock } from '../base/clock.js';
+import type { LocalKeyRecordStore } from '../base/key-record-store.js';
+import { limits } from '../base/limits.js';
+import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
+import { TierKeyRecords } from './tier-key-records.js';
+import { TierReads } from './tier-reads.js';
+import { TierStore } from './tier-store.js';
+import { UnverifiedAliases } from './unverified-aliases.js';
+import type { Upstream } from './upstream.js';
+
+export interface TierStoresDeps {
+  readonly upstream: Upstream;
+  /** Closed with `blobs`. The caller evicts from it. */
+  readonly local: BlobStore & { readonly keyRecords: LocalKeyRecordStore };
+  /** The size limit of `local`. */
+  readonly bytesMax: number;
+  readonly temporary: TemporaryFiles;
+  readonly clock: Clock;
+  onLocalFailure(error: unknown): void;
+}
+
+export interface TierStores {
+  readonly blobs: TierStore;
+  readonly keyRecords: TierKeyRecords;
+  readonly counts: Readonly<TierReads['counts']>;
+}
+
+export function tierStores(deps: TierStoresDeps): TierStores {
+  const { local, clock, onLocalFailure } = deps;
+  const copyBytesMax = deps.bytesMax / limits.tierSizeFactorMin;
+  const aliases = new UnverifiedAliases(clock, (alias) => local.keyRecords.keep([alias]).catch(onLocalFailure));
+  const reads = new TierReads({ ...deps, aliases, copyBytesMax });
+  const blobs = new TierStore({ ...deps, reads, copyBytesMax });
+  const keyRecords = new TierKeyRecords({ ...deps, local: local.keyRecords, store: blobs, reads, aliases });
+  return { blobs, keyRecords, counts: reads.counts };
+}

@@ -1,0 +1,192 @@
+// A tier's view of its upstream: a circuit breaker around all calls. Only a probe changes the state. One runs every
+// second, and another whenever a call fails in a way that suggests an outage. A failed probe ends the calls in flight,
+// and later calls fail immediately until a probe succeeds. So no caller waits for a silent server longer than a probe.
+
+import { Listeners } from '../base/async/listeners.js';
+import type { Clock } from '../base/clock.js';
+import { emptyDigest } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import type { UpstreamInfo } from '../client/services/tier-client.js';
+import type { Credentials } from '../client/transport/connect-options.js';
+import { isBrokenConnection, toCairnError } from '../client/transport/error-codes.js';
+import { UpstreamLink } from './upstream-link.js';
+
+/** The upstream does not respond, so the tier may use its local copies. */
+export class UpstreamAway extends CairnError {
+  constructor(cause: Error) {
+    super('unavailable', `the upstream is away: ${cause.message}`, { cause });
+  }
+}
+
+/** The upstream responds, but the tier must not work with it. The tier then serves nothing. */
+export class UpstreamUnusable extends CairnError {
+  constructor(message: string) {
+    super('failed_precondition', message);
+  }
+}
+
+/** What the last successful probe found. */
+export interface Contact {
+  readonly info: UpstreamInfo;
+  /** The tiers behind this one, nearest first. */
+  readonly tierIds: readonly string[];
+  /** In Unix milliseconds. */
+  readonly at: number;
+}
+
+export interface UpstreamDeps {
+  /** Addresses of one deployment, in order of preference. */
+  readonly urls: readonly string[];
+  /** This tier's id. */
+  readonly id: string;
+  readonly clock: Clock;
+  /** Called for each new link, so that a replaced token needs no restart. */
+  credentials(): Promise<Credentials>;
+  /** Throws `UpstreamUnusable` for an upstream that does not suit this tier. */
+  accept(info: UpstreamInfo): void;
+}
+
+export class Upstream {
+  /** Called after each probe. */
+  readonly probed = new Listeners();
+  #contact: Contact | undefined;
+  #link: UpstreamLink | undefined;
+  #failure: UpstreamAway | UpstreamUnusable | undefined;
+  /** The link that a probe is trying. */
+  #trying: UpstreamLink | undefined;
+  #probing: Promise<void> | undefined;
+  #cancel = () => {};
+  #isClosed = false;
+
+  private constructor(private readonly deps: UpstreamDeps) {}
+
+  /** Throws why the upstream cannot be used, unless it is merely away and an `earlier` contact describes it. */
+  static async open(deps: UpstreamDeps, earlier?: Contact): Promise<Upstream> {
+    const upstream = new Upstream(deps);
+    upstream.#contact = earlier;
+    await upstream.#probe();
+    const { failure } = upstream;
+    if (failure === undefined || (failure instanceof UpstreamAway && earlier !== undefined)) return upstream;
+    upstream.close();
+    throw failure;
+  }
+
+  get contact(): Contact {
+    return this.#contact!;
+  }
+
+  /** Undefined while the upstream can be used. */
+  get failure(): UpstreamAway | UpstreamUnusable | undefined {
+    return this.#failure;
+  }
+
+  /** Why writes cannot reach the server that stores them, if they cannot. */
+  get writeFailure(): CairnError | undefined {
+    if (this.#failure !== undefined || !this.contact.info.isCutOff) return this.#failure;
+    return new UpstreamAway(new Error('it is a tier that cannot reach its own upstream'));
+  }
+
+  /** Runs `work`, which must be idempotent, at most twice. Throws `failure` if the upstream cannot be used. */
+  async call<T>(work: (link: UpstreamLink, signal: AbortSignal) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    for (let isRetry = false; ; isRetry = true) {
+      const link = this.#link;
+      if (link === undefined) throw this.#failure;
+      try {
+        return await link.run((linked) => work(link, linked), signal);
+      } catch (error) {
+        if (signal?.aborted || !(error instanceof CairnError)) throw error;
+        const isSuspect = isBrokenConnection(error) || ['unauthenticated', 'unimplemented'].includes(error.code);
+        if (link === this.#link && !isSuspect) throw error;
+        if (link === this.#link) await this.#probe();
+        if (isRetry) throw this.#failure ?? new CairnError('unavailable', `the upstream failed: ${error.message}`);
+      }
+    }
+  }
+
+  #probe(): Promise<void> {
+    this.#cancel();
+    this.#probing ??= this.#connect().finally(() => {
+      this.#probing = undefined;
+      if (this.#isClosed) return;
+      this.#cancel = this.deps.clock.after(limits.upstreamProbePauseMilliseconds, () => void this.#probe());
+      this.probed.emit();
+    });
+    return this.#probing;
+  }
+
+  /** Tries the current link, and then each other address. Never rejects. */
+  async #connect(): Promise<void> {
+    const { urls, clock, credentials } = this.deps;
+    const current = this.#link;
+    let failure: UpstreamAway | UpstreamUnusable | undefined;
+    for (const url of new Set(current ? [current.url, ...urls] : urls)) {
+      let link = url === current?.url ? current : undefined;
+      try {
+        link ??= new UpstreamLink(url, await credentials(), clock);
+        if (this.#isClosed) return;
+        this.#trying = link;
+        const contact = await this.#contactOver(link);
+        if (this.#isClosed) return;
+        [this.#contact, this.#link, this.#failure] = [contact, link, undefined];
+        if (link !== current) current?.close();
+        return;
+      } catch (error) {
+        if (link !== current) link?.close();
+        if (error instanceof UpstreamUnusable) failure = error;
+        else failure ??= new UpstreamAway(toCairnError(error));
+      }
+    }
+    if (this.#isClosed) return;
+    // Silence does not lift a refusal.
+    const isStillRefused = this.#failure instanceof UpstreamUnusable && failure instanceof UpstreamAway;
+    if (!isStillRefused) this.#failure = failure;
+    this.#link = undefined;
+    current?.close();
+  }
+
+  async #contactOver(link: UpstreamLink): Promise<Contact> {
+    const { id, clock, accept } = this.deps;
+    const tierIds = link === this.#link ? this.contact.tierIds : await link.probe(() => tierIdsAt(link));
+    if (tierIds.includes(id)) {
+      const how = tierIds[0] === id ? 'is this server itself' : 'leads back to this server, through other tiers';
+      throw new UpstreamUnusable(`the upstream ${link.url} ${how}`);
+    }
+    const info = await link
+      .probe(() => link.tier.info())
+      .catch((error: Error) => {
+        if (!['unauthenticated', 'permission_denied'].includes(errorCode(error))) throw error;
+        throw new UpstreamUnusable(
+          `the upstream ${link.url} refuses this tier (${error.message}): put a token that may read into --upstream-token-file`,
+        );
+      });
+    accept(info);
+    return { info, tierIds, at: clock.now() };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel();
+    this.#failure ??= new UpstreamAway(new Error('this server is stopping'));
+    const links = [this.#link, this.#trying];
+    this.#link = undefined;
+    for (const link of links) link?.close();
+  }
+}
+
+/** Distinguishes a release without TierService from a program that is not Cairn. */
+async function tierIdsAt({ url, tier, blobs }: UpstreamLink): Promise<string[]> {
+  try {
+    return await tier.tierIds();
+  } catch (error) {
+    if (errorCode(error) !== 'unimplemented') throw error;
+    const isCairn = await blobs.stat([emptyDigest.hash]).then(
+      () => true,
+      (other: unknown) => errorCode(other) === 'unauthenticated',
+    );
+    const message = isCairn
+      ? `${url} runs a release of Cairn before 0.3, which cannot serve tiers: upgrade it`
+      : `${url} responded, but is not the RPC port of a Cairn server: is the address correct?`;
+    throw new CairnError('unimplemented', message, { cause: error });
+  }
+}

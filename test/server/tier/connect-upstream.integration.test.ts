@@ -1,0 +1,88 @@
+// The mistakes of a tier's operator. Each ends the start with its cause, and destroys nothing.
+
+import { readdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { runCairn } from '../../support/cairn-process.js';
+import { freePorts } from '../../support/free-ports.js';
+import { MemoryStore } from '../../support/memory-store.js';
+import { startScriptedServer } from '../../support/scripted-server.js';
+import { silentUrl } from '../../support/silent-address.js';
+import { directoryWithAccounts, startTestServer, startTier, testDirectory } from '../../support/tiers.js';
+
+/** Expects `cairn serve` to fail, and to leave a new data directory empty. Returns its error output. */
+async function refusalOf(flags: readonly string[]): Promise<string> {
+  const data = await testDirectory();
+  const listen = flags.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
+  const { code, stderr } = await runCairn(['serve', '--data', data, ...listen, ...flags]);
+  expect([code === 0, await readdir(data)]).toEqual([false, []]);
+  return stderr;
+}
+
+it.each([
+  ['--store', 's3://bucket'],
+  ['--meta', 'raft'],
+  ['--keep', '1h'],
+  ['--workers', '2'],
+  ['--gateway', 'lfs'],
+  ['--allow-registration', 'reader'],
+])('refuses %s %s', async (flag, value) => {
+  expect(await refusalOf(['--upstream', silentUrl, flag, value])).toContain(
+    `--upstream cannot be combined with ${flag}`,
+  );
+});
+
+it('refuses malformed flags', async () => {
+  expect(await refusalOf(['--upstream', 'central'])).toContain('expected http://HOST:PORT');
+  expect(await refusalOf(['--upstream-ca', 'ca.pem'])).toContain('need --upstream');
+  const file = join(await testDirectory(), 'token');
+  expect(await refusalOf(['--upstream', silentUrl, '--upstream-token-file', file])).toContain('cannot read');
+  await writeFile(file, 'two words');
+  expect(await refusalOf(['--upstream', silentUrl, '--upstream-token-file', file])).toContain('one token');
+});
+
+it('refuses an upstream that is the tier itself, is not running, or is not Cairn', async () => {
+  const [port] = await freePorts(1);
+  expect(await refusalOf(['--listen', `127.0.0.1:${port}`, '--upstream', `http://localhost:${port}`])).toContain(
+    'this server itself',
+  );
+  expect(await refusalOf(['--upstream', silentUrl])).toMatch(/must reach its upstream at its first start.*refused/);
+  const other = await startScriptedServer(() => ({ status: 404 }));
+  onTestFinished(() => other.close());
+  expect(await refusalOf(['--upstream', other.url])).toContain('not the RPC port of a Cairn server');
+});
+
+it('refuses an upstream without TierService', async () => {
+  const { url } = await startTestServer({ store: new MemoryStore() });
+  expect(await refusalOf(['--upstream', url])).toContain('before 0.3');
+});
+
+it('refuses an upstream that lacks a gateway or rejects the token, and an open one on a public address', async () => {
+  const { url } = await startTestServer({ gateways: ['http'] });
+  expect(await refusalOf(['--upstream', url, '--gateway', 'http,bazel'])).toContain('does not serve the gateway bazel');
+  expect(await refusalOf(['--upstream', url, '--listen', '0.0.0.0:0'])).toContain('the upstream has no accounts');
+  const closed = await startTestServer({ data: (await directoryWithAccounts()).data });
+  expect(await refusalOf(['--upstream', closed.url])).toContain('--upstream-token-file');
+});
+
+it('refuses a loop of tiers, and the copies of another upstream', async () => {
+  const central = await startTestServer({ gateways: ['http'] });
+  const first = await startTier({ urls: [central.url] });
+  const second = await startTier({ urls: [first.url] });
+  await first.server.close();
+  await expect(startTier({ urls: [second.url] }, { data: first.data })).rejects.toThrow('leads back to this server');
+  const other = await startTestServer({});
+  await expect(startTier({ urls: [other.url] }, { data: first.data })).rejects.toThrow('copies from another upstream');
+  await startTier({ urls: [central.url] }, { data: first.data });
+});
+
+it("does not open an ordinary store as a tier's, or the reverse", async () => {
+  const [central, ordinary] = [await startTestServer({}), await startTestServer({})];
+  const { digest } = await ordinary.client().put('the only copy');
+  await ordinary.server.close();
+  await expect(startTier({ urls: [central.url] }, { data: ordinary.data })).rejects.toThrow('holds an ordinary store');
+  expect(await (await startTestServer({ data: ordinary.data })).client().missing([digest])).toEqual([]);
+  const tier = await startTier({ urls: [central.url] });
+  await tier.server.close();
+  await expect(startTestServer({ data: tier.data })).rejects.toThrow('copies-of-upstream');
+});

@@ -1,0 +1,291 @@
+// A tier in front of an upstream, as its clients see it.
+
+import { createHash, randomBytes } from 'node:crypto';
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { hashHex } from '../../../src/base/digest.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { useAuthority } from '../../support/certificates.js';
+import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { directoryWithAccounts, startTestServer, startTier, startTiers, testDirectory } from '../../support/tiers.js';
+
+const key = '/cache/team/key';
+const casPath = (bytes: string | Uint8Array) => `/cache/team/cas/${createHash('sha256').update(bytes).digest('hex')}`;
+const text = (size: number) => randomBytes(size / 2).toString('hex');
+const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 30_000 });
+
+describe('while the upstream is reachable', () => {
+  it('writes through and reads through, on every HTTP gateway', async () => {
+    const { central, tier } = await startTiers();
+    for (const size of [10, 300_000]) {
+      for (const [name, from, to] of [['up', tier, central] as const, ['down', central, tier] as const]) {
+        const [value, id] = [text(size), `${name}${size}`];
+        for (const path of [`${key}/${id}`, `/v8/artifacts/${id}?slug=web`, `/nx/web/v1/cache/${id}`]) {
+          await from.put(path, value);
+          expect((await to.get(path)) === value, path).toBe(true);
+        }
+        const blob = text(size);
+        await from.put(casPath(blob), blob);
+        expect((await to.get(casPath(blob))) === blob).toBe(true);
+      }
+    }
+  });
+
+  it('keeps the attributes of a key', async () => {
+    const { central, tier } = await startTiers();
+    const path = '/v8/artifacts/abc?slug=web';
+    await tier.status(path, { method: 'PUT', body: 'value', headers: { 'x-artifact-tag': 'signed' } });
+    for (const server of [central, tier])
+      expect((await server.request(path)).headers.get('x-artifact-tag')).toBe('signed');
+  });
+
+  it('fetches a blob once for many readers, and reports its hit rate', async () => {
+    const { central, tier, link } = await startTiers();
+    const value = randomBytes(2_000_000);
+    await central.put(casPath(value), value);
+    const read = async () => Buffer.from(await (await tier.request(casPath(value))).arrayBuffer()).equals(value);
+    expect(await Promise.all(Array.from({ length: 12 }, read))).not.toContain(false);
+    expect(await read()).toBe(true);
+    expect(link.bytesToClient).toBeLessThan(1.5 * value.length);
+    expect(await tier.metric('cairn_upstream_fetched_bytes_total')).toBe(value.length);
+    const hits = await tier.metric('cairn_tier_reads_total{outcome="hit"}');
+    expect([hits > 0, hits + (await tier.metric('cairn_tier_reads_total{outcome="miss"}'))]).toEqual([true, 13]);
+    const { code, stdout } = await runCairn(['status'], { server: tier.url });
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/upstream is connected; \d+ % of 13 reads were local/)]);
+  });
+
+  it('serves no key that was overwritten or deleted upstream, also not in a later outage', async () => {
+    const { central, tier, cut } = await startTiers();
+    for (const path of [key, `${key}2`]) await tier.put(path, 'old');
+    await central.put(key, 'new');
+    await central.status(`${key}2`, { method: 'DELETE' });
+    const values = async () => [await tier.get(key), await tier.get(`${key}2`)];
+    expect(await values()).toEqual(['new', 404]);
+    cut();
+    expect(await values()).toEqual(['new', 404]);
+  });
+
+  it('deletes keys and blobs upstream', async () => {
+    const { central, tier } = await startTiers();
+    await tier.put(key, 'value');
+    expect(await tier.status(key, { method: 'DELETE' })).toBe(204);
+    const { digest } = await tier.client().put('blob');
+    expect(await tier.client().delete([digest])).toEqual([true]);
+    for (const server of [central, tier]) {
+      expect([await server.get(key), await server.get(`/blobs/${hashHex(digest.hash)}`)]).toEqual([404, 404]);
+    }
+  });
+
+  it("reports the upstream's presence and leases, whatever it has a copy of", async () => {
+    const { central, tier } = await startTiers({ central: { cache: { bytesMax: 2 ** 30, keepSeconds: 7200 } } });
+    const response = await tier.request('/blobs', { method: 'POST', body: 'blob' });
+    expect(
+      Date.parse(response.headers.get('cairn-kept-until')!) - Date.parse(response.headers.get('date')!),
+    ).toBeGreaterThan(3_600_000);
+    const [{ digest }, { digest: other }] = [await tier.client().put('blob'), await central.client().put('other')];
+    await central.client().delete([digest]);
+    expect(await tier.client().missing([digest, other])).toEqual([digest]);
+    expect(await tier.get(`/blobs/${hashHex(digest.hash)}`)).toBe(404);
+  });
+
+  it('acknowledges no write that the upstream refuses', async () => {
+    const { tier } = await startTiers({ central: { cache: { bytesMax: 2 ** 20, keepSeconds: 60 } } });
+    expect(await tier.status(key, { method: 'PUT', body: randomBytes(2 ** 21) })).toBe(413);
+    expect(await tier.get(key)).toBe(404);
+  });
+
+  it('stays within its size limit, and evicts nothing upstream', async () => {
+    const bytesMax = 4 * 2 ** 20;
+    const { central, tier } = await startTiers({ tier: { cache: { bytesMax, keepSeconds: 1 } } });
+    const values = [...Array.from({ length: 24 }, () => text(500_000)), text(2 * bytesMax)];
+    for (const [index, value] of values.entries()) await tier.put(`${key}${index}`, value);
+    for (const server of [tier, central]) {
+      for (const [index, value] of values.entries()) expect((await server.get(`${key}${index}`)) === value).toBe(true);
+    }
+    // New blobs displace old ones.
+    const fetchedBy = async () => {
+      const before = await tier.metric('cairn_upstream_fetched_bytes_total');
+      await tier.get(`${key}10`);
+      return (await tier.metric('cairn_upstream_fetched_bytes_total')) - before;
+    };
+    await poll(fetchedBy).toBe(0);
+    const files = await readdir(tier.data, { recursive: true });
+    const sizes = files
+      .filter((name) => /\/(large|temp)\//.test(name))
+      .map((name) => stat(join(tier.data, name)).catch(() => undefined));
+    const bytes = (await Promise.all(sizes)).reduce((sum, file) => sum + (file?.isFile() ? file.size : 0), 0);
+    expect([bytes > 0, bytes <= bytesMax]).toEqual([true, true]);
+  });
+
+  it('refuses by name what needs the metadata of the upstream', async () => {
+    const { tier } = await startTiers();
+    for (const [method, path, feature] of [
+      ['GET', '/api/v1/files', 'files'],
+      ['POST', '/api/v1/uploads', 'files'],
+      ['GET', '/trees/docs/a', 'named trees'],
+      ['GET', '/streams/log', 'live streams'],
+      ['POST', '/lfs/repo/objects/batch', 'git-lfs'],
+    ] as const) {
+      const response = await tier.request(path, { method });
+      expect([response.status, await response.text()]).toEqual([
+        501,
+        expect.stringContaining(`does not serve ${feature}`),
+      ]);
+    }
+    const refusal = { code: 'unimplemented', message: expect.stringContaining('is a tier') };
+    await expect((await tier.client().namedTrees()).find('docs')).rejects.toMatchObject(refusal);
+    await expect((await tier.client().accounts()).addAccount({ name: 'a', roles: ['admin'] })).rejects.toMatchObject(
+      refusal,
+    );
+  });
+
+  it('works as the upstream of another tier', async () => {
+    const { central, tier, cut } = await startTiers();
+    const laptop = await startTier({ urls: [tier.url] });
+    await laptop.put(casPath('blob'), 'blob');
+    await laptop.put(key, 'value');
+    expect([await central.get(casPath('blob')), await central.get(key)]).toEqual(['blob', 'value']);
+    cut();
+    await poll(() => laptop.status(casPath('blob'), { method: 'PUT', body: 'blob' })).toBe(503);
+    expect(await laptop.get(key)).toBe('value');
+  });
+});
+
+describe('while the upstream is away', () => {
+  it.each(['cut', 'freeze'] as const)(
+    'serves its copies, misses and refuses writes, and recovers (%s)',
+    async (outage) => {
+      const tiers = await startTiers();
+      const { central, tier } = tiers;
+      await central.put(key, 'read before');
+      await central.put(casPath('blob'), 'blob');
+      await central.put(`${key}2`, 'never read');
+      const { digest } = await tier.client().put('written before');
+      const reads = () =>
+        Promise.all([key, casPath('blob'), `/blobs/${hashHex(digest.hash)}`, `${key}2`].map((path) => tier.get(path)));
+      expect([await tier.get(key), await tier.get(casPath('blob'))]).toEqual(['read before', 'blob']);
+      tiers[outage]();
+      // These requests are in flight when the tier notices the outage.
+      const writes = [casPath('blob'), `${key}3`].map((path) => tier.status(path, { method: 'PUT', body: 'blob' }));
+      expect(await reads()).toEqual(['read before', 'blob', 'written before', 404]);
+      expect(await Promise.all(writes)).toEqual([503, 503]);
+      expect(await tier.status(key, { method: 'PUT', body: 'x', headers: { 'user-agent': 'Gradle/9.0' } })).toBe(413);
+      await expect(tier.client().missing([digest])).rejects.toMatchObject({ code: 'unavailable' });
+      expect(await tier.status('/healthz')).toBe(200);
+      const { code, stdout } = await runCairn(['status'], { server: tier.url });
+      expect([code, stdout]).toEqual([1, expect.stringMatching(/failing +upstream: the upstream is away/)]);
+
+      tiers.restore();
+      await tiers.expectConnected(true);
+      expect([await tier.get(`${key}2`), await tier.get(`${key}3`)]).toEqual(['never read', 404]);
+      await tier.put(`${key}3`, 'value');
+    },
+  );
+
+  it('misses when the upstream falls silent during a fetch, and keeps nothing of it', async () => {
+    const { central, tier, link, restore, expectConnected } = await startTiers();
+    const value = text(3_000_000);
+    await central.put(key, value);
+    link.bytesUntilStall = 300_000;
+    expect(await tier.get(key)).toBe(404);
+    restore();
+    await expectConnected(true);
+    expect((await tier.get(key)) === value).toBe(true);
+  });
+
+  it('fails over to another address', async () => {
+    const central = await startTestServer({ gateways: ['http'] });
+    const first = await startCuttingProxy(central.url);
+    const tier = await startTier({ urls: [first.url, central.url] });
+    await first.close();
+    await tier.put(key, 'value');
+    expect(await central.get(key)).toBe('value');
+  });
+});
+
+describe('with accounts', () => {
+  async function startWithAccounts() {
+    const accounts = await directoryWithAccounts();
+    const tiers = await startTiers({ central: { data: accounts.data }, token: accounts.office });
+    await tiers.tier.put(key, 'value', accounts.writer);
+    return { ...tiers, ...accounts, admin: await tiers.central.client(accounts.root).accounts() };
+  }
+
+  it("applies the upstream's permissions, also to local copies", async () => {
+    const { tier, reader, admin } = await startWithAccounts();
+    expect([await tier.get(key), await tier.get(key, 'wrong'), await tier.get(key, reader)]).toEqual([
+      401,
+      401,
+      'value',
+    ]);
+    expect(await tier.status(key, { method: 'PUT', body: 'poison', token: reader })).toBe(403);
+    const { token } = await admin.createToken({ account: 'ci', operations: ['read', 'write'] });
+    expect(await tier.status(key, { method: 'DELETE', token })).toBe(403);
+    await admin.addAccount({ name: 'ann', roles: ['reader'], password: 'correct horse' });
+    const withPassword = (password: string) =>
+      tier.status(key, { headers: { authorization: `Basic ${btoa(`ann:${password}`)}` } });
+    expect([await withPassword('correct horse'), await withPassword('wrong horse')]).toEqual([200, 401]);
+  });
+
+  it('follows a revocation, and keeps it in an outage and over a restart', async () => {
+    const { tier, upstream, reader, writer, root, admin, cut, expectConnected } = await startWithAccounts();
+    const [used, idle] = [await admin.createToken({ account: 'ci' }), await admin.createToken({ account: 'ci' })];
+    for (const token of [used.token, idle.token, reader]) expect(await tier.get(key, token)).toBe('value');
+    await admin.revokeToken('ci', idle.id);
+    await admin.revokeToken('ci', used.id);
+    await poll(() => tier.get(key, used.token)).toBe(401);
+    for (const token of [reader, writer]) expect(await tier.get(key, token)).toBe('value');
+    cut();
+    await expectConnected(false, reader);
+    // The tier has never seen the token of root.
+    const callers = [reader, used.token, idle.token, root, ''];
+    expect(await Promise.all(callers.map((token) => tier.get(key, token)))).toEqual(['value', 503, 503, 503, 401]);
+
+    await tier.server.close();
+    expect(await readFile(join(tier.data, 'copies-of-upstream/upstream.json'), 'utf8')).not.toContain(reader);
+    const again = await startTier(upstream, { data: tier.data });
+    expect(await Promise.all(callers.map((token) => again.get(key, token)))).toEqual(['value', 503, 503, 503, 401]);
+  });
+
+  it('passes on no more than its own token allows', async () => {
+    const { central, reader, writer } = await startWithAccounts();
+    const tier = await startTier({ urls: [central.url], token: reader });
+    expect(await tier.get(key, writer)).toBe('value');
+    const response = await tier.request(key, { method: 'PUT', body: 'x', token: writer });
+    expect([response.status, await response.text()]).toEqual([403, expect.stringContaining('token of this tier')]);
+  });
+
+  it('serves nothing once its own token is revoked, until the token file has a new one', async () => {
+    const { central, reader, admin } = await startWithAccounts();
+    const tokenFile = join(await testDirectory(), 'token');
+    const { id, token } = await admin.createToken({ account: 'office' });
+    await writeFile(tokenFile, `${token}\n`);
+    const tier = await startTier({ urls: [central.url], tokenFile });
+    expect(await tier.get(key, reader)).toBe('value');
+    await admin.revokeToken('office', id);
+    expect(await tier.get(key, reader)).toBeTypeOf('number');
+    await poll(async () => (await tier.request('/healthz')).json()).toMatchObject({ reason: 'upstream_unusable' });
+    expect(await tier.get(key, reader)).toBe(503);
+    await writeFile(tokenFile, (await admin.createToken({ account: 'office' })).token);
+    await poll(() => tier.get(key, reader)).toBe('value');
+  });
+
+  it('stops serving anyone when an open upstream gets its first account', async () => {
+    const { central, tier } = await startTiers();
+    const { digest } = await tier.client().put('blob');
+    await (await central.client().accounts()).addAccount({ name: 'root', roles: ['admin'], password: 'correct horse' });
+    await poll(() => tier.get(`/blobs/${hashHex(digest.hash)}`)).toBe(503);
+  });
+});
+
+describe('with TLS', () => {
+  const authority = useAuthority();
+
+  it('verifies the upstream', async () => {
+    const { url } = await startTestServer({ gateways: ['http'], tls: { ...authority.server, clientCa: undefined } });
+    await expect(startTier({ urls: [url] })).rejects.toThrow('--upstream-ca');
+    const tier = await startTier({ urls: [url], caFile: authority.ca });
+    await tier.put(key, 'value');
+  });
+});

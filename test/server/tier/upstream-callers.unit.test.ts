@@ -1,0 +1,74 @@
+import { expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import type { UpstreamCaller } from '../../../src/client/services/tier-client.js';
+import { UpstreamCallers } from '../../../src/server/tier/upstream-callers.js';
+import { type Contact, UpstreamAway } from '../../../src/tier/upstream.js';
+import { HeldClock } from '../../support/accounts.js';
+
+function setUp(given: Partial<UpstreamCaller> = {}) {
+  const clock = new HeldClock();
+  const session = { kind: 'token', id: '1' } as const;
+  const caller = { account: 'ci', roles: ['writer'], operations: ['read'], session, expiresAt: undefined, ...given };
+  const upstream = {
+    callsCount: 0,
+    failure: undefined as UpstreamAway | undefined,
+    contact: { at: clock.now(), info: { credentialsVersion: '1', operations: ['read'] } } as unknown as Contact,
+    async call<T>(): Promise<T> {
+      if (upstream.failure) throw upstream.failure;
+      upstream.callsCount++;
+      return caller as T;
+    },
+  };
+  const callers = new UpstreamCallers({ upstream, clock, saved: [], onChange: () => {} });
+  return {
+    ...{ clock, upstream, callers },
+    authenticate: async () => callers.authenticate({ authorization: 'Bearer secret' }),
+    goAway() {
+      upstream.failure = new UpstreamAway(new Error('gone'));
+    },
+  };
+}
+
+it('checks credentials once for concurrent and later calls, and again after a minute', async () => {
+  const { clock, upstream, authenticate } = setUp();
+  await Promise.all([authenticate(), authenticate()]);
+  await authenticate();
+  expect(upstream.callsCount).toBe(1);
+  clock.pass(limits.tierCallerRecheckMilliseconds);
+  await authenticate();
+  expect(upstream.callsCount).toBe(2);
+});
+
+it('admits a known caller for a limited time while the upstream is away', async () => {
+  const { clock, callers, authenticate, goAway } = setUp();
+  const principal = await authenticate();
+  goAway();
+  clock.pass(limits.tierOfflineAccessMilliseconds - 1);
+  expect(await authenticate()).toMatchObject({ name: 'ci' });
+  clock.pass(1);
+  await expect(authenticate()).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(callers.reauthenticate(principal)).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+it('refuses a token that expires while the upstream is away', async () => {
+  const { clock, authenticate, goAway } = setUp({ expiresAt: new HeldClock().now() + 1000 });
+  await authenticate();
+  goAway();
+  clock.pass(1000);
+  await expect(authenticate()).rejects.toMatchObject({ code: 'unauthenticated' });
+});
+
+it('confirms idle callers after accounts have changed, so that they outlast an outage', async () => {
+  const { upstream, callers, authenticate, goAway } = setUp();
+  await authenticate();
+  upstream.contact = { ...upstream.contact, info: { ...upstream.contact.info, credentialsVersion: '2' } };
+  await callers.recheck();
+  goAway();
+  expect(await authenticate()).toMatchObject({ name: 'ci' });
+});
+
+it('does not save callers that presented a password', async () => {
+  const { callers, authenticate } = setUp({ session: undefined });
+  await authenticate();
+  expect(callers.saved).toEqual([]);
+});
