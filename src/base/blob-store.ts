@@ -68,6 +68,10 @@ export interface WriteManyOptions {
   readonly collectable?: Collectable | undefined;
   /** As for `write`. */
   readonly copiesMin?: number | undefined;
+  /** The caller has computed the digests from these bytes, so the store need not. */
+  readonly areVerified?: true | undefined;
+  /** A hint that no program will read these blobs in place, so those up to `packableBlobBytesMax` need no file. */
+  readonly packs?: true | undefined;
   /** After an abort, blobs whose write has not started get `canceled` as their result and are not stored. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -12,6 +12,8 @@ export interface KeyRecord {
 export interface KeyRecordStore {
   /** Returns the latest value of each key, in order; undefined if it is absent or damaged. */
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]>;
+  /** Optional synchronous fast path. Returns undefined also if the read would be slow; then use `read`. */
+  readNow?(key: BlobHash): Uint8Array | undefined;
   /** Resolves when all records are durable and visible to later calls. */
   write(keyRecords: readonly KeyRecord[]): Promise<void>;
   /** Like `write`, for records whose value never changes: existing ones may be skipped. */

@@ -54,7 +54,8 @@ async function run(start: WorkerStart): Promise<void> {
   assert(parentPort !== null, 'a request worker runs in a worker thread');
   const channel: WorkerChannel = new Channel(parentPort);
   const mainThread = storeProxy(channel.proxy('store'));
-  const store = new SharedStore({ shared, mainThread, fs: nodeFileSystem, clock, random });
+  const beforeSend = (callback: () => void) => channel.beforeSend(callback);
+  const store = new SharedStore({ shared, mainThread, beforeSend, fs: nodeFileSystem, clock, random });
   const cluster = () => {
     if (replication !== undefined) return replication.blobs;
     throw new CairnError('unavailable', 'this node cannot reach the other nodes yet');

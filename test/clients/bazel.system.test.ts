@@ -4,7 +4,10 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createClient } from '@connectrpc/connect';
+import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Capabilities } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import {
   type BazelAction,
   BazelWorkspace,
@@ -66,6 +69,15 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
   afterAll(async () => {
     await server.stop();
     await rm(directory, { recursive: true, force: true });
+  });
+
+  it('tells only a writer that it may update results', async () => {
+    const client = createClient(Capabilities, createGrpcTransport({ baseUrl: server.url }));
+    const mayUpdate = async (token: string) => {
+      const { cacheCapabilities } = await client.getCapabilities({}, { headers: { authorization: `Bearer ${token}` } });
+      return cacheCapabilities?.actionCacheUpdateCapabilities?.updateEnabled;
+    };
+    expect([await mayUpdate(writer), await mayUpdate(reader)]).toEqual([true, false]);
   });
 
   function useDigestFunction(name: string): void {

@@ -5,6 +5,7 @@ import { type DescMessage, fromBinary, type MessageShape, toBinary } from '@bufb
 import { StructSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'vitest';
 import { countBinaryFields } from '../../src/api/flow/message-cost.js';
+import { namedDigests } from '../../src/api/gateway/remote-execution/named-digests.js';
 import { fromRemoteDigest } from '../../src/api/gateway/remote-execution/remote-digest.js';
 import { RemoteDigestList } from '../../src/api/gateway/remote-execution/remote-digest-list.js';
 import { WritePrefix } from '../../src/api/gateway/remote-execution/write-prefix.js';
@@ -14,7 +15,10 @@ import { ChunkPrefix, type MessagePrefix } from '../../src/api/rpc/fast-path/chu
 import { DigestList } from '../../src/api/rpc/fast-path/digest-list.js';
 import type { Digest } from '../../src/base/digest.js';
 import { decodeNode, encodeNode } from '../../src/format/tree/tree-node.js';
-import { FindMissingBlobsRequestSchema } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import {
+  ActionResultSchema,
+  FindMissingBlobsRequestSchema,
+} from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { BatchWriteRequestSchema, FindMissingRequestSchema } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { TreeSchema } from '../../src/gen/cairn/v1/tree_pb.js';
 import { WriteRequestSchema } from '../../src/gen/google/bytestream/bytestream_pb.js';
@@ -129,9 +133,45 @@ itAgrees('a chunk of an upload', (random) => {
 
 itAgrees('a chunk of a ByteStream write', (random) => {
   const bytes = fuzzed(random, WriteRequestSchema);
-  const chunk = chunkBehind(new WritePrefix(), bytes);
-  if (chunk !== undefined) expect(fromBinary(WriteRequestSchema, bytes).data).toEqual(chunk);
+  let taken = {};
+  const take = (offset: number, finishWrite: boolean) => {
+    taken = { writeOffset: BigInt(offset), finishWrite };
+  };
+  const chunk = chunkBehind(new WritePrefix({ take }), bytes);
+  if (chunk !== undefined) expect(fromBinary(WriteRequestSchema, bytes)).toMatchObject({ data: chunk, ...taken });
   return chunk !== undefined;
+});
+
+function randomResult(random: SeededRandom): MessageShape<typeof ActionResultSchema> | undefined {
+  try {
+    return fromBinary(ActionResultSchema, fuzzed(random, ActionResultSchema));
+  } catch {
+    return undefined;
+  }
+}
+
+itAgrees('the outputs of an action result', (random) => {
+  const decoded = randomResult(random);
+  if (decoded === undefined) return false;
+  const { outputFiles, outputDirectories, stdoutDigest, stderrDigest } = decoded;
+  const expected = [
+    [...outputFiles.map(({ digest }) => digest), stdoutDigest, stderrDigest],
+    outputDirectories.map(({ treeDigest }) => treeDigest),
+    outputDirectories.map(({ rootDirectoryDigest }) => rootDirectoryDigest),
+  ].map((digests) =>
+    digests.filter((digest) => digest !== undefined).map((digest) => described(() => fromRemoteDigest(digest))),
+  );
+  // The server stores a result as it has encoded it.
+  const found = tryDecode(
+    () => namedDigests('ActionResult', toBinary(ActionResultSchema, decoded)),
+    'invalid_argument',
+    'too_large',
+  );
+  if (found === undefined) return false;
+  expect(
+    [found.files, found.trees, found.directories].map((digests) => digests.map((digest) => described(() => digest))),
+  ).toEqual(expected);
+  return true;
 });
 
 itAgrees('a node of a tree, which has one encoding', (random) => {

@@ -384,6 +384,7 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           authorizer: openAuthorizer,
           admit: () => unrestrictedPrincipal,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
+          gateways: undefined,
           cluster: undefined,
         },
         forwardingSockets: ['nowhere'],

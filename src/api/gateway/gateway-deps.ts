@@ -5,14 +5,17 @@ import type { NamedBlobs } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
+import type { WholeBlobs } from '../../base/whole-blobs.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
+import type { ReferenceName } from '../../names/cache-key/reference.js';
 import type { References } from '../../names/cache-key/references.js';
 import type { Route } from '../http/router.js';
 import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../rpc/fast-path/method.js';
+import type { OpenUploads, UploadHolder } from './remote-execution/open-uploads.js';
 
 /** The dependencies that are also available in workers. */
 export interface GatewayReading {
@@ -23,6 +26,10 @@ export interface GatewayReading {
   /** Stores the references. */
   readonly keyRecords: KeyRecordStore;
   countLookup(namespace: string, isHit: boolean): void;
+  /** As `References.put`, for a value that is in memory. */
+  putValue(name: ReferenceName, value: Uint8Array): Promise<void>;
+  /** The resumable uploads of this thread, and those of all threads. */
+  readonly uploads: { readonly own: OpenUploads; readonly all: UploadHolder };
 }
 
 /** Blobs that are stored as shared chunks. */
@@ -37,6 +44,9 @@ export interface GatewayChunks {
 
 export interface GatewayDeps extends GatewayReading {
   readonly chunks: GatewayChunks;
+  readonly wholeBlobs: WholeBlobs;
+  /** The largest blob that the store can take. */
+  readonly blobBytesMax: number;
   readonly references: References;
   readonly lfsObjects: LfsObjects;
   readonly lfsLocks: LfsLocks;

@@ -22,6 +22,7 @@ export interface AdmissionDeps {
 type Header = Pick<Headers, 'get'>;
 
 const tokenHeader = 'x-cairn-transport-token';
+const transportPrefix = `${Transport.typeName}/`;
 
 /** Throws what the authorizer throws, and also `unauthenticated` or `overloaded` for transport tokens. */
 export function admission(deps: AdmissionDeps): Admission {
@@ -33,12 +34,21 @@ export function admission(deps: AdmissionDeps): Admission {
   };
 }
 
+/** If not, the authorizer alone decides. */
+export function involvesTransportToken(
+  mode: AdmissionDeps['transportTokens'],
+  method: string,
+  header: Header,
+): boolean {
+  return method.startsWith(transportPrefix) && (mode === 'required' || presentedToken(header) !== undefined);
+}
+
 function admit(
   deps: AdmissionDeps,
   ...[method, header, caller, session]: Parameters<Admission>
 ): ReturnType<Admission> {
   const need = permissionOfMethod(method);
-  if (!method.startsWith(`${Transport.typeName}/`)) return deps.authorizer.admit(caller, need);
+  if (!involvesTransportToken(deps.transportTokens, method, header)) return deps.authorizer.admit(caller, need);
   const token = redeemTransportToken(deps, header, session);
   const presentsAccount = caller.authorization !== undefined && bearerToken(header) === undefined;
   if (presentsAccount) return deps.authorizer.admit(caller, need);

@@ -14,6 +14,10 @@ export const gatewayLimits = {
   keysRequestedCountMax: 10_000,
   /** Longest ByteStream resource name. */
   resourceNameCharactersMax: 4096,
+  /** The smallest ByteStream upload that can be resumed, how many each thread keeps open, and how long one waits. */
+  resumableBlobBytesMin: 4 * mib,
+  openUploadsCountMax: 128,
+  openUploadIdleMilliseconds: 120_000,
   /** Batch size advertised to Remote Execution API clients. With framing, a response still fits `responseBytesMax`. */
   remoteBatchBytesMax: 2 * mib - 256 * kib,
   /** Largest HTTP cache value that is parsed for references to other blobs. */
@@ -31,7 +35,7 @@ export const gatewayLimits = {
   remoteChunksCountMax: 32_768,
   /** Largest spliced blob: `remoteChunksCountMax` chunks of the largest size that SplitBlob produces. */
   remoteSplicedBytesMax: 32_768 * 2 * mib,
-  /** Distinct blobs that one action result references, including those in its output directories. */
+  /** Blobs that one action result references, including those in its output directories. */
   remoteOutputsCountMax: 1_000_000,
   /** Objects per git-lfs batch request. */
   lfsObjectsCountMax: 1000,

@@ -13,6 +13,8 @@ export const storeLimits = {
   readBytesMax: mib,
   /** Blobs up to this size are records in the log; each larger blob gets its own file. */
   packedBlobBytesMax: 64 * kib,
+  /** A writer may ask for a log record up to this size, where creating and syncing a file would cost more than the bytes. */
+  packableBlobBytesMax: 256 * kib,
   /** Entries per page of a large blob's checksum table. A page covers 256 MiB and takes 16 KiB of memory. */
   checksumPageBlocks: 4096,
   /** Checksum pages cached per open blob. A table that fits is read whole. */
@@ -96,8 +98,9 @@ export const storeLimits = {
   keyRecordBytesMax: 16 * kib,
   keyRecordsPerTurnCountMax: 256,
   keyRecordsListedCountMax: 4096,
-  /** Short key records cached per thread, 80 bytes each. */
-  recentKeyRecordsCountMax: 65_536,
+  /** The least capacity of the cache of short key records, at 60 bytes each, and its most memory as a part of the index's. */
+  recentKeyRecordsCountMin: 16_384,
+  recentKeyRecordsMemoryFraction: 1 / 4,
   /** Segment headers read concurrently when a log is opened. */
   segmentOpensCountMax: 64,
 } as const;

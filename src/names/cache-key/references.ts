@@ -1,26 +1,36 @@
 // Writes references, last writer wins. Each timestamp is greater than the one that it replaces, even under clock skew.
 // A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
+import { allDone } from '../../base/async/all-done.js';
 import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
+import { WholeBlobs } from '../../base/whole-blobs.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
 import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
 import { encodeReference, findReference, type Reference, type ReferenceName, referenceKey } from './reference.js';
 
 export interface ReferencesDeps {
   readonly keyRecords: KeyRecordStore;
-  readonly store: Pick<BlobStore, 'stat' | 'write'>;
+  readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
+  /** Default: only the smallest values are received into memory. */
+  readonly wholeBlobs?: WholeBlobs | undefined;
   readonly retention: Pick<Retention, 'commitRoot' | 'hold'>;
   /** Whether values are stored as collectable blobs, which GC deletes once unreferenced. Default: standalone. */
   readonly valuesAreCollectable?: (() => boolean) | undefined;
   /** Whether other servers also delete blobs from this store. */
   isShared(): boolean;
+  /** Whether blobs and key records go into one local log. */
+  readonly sharesLog?: (() => boolean) | undefined;
   readonly clock: Pick<Clock, 'now'>;
 }
 
 export class References {
+  /** Whether the store refused the last value, and so will probably refuse the next. */
+  #isRefusing = false;
+
   constructor(private readonly deps: ReferencesDeps) {}
 
   /** Stores a value, and points the key to it. */
@@ -29,20 +39,54 @@ export class References {
     value: BlobSource,
     { details, ...options }: Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>> = {},
   ): Promise<void> {
-    const { store, retention, valuesAreCollectable } = this.deps;
-    const { digest } = await store.write(value, { ...options, collectable: valuesAreCollectable?.() || undefined });
+    const { store, retention, valuesAreCollectable, wholeBlobs = new WholeBlobs() } = this.deps;
+    const collectable = valuesAreCollectable?.() || undefined;
+    const putting = wholeBlobs.receive(value, options, (bytes) =>
+      this.#putWhole(name, bytes, details ?? {}, collectable),
+    );
+    if (putting !== undefined) return putting;
+    const { digest } = await store.write(value, { ...options, collectable });
     const release = retention.hold(referrerOf([digest.hash]));
     await this.set(name, digest, details).finally(release);
   }
 
+  /**
+   * A new key shares one group commit with its value. If the value is refused, the key refers to a missing blob, which is
+   * a miss. A key that has a value is replaced only after the new one is durable.
+   */
+  async #putWhole(name: ReferenceName, bytes: Uint8Array, details: Reference['details'], collectable?: true) {
+    const { store, keyRecords, retention, sharesLog } = this.deps;
+    const digest = digestBlob(bytes);
+    const writeValue = async () => {
+      const [result] = await store.writeMany([{ digest, bytes }], { collectable, areVerified: true, packs: true });
+      this.#isRefusing = result instanceof CairnError;
+      if (result instanceof CairnError) throw result;
+    };
+    const release = retention.hold(referrerOf([digest.hash]));
+    try {
+      const known = await findReference(keyRecords, name);
+      if (known?.blob !== undefined || this.#isRefusing || !sharesLog?.()) {
+        await writeValue();
+        return await this.set(name, digest, details);
+      }
+      const record = this.#record(name, known, digest, details);
+      await allDone([writeValue(), keyRecords.write([record])]);
+      // A delete may have missed the key, or the key may have been dropped as stale before its value arrived.
+      await retention.commitRoot(
+        () => this.#checkBlob(digest),
+        () => keyRecords.keep([record]),
+      );
+    } finally {
+      release();
+    }
+  }
+
   /** Resolves when the reference is durable. Throws `not_found` if the blob is missing. */
   async set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
-    const { store, retention, isShared } = this.deps;
-    const checkBlobs = async () => {
-      const [stat] = await store.stat([blob.hash], { intent: 'hold' });
-      if (stat === undefined) throw new CairnError('not_found', `blob ${formatHash(blob.hash)} not found`);
-    };
-    const write = async () => this.#write(name, await findReference(this.deps.keyRecords, name), blob, details);
+    const { keyRecords, retention, isShared } = this.deps;
+    const checkBlobs = () => this.#checkBlob(blob);
+    const write = async () =>
+      keyRecords.write([this.#record(name, await findReference(keyRecords, name), blob, details)]);
     if (isShared()) {
       // A deleter hides the blob and then scans the references. Writing before checking ensures that either it sees
       // this reference or the check fails.
@@ -53,23 +97,27 @@ export class References {
     }
   }
 
+  async #checkBlob({ hash }: Digest): Promise<void> {
+    const [stat] = await this.deps.store.stat([hash], { intent: 'hold' });
+    if (stat === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
+  }
+
   /** Returns whether the key existed. Its blob remains at least until the next full GC scan. */
   async delete(name: ReferenceName): Promise<boolean> {
     const known = await findReference(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
-    await this.#write(name, known, undefined, {});
+    await this.deps.keyRecords.write([this.#record(name, known, undefined, {})]);
     return true;
   }
 
-  async #write(
+  #record(
     { namespace, key }: ReferenceName,
     replaced: Reference | undefined,
     blob: Digest | undefined,
     details: Reference['details'],
-  ): Promise<void> {
-    const { keyRecords, clock } = this.deps;
-    const writtenAt = Math.max(clock.now(), (replaced?.writtenAt ?? 0) + 1);
+  ): KeyRecord {
+    const writtenAt = Math.max(this.deps.clock.now(), (replaced?.writtenAt ?? 0) + 1);
     const bytes = encodeReference({ namespace, key, blob, details, writtenAt });
-    await keyRecords.write([{ key: referenceKey({ namespace, key }), bytes }]);
+    return { key: referenceKey({ namespace, key }), bytes };
   }
 }

@@ -3,7 +3,7 @@
 // have been deleted.
 
 import { createHash } from 'node:crypto';
-import { Interruptible, interruptible } from '../../base/async/interruptible.js';
+import { Interruptible } from '../../base/async/interruptible.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -28,7 +28,7 @@ import {
 import { assert, CairnError } from '../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { decodeTarget, encodeAlias } from './target.js';
 
@@ -40,6 +40,8 @@ export interface Sha256StoreDeps {
 }
 
 const emptyHash = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855');
+
+const smallBlobs = new WholeBlobs();
 
 export class Sha256Store implements NamedBlobs {
   constructor(private readonly deps: Sha256StoreDeps) {}
@@ -69,18 +71,26 @@ export class Sha256Store implements NamedBlobs {
     );
   }
 
+  readNow(hash: BlobHash, target: Uint8Array): number | undefined {
+    const alias = this.deps.keyRecords.readNow?.(hash);
+    return alias && this.deps.store.readNow?.(decodeTarget(alias).hash, target);
+  }
+
   /** Requires `expect`, the SHA-256 under which the blob is stored. */
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     const { expect, signal } = options;
     assert(expect !== undefined, 'a SHA-256 write requires an expected digest');
-    if (!(source instanceof Uint8Array) && (expect.size ?? Number.POSITIVE_INFINITY) > limits.packedBlobBytesMax) {
-      return this.#writeStream(source, expect, options);
-    }
-    const bytes = source instanceof Uint8Array ? source : await readSmall(interruptible(source, signal), expect.size!);
-    const digest = toDigest(expect.hash, expect.size ?? bytes.length);
-    const [result] = await this.writeMany([{ digest, bytes }], options);
-    if (result instanceof CairnError) throw result;
-    return result!;
+    const writeWhole = async (bytes: Uint8Array) => {
+      const digest = toDigest(expect.hash, expect.size ?? bytes.length);
+      const [result] = await this.writeMany([{ digest, bytes }], options);
+      if (result instanceof CairnError) throw result;
+      return result!;
+    };
+    if (source instanceof Uint8Array) return writeWhole(source);
+    return (
+      smallBlobs.receive(source, { size: expect.size, signal }, writeWhole) ??
+      this.#writeStream(source, expect, options)
+    );
   }
 
   async #writeStream(
@@ -131,7 +141,10 @@ export class Sha256Store implements NamedBlobs {
       .map(({ digest }, index): KeyRecord => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
       .filter(({ key }) => !hashesEqual(key, emptyHash));
     // Write both concurrently, so that they wait for the disk only once.
-    const [results] = await Promise.all([store.writeMany(named, options), keyRecords.keep(names)]);
+    const [results] = await Promise.all([
+      store.writeMany(named, { ...options, areVerified: true }),
+      keyRecords.keep(names),
+    ]);
     // Repeat, because an alias may have been dropped as stale before its blob was stored.
     await keyRecords.keep(names);
     let next = 0;
@@ -165,18 +178,6 @@ function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {
   } catch (error) {
     return error as CairnError;
   }
-}
-
-/** Buffers a small blob. Fails as soon as the source exceeds `size`. */
-async function readSmall(source: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
-  const bytes = new Uint8Array(size);
-  let length = 0;
-  for await (const piece of source) {
-    if (length + piece.length > size) throw new CairnError('digest_mismatch', `expected ${size} bytes, got more`);
-    bytes.set(piece, length);
-    length += piece.length;
-  }
-  return bytes.subarray(0, length);
 }
 
 /** Yields the pieces, and throws at the end unless they match `expect`. */

@@ -4,25 +4,28 @@ import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js'
 
 export const targetBytes = hashLength + 8;
 
-export function encodeTarget({ hash, size }: Digest): Uint8Array {
-  const bytes = new Uint8Array(targetBytes);
+// These functions avoid bigints, views and `DataView`. Each would cost more than the rest, because V8 moves a short array
+// off its heap when the array's buffer is used.
+
+/** Returns `length` bytes that start with the target. */
+export function encodeTarget({ hash, size }: Digest, length = targetBytes): Uint8Array {
+  const bytes = new Uint8Array(length);
   bytes.set(hash);
-  new DataView(bytes.buffer).setBigUint64(hashLength, BigInt(size), true);
+  for (let at = hashLength, rest = size; rest > 0; at++, rest = Math.floor(rest / 256)) bytes[at] = rest % 256;
   return bytes;
 }
 
-/** The hash is a view of the bytes. */
 export function decodeTarget(bytes: Uint8Array): Digest {
-  // Avoids a bigint, which would dominate the cost of decoding.
+  const hash = new Uint8Array(hashLength);
+  for (let at = 0; at < hashLength; at++) hash[at] = bytes[at]!;
   let size = 0;
   for (let at = targetBytes - 1; at >= hashLength; at--) size = 256 * size + bytes[at]!;
-  return toDigest(toHash(bytes.subarray(0, hashLength)), size);
+  return toDigest(toHash(hash), size);
 }
 
 /** The last byte marks a writer that records git-lfs objects in the metadata. 0.2.0 ignores it. */
 export function encodeAlias(blob: Digest): Uint8Array {
-  const bytes = new Uint8Array(targetBytes + 1);
-  bytes.set(encodeTarget(blob));
+  const bytes = encodeTarget(blob, targetBytes + 1);
   bytes[targetBytes] = 1;
   return bytes;
 }

@@ -2,12 +2,17 @@
 
 import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
+import { packingStore } from '../../api/gateway/packing-store.js';
+import { AllUploads, OpenUploads } from '../../api/gateway/remote-execution/open-uploads.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { WholeBlobs } from '../../base/whole-blobs.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
 import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
@@ -15,6 +20,7 @@ import { References, type ReferencesDeps } from '../../names/cache-key/reference
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
 import type { Savings } from '../../savings/savings.js';
 import type { ServerConfig } from '../config/config.js';
+import type { SharedGateways } from '../threads/worker-services.js';
 import type { Foundation } from './foundation.js';
 
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
@@ -26,11 +32,15 @@ export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
   readonly savings: Savings | undefined;
+  /** Memory for streams. */
+  readonly budget: ByteBudget;
 }
 
 export interface Gateways {
   /** What the gateways read and write, for the tiers in front of this server. */
   readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'references'>;
+  /** What workers need from the main thread. */
+  readonly shared: SharedGateways;
   readonly routes: readonly Route[];
   services(rpc: GatewayRpcDeps): RpcService[];
   fastPathMethods(rpc: GatewayRpcDeps): FastPathMethod[];
@@ -44,10 +54,9 @@ export function refuseGateways({ gateways, store }: ServerConfig): void {
   }
 }
 
-/** The gateway dependencies that are also available in workers. */
-export function gatewayReading(deps: Sha256StoreDeps & Pick<GatewayReading, 'countLookup'>): GatewayReading {
-  const { store, keyRecords, durability, countLookup } = deps;
-  return { blobs: store, sha256: new Sha256Store({ store, keyRecords, durability }), keyRecords, countLookup };
+/** The blobs as gateways use them, in any thread. */
+export function gatewayBlobs(deps: Sha256StoreDeps, wholeBlobs: WholeBlobs): Pick<GatewayReading, 'blobs' | 'sha256'> {
+  return { blobs: packingStore(deps.store, wholeBlobs), sha256: packingStore(new Sha256Store(deps), wholeBlobs) };
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
@@ -56,9 +65,26 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   // A cache evicts values like any standalone blob, and 0.2.0 would collect blobs that only keys reference.
   const valuesAreCollectable = () =>
     config.cache === undefined && nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
+  const wholeBlobs = new WholeBlobs(deps.budget);
+  const sharesLog = () => deps.backend.disk !== undefined && deps.backend.replication === undefined;
+  const references = new References({
+    keyRecords,
+    store,
+    retention,
+    isShared,
+    sharesLog,
+    clock,
+    valuesAreCollectable,
+    wholeBlobs,
+  });
+  const uploads = { own: new OpenUploads(clock), all: new AllUploads() };
+  uploads.all.add(uploads.own);
+  deps.closers.add(() => uploads.own.close());
   const gatewayDeps: GatewayDeps = {
-    ...gatewayReading({ store, keyRecords, durability: config.durability, countLookup }),
-    references: new References({ keyRecords, store, retention, isShared, clock, valuesAreCollectable }),
+    ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
+    ...{ keyRecords, countLookup, references, uploads, wholeBlobs },
+    putValue: (name, value) => references.put(name, value),
+    blobBytesMax: Math.min(limits.blobBytesMax, config.cache?.bytesMax ?? limits.blobBytesMax),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
     lfsLocks: new LfsLocks({ kv: deps.kv, clock, random }),
     chunks: gatewayChunks(deps),
@@ -68,6 +94,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   const gateways = enabledGateways(config.gateways);
   return {
     keys: gatewayDeps,
+    shared: { putValue: gatewayDeps.putValue, uploads: uploads.all },
     routes: gateways.routes(gatewayDeps),
     services: (rpc) => gateways.services(gatewayDeps, rpc),
     fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
@@ -89,7 +116,7 @@ function gatewayChunks(deps: GatewaysDeps): GatewayChunks {
             ? store.write(source, options)
             : savings.splice(source, lengths, options),
       };
-      return gatewayReading({ ...deps, store: splicing, durability: config.durability });
+      return { blobs: splicing, sha256: new Sha256Store({ ...deps, store: splicing, durability: config.durability }) };
     },
   };
 }

@@ -155,7 +155,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const gateways =
     keyRecords &&
     composeGateways({
-      ...{ ...base, keyRecords, store, retention: retaining, savings: retention.savings },
+      ...{ ...base, keyRecords, store, budget, retention: retaining, savings: retention.savings },
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });
@@ -183,7 +183,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...{ accounts, serving, http, shutdown, listenersFor },
     sharing: backend.disk && {
       ...{ store: backend.disk, retaining, numbers, maintenance: cluster.cluster, files: files.files },
-      ...{ authorizer: accounts.authorizer, admit, verifyNode },
+      ...{ authorizer: accounts.authorizer, admit, verifyNode, gateways: gateways?.shared },
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     async join(url) {

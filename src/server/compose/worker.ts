@@ -5,6 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
+import { permissionOfMethod } from '../../api/auth/method-permissions.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
@@ -12,7 +13,9 @@ import { TokenCache } from '../../api/auth/token-cache.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
+import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
+import { OpenUploads } from '../../api/gateway/remote-execution/open-uploads.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
@@ -32,10 +35,12 @@ import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
+import { involvesTransportToken } from '../../api/rpc/token-admission.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
+import { WholeBlobs } from '../../base/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
@@ -48,7 +53,7 @@ import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import type { WorkerChannel } from '../threads/worker-services.js';
-import { gatewayReading } from './gateways.js';
+import { gatewayBlobs } from './gateways.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
@@ -124,10 +129,15 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     isOpen: () => !hasAccounts(),
     admit: (caller, permission) => (hasAccounts() ? tokenCache.admit(caller, permission) : unrestrictedPrincipal),
   };
+  const admitInMainThread = mainThreadAdmission(channel, hasAccounts, config.transportTokens);
+  const admit: Admission = (method, header, caller, session) =>
+    involvesTransportToken(config.transportTokens, method, header)
+      ? admitInMainThread(method, header, caller, session)
+      : authorizer.admit(caller, permissionOfMethod(method));
   const fastPathDeps = {
     ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },
     keptUntil: keptUntil(clock, numbers.leases),
-    admit: mainThreadAdmission(channel, hasAccounts, config.transportTokens),
+    admit,
     shutdown: shutdown.signal,
     negotiateConcurrency: config.negotiateConcurrency,
     lookups: new TurnBudget(limits.lookupSliceCountMax),
@@ -162,10 +172,15 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       },
     }),
   );
-  const reading = gatewayReading({
-    ...{ store, keyRecords: deps.store.keyRecords, durability: config.durability },
+  const { keyRecords } = deps.store;
+  const uploads = { own: new OpenUploads(clock), all: channel.proxy('uploads') };
+  channel.expose('uploads', uploads.own);
+  shutdown.signal.addEventListener('abort', () => uploads.own.close());
+  const reading: GatewayReading = {
+    ...gatewayBlobs({ store, keyRecords, durability: config.durability }, new WholeBlobs(budget)),
+    ...{ keyRecords, uploads, putValue: channel.proxy('values').put },
     countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
-  });
+  };
   const unreplicated = handlersOver(
     store,
     outboards,
@@ -247,8 +262,8 @@ function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
 const tokenHeaders = ['authorization', 'x-cairn-transport-token'];
 
 /**
- * Admits RPCs by calling the main thread, which has the transport tokens and the accounts. Without accounts and with
- * optional tokens, every call is admitted, so the worker calls the main thread only the first time that a session
+ * Admits the RPCs that involve a transport token by calling the main thread, which has those tokens. Without accounts and
+ * with optional tokens, every call is admitted, so the worker calls the main thread only the first time that a session
  * presents a token, to have it counted.
  */
 function mainThreadAdmission(
@@ -272,7 +287,6 @@ function mainThreadAdmission(
   };
   return (method, header, caller, session) => {
     const isOpen = !hasAccounts() && transportTokens === 'optional';
-    if (isOpen && tokenHeaders.every((name) => !header.get(name))) return unrestrictedPrincipal;
     const presented = tokenHeaders.flatMap((name) => header.get(name) ?? []).join(' ');
     const state = session && stateOf(session);
     if (isOpen && state?.seen.has(presented)) return unrestrictedPrincipal;

@@ -60,6 +60,8 @@ export class Channel<Local, Peer> {
   readonly #aborts = new Map<number, AbortController>();
   #outbox: Message[] = [];
   #transfer: ArrayBuffer[] = [];
+  /** Defined while a flush is scheduled. */
+  #beforeSend: (() => void)[] | undefined;
   #nextId = 0;
   #ended: CairnError | undefined;
 
@@ -111,15 +113,28 @@ export class Channel<Local, Peer> {
   }
 
   #send(message: Message): void {
-    if (this.#outbox.length === 0) setImmediate(() => this.#flush());
+    this.#scheduleFlush();
     this.#outbox.push(message);
   }
 
+  /** Calls back at the end of this turn. The calls that the callback makes travel with the others of the turn. */
+  beforeSend(callback: () => void): void {
+    this.#scheduleFlush().push(callback);
+  }
+
+  #scheduleFlush(): (() => void)[] {
+    if (this.#beforeSend === undefined) setImmediate(() => this.#flush());
+    this.#beforeSend ??= [];
+    return this.#beforeSend;
+  }
+
   #flush(): void {
+    for (const callback of this.#beforeSend!) callback();
+    this.#beforeSend = undefined;
     const [messages, transfer] = [this.#outbox, this.#transfer];
     this.#outbox = [];
     this.#transfer = [];
-    this.#port.postMessage(messages, transfer);
+    if (messages.length > 0) this.#port.postMessage(messages, transfer);
   }
 
   #receive(message: Message): void {

@@ -1,25 +1,30 @@
 // `MainThreadStore` across the thread channel. A batch of blobs travels as one transferred buffer: all hashes, then all bytes.
+// So do key records.
 
-import type { NamedBlob, WriteResult } from '../../base/blob-store.js';
+import type { WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { CommitOptions, MainThreadStore } from '../../store/cas/main-thread-store.js';
+import type { KeyRecord } from '../../base/key-record-store.js';
+import type { MainThreadStore } from '../../store/cas/main-thread-store.js';
 import { fromPlainError, type PlainError, type Remote, toPlainError } from './channel.js';
 
-export interface StoreService extends Omit<MainThreadStore, 'commitMany'> {
+export interface StoreService extends Omit<MainThreadStore, 'commitMany' | 'writeKeyRecords'> {
+  writePacked(buffer: ArrayBuffer, sizes: readonly number[]): Promise<void>;
   commitPacked(
     buffer: ArrayBuffer,
     sizes: readonly number[],
-    options: CommitOptions,
+    options: Pick<WriteManyOptions, 'collectable' | 'packs'>,
     signal?: AbortSignal,
   ): Promise<(Omit<WriteResult, 'digest'> | PlainError)[]>;
 }
 
-export function storeService({ commitMany, ...store }: MainThreadStore): StoreService {
+export function storeService({ commitMany, writeKeyRecords, ...store }: MainThreadStore): StoreService {
   return {
     ...store,
-    async commitPacked(buffer, sizes, { collectable }, signal) {
-      const results = await commitMany(unpack(buffer, sizes), { collectable, signal });
+    writePacked: (buffer, sizes) => writeKeyRecords(unpack(buffer, sizes)),
+    async commitPacked(buffer, sizes, options, signal) {
+      const blobs = unpack(buffer, sizes).map(({ key, bytes }) => ({ digest: toDigest(key, bytes.length), bytes }));
+      const results = await commitMany(blobs, { ...options, signal });
       // The caller knows the digests.
       return results.map((result) =>
         result instanceof CairnError
@@ -31,16 +36,22 @@ export function storeService({ commitMany, ...store }: MainThreadStore): StoreSe
 }
 
 export function storeProxy(remote: Remote<StoreService>): MainThreadStore {
-  const { find, stored, list, usage, checkFreeSpace, writeNotes, keyRecordWritten } = remote;
+  const { find, stored, list, usage, checkFreeSpace, keyRecordWritten } = remote;
   return {
-    ...{ find, stored, list, usage, checkFreeSpace, writeNotes, keyRecordWritten, delete: remote.delete },
+    ...{ find, stored, list, usage, checkFreeSpace, keyRecordWritten, delete: remote.delete },
+    writeKeyRecords: (keyRecords) =>
+      remote.writePacked(
+        pack(keyRecords),
+        keyRecords.map(({ bytes }) => bytes.length),
+      ),
     // Callers may pass wider objects, whose other properties cannot be cloned.
     damaged: (hash, { segment, offset }, reason) => remote.damaged(hash, { segment, offset }, reason),
     commitLarge: (digest, path, checksums, { collectable } = {}) =>
       remote.commitLarge(digest, path, checksums, { collectable }),
-    async commitMany(blobs, { signal, collectable } = {}) {
+    async commitMany(blobs, { signal, collectable, packs } = {}) {
       const sizes = blobs.map(({ bytes }) => bytes.length);
-      const results = await remote.commitPacked(pack(blobs), sizes, { collectable }, signal);
+      const buffer = pack(blobs.map(({ digest, bytes }) => ({ key: digest.hash, bytes })));
+      const results = await remote.commitPacked(buffer, sizes, { collectable, packs }, signal);
       return results.map((result, at) => {
         if ('code' in result) return fromPlainError(result);
         // The caller may reuse the memory that its hash points into.
@@ -50,23 +61,24 @@ export function storeProxy(remote: Remote<StoreService>): MainThreadStore {
   };
 }
 
-function pack(blobs: readonly NamedBlob[]): ArrayBuffer {
-  const packed = new Uint8Array(blobs.reduce((sum, { bytes }) => sum + hashLength + bytes.length, 0));
-  let at = blobs.length * hashLength;
-  for (const [index, { digest, bytes }] of blobs.entries()) {
-    packed.set(digest.hash, index * hashLength);
+function pack(items: readonly KeyRecord[]): ArrayBuffer {
+  const length = items.reduce((sum, { bytes }) => sum + hashLength + bytes.length, 0);
+  const packed = Buffer.allocUnsafeSlow(length);
+  let at = items.length * hashLength;
+  for (const [index, { key, bytes }] of items.entries()) {
+    packed.set(key, index * hashLength);
     packed.set(bytes, at);
     at += bytes.length;
   }
   return packed.buffer;
 }
 
-function unpack(buffer: ArrayBuffer, sizes: readonly number[]): NamedBlob[] {
+function unpack(buffer: ArrayBuffer, sizes: readonly number[]): KeyRecord[] {
   let at = sizes.length * hashLength;
   return sizes.map((size, index) => {
-    const hash = toHash(new Uint8Array(buffer, index * hashLength, hashLength));
+    const key = toHash(new Uint8Array(buffer, index * hashLength, hashLength));
     const bytes = new Uint8Array(buffer, at, size);
     at += size;
-    return { digest: toDigest(hash, size), bytes };
+    return { key, bytes };
   });
 }

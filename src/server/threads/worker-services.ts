@@ -4,6 +4,8 @@
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { Caller } from '../../api/auth/credentials.js';
 import type { TokenClaims } from '../../api/auth/signed-tokens.js';
+import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
+import type { AllUploads, UploadHolder } from '../../api/gateway/remote-execution/open-uploads.js';
 import type { Snapshot } from '../../api/metrics/metrics.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { reclaimShare } from '../../base/async/byte-budget.js';
@@ -11,6 +13,7 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { ReferenceName } from '../../names/cache-key/reference.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { CommitOptions, MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
@@ -30,6 +33,9 @@ interface MainThreadServices {
   readonly store: StoreService;
   readonly files: FilesService;
   readonly auth: AuthService;
+  /** This and the next service exist only with gateways. */
+  readonly values: { put(name: ReferenceName, value: Uint8Array): Promise<void> };
+  readonly uploads: UploadHolder;
   /** This and the next two services exist only in a cluster. */
   readonly replica: ReplicaService;
   readonly kv: KvService;
@@ -41,6 +47,7 @@ interface MainThreadServices {
 }
 
 export interface WorkerServices {
+  readonly uploads: UploadHolder;
   readonly worker: {
     changed(change: SharedChange): void;
     snapshot(): Promise<Snapshot>;
@@ -67,8 +74,13 @@ export interface Sharing {
   readonly admit: Admission;
   /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
+  readonly gateways: SharedGateways | undefined;
   /** Undefined unless the backend is replicated. */
   readonly cluster: SharedCluster | undefined;
+}
+
+export interface SharedGateways extends Pick<GatewayReading, 'putValue'> {
+  readonly uploads: AllUploads;
 }
 
 interface SharedCluster extends Pick<MainThreadServices['cluster'], 'nodeToken'> {
@@ -101,6 +113,12 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
     channel.expose('files', filesService(sharing.files));
     channel.expose('auth', authService(sharing));
+    if (sharing.gateways !== undefined) {
+      const { putValue, uploads } = sharing.gateways;
+      channel.expose('values', { put: putValue });
+      channel.expose('uploads', uploads);
+      exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));
+    }
     if (sharing.cluster === undefined) return;
     const { replication, kv, nodeToken } = sharing.cluster;
     channel.expose('replica', replicaService(replication.local, exited.signal));

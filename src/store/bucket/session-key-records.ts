@@ -56,13 +56,13 @@ export class SessionKeyRecords implements KeyRecordStore {
   async #readOne(key: BlobHash): Promise<Uint8Array | undefined> {
     const { rows, store } = this.deps;
     const row = rows.catalog.find(key)!;
-    const known = this.#recent.get(key, row);
+    const known = this.#recent.get(row);
     if (known !== undefined) return known;
     try {
       const handle = await store.openKeyRecord(key);
       if (handle === undefined) return undefined;
       const bytes = await handle.read({ start: 0, end: handle.digest.size }).finally(() => handle.close());
-      if (rows.isAt(key, row)) this.#recent.set(key, row, bytes);
+      if (rows.isAt(key, row)) this.#recent.set(row, bytes);
       return bytes;
     } catch (error) {
       // The damaged record counts as missing from now on.

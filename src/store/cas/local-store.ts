@@ -30,6 +30,7 @@ import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { LocalKeyRecords } from './key-records/local-key-records.js';
+import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
 import { quarantine } from './quarantine.js';
@@ -49,6 +50,7 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly directory: string;
   readonly logDirectory: string;
   readonly report: StoreReport;
+  readonly recentKeyRecords: RecentKeyRecords;
   /** The store id in the file `CAIRN`. */
   readonly id: string;
   /** Runs a round of background maintenance now. */
@@ -174,14 +176,9 @@ export class LocalStore implements BlobStore {
     }
   }
 
-  writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    return this.#writeMany(blobs, options, false);
-  }
-
-  async #writeMany(
+  async writeMany(
     blobs: readonly NamedBlob[],
-    { signal, collectable, copiesMin }: WriteManyOptions = {},
-    areVerified: boolean,
+    { signal, collectable, copiesMin, areVerified, packs }: WriteManyOptions = {},
   ): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, { copiesMin });
@@ -192,6 +189,7 @@ export class LocalStore implements BlobStore {
       signal,
       collectable,
       areVerified,
+      packs,
       appear: (digest: Digest, place: RecordPlace) =>
         this.#commits.appear(digest, place, { large: false, collectable }),
       writeOne: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
@@ -334,12 +332,15 @@ export class LocalStore implements BlobStore {
       ...{ ...this.deps, store: this, keyRecords: this.keyRecords },
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
-      commitMany: (blobs, options) => counted(this.#writeMany(blobs, options, true)),
+      commitMany: (blobs, options) => counted(this.writeMany(blobs, { ...options, areVerified: true })),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
     });
     return {
-      deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix, uses: uses.shared },
+      deps: {
+        ...{ directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
+        ...{ uses: uses.shared, recentKeyRecords: this.deps.recentKeyRecords.memory },
+      },
       mainThread,
       async end() {
         stopWatching();

@@ -36,6 +36,8 @@ export interface SharedDeps {
   readonly durability: Durability;
   readonly table: SharedTable;
   readonly uses: SharedBlobUses;
+  /** The memory of `RecentKeyRecords`. */
+  readonly recentKeyRecords: SharedArrayBuffer;
   /** Whether the disk was full when the store was shared. */
   readonly isFull: boolean;
   /** The prefix for the worker's temporary file names. */
@@ -72,6 +74,6 @@ export interface MainThreadStore {
   /** Checks whether a full disk has free space again, and if so notifies all threads. */
   checkFreeSpace(): Promise<void>;
   /** As `KeyRecordStore.write` and `KeyRecordStore.written`. */
-  writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
+  writeKeyRecords(keyRecords: readonly KeyRecord[]): Promise<void>;
   keyRecordWritten(key: BlobHash, signal: AbortSignal): Promise<void>;
 }

@@ -16,6 +16,7 @@ import { Compactor } from './compactor.js';
 import { BlobUses } from './encoding/blob-uses.js';
 import { LargeFiles } from './files/large-files.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
+import { RecentKeyRecords, shareRecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalStore } from './local-store.js';
 import type { SharedChange } from './main-thread-store.js';
 import { type Recovered, recover, tablePath } from './recovery.js';
@@ -180,6 +181,9 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     keepUp: (isThorough) => upkeep.runNow(isThorough),
     id,
     uses: new BlobUses(),
+    recentKeyRecords: new RecentKeyRecords(
+      shareRecentKeyRecords(limits.recentKeyRecordsMemoryFraction * options.indexMemoryBytes, catalog.usage.keyRecords),
+    ),
     shutDown,
   });
   // Scale the threshold down for small segments, which could never reach it.

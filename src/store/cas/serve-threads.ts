@@ -56,7 +56,7 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
     list: (options) => store.list(options),
     usage: () => store.usage(),
     checkFreeSpace: () => reserve.refill(),
-    writeNotes: (batch) => keyRecords.write(batch),
+    writeKeyRecords: (batch) => keyRecords.write(batch),
     keyRecordWritten: (key, signal) => keyRecords.written(key, signal),
   };
 }

@@ -18,7 +18,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, nextTurn } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
@@ -36,6 +36,7 @@ import { openSharedLargeFile } from './files/large-files.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
 import { TemporaryFiles } from './files/temporary-files.js';
+import { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { SharedKeyRecords } from './key-records/shared-key-records.js';
 import type { MainThreadStore, SharedChange, SharedDeps } from './main-thread-store.js';
 import type { BlobRow } from './rows/blob-table.js';
@@ -47,6 +48,8 @@ import { type Committer, writeSource } from './writes/write-source.js';
 export interface SharedStoreDeps {
   readonly shared: SharedDeps;
   readonly mainThread: MainThreadStore;
+  /** Calls back before the next message to the main thread, which the callback's calls then join. Default: at the end of this turn. */
+  readonly beforeSend?: (callback: () => void) => void;
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly random: Random;
@@ -59,8 +62,8 @@ export class SharedStore implements BlobStore {
   readonly #temporary: TemporaryFiles;
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
-  readonly #smallCommits: BatchedWrites;
-  readonly #smallCollectableCommits: BatchedWrites;
+  /** By the options that the blobs of a batch share. */
+  readonly #batches = new Map<string, BatchedWrites>();
   readonly keyRecords: KeyRecordStore;
   readonly #inFlight = new Set<Promise<unknown>>();
   readonly #uses: BlobUses;
@@ -69,7 +72,7 @@ export class SharedStore implements BlobStore {
   #closing: Promise<void> | undefined;
 
   constructor(private readonly deps: SharedStoreDeps) {
-    const { shared, mainThread, fs, clock, random } = deps;
+    const { shared, mainThread, fs, clock, random, beforeSend = nextTurn } = deps;
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
     this.#openFiles = new OpenLargeFiles(clock);
@@ -95,9 +98,8 @@ export class SharedStore implements BlobStore {
       damaged: (hash, row, error) => mainThread.damaged(hash, row, String(error)).catch(() => {}),
     };
     const keyRecordLocator = { ...this.#locator, find: (key: BlobHash) => this.#row(key) };
-    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, mainThread, clock });
-    this.#smallCommits = new BatchedWrites((blobs) => mainThread.commitMany(blobs, {}));
-    this.#smallCollectableCommits = new BatchedWrites((blobs) => mainThread.commitMany(blobs, { collectable: true }));
+    const recent = new RecentKeyRecords(shared.recentKeyRecords);
+    this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, recent, mainThread, beforeSend, clock });
     this.#committer = {
       durability: shared.durability,
       commit: (spooled, options) => this.#commit(spooled, options),
@@ -208,8 +210,8 @@ export class SharedStore implements BlobStore {
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.#committer.existed(emptyDigest);
-      const smallCommits = collectable ? this.#smallCollectableCommits : this.#smallCommits;
-      if (spooled.kind === 'packed') return await smallCommits.write({ digest, bytes: spooled.bytes });
+      if (spooled.kind === 'packed')
+        return await this.#batchOf({ collectable }).write({ digest, bytes: spooled.bytes });
       await spooled.file.close();
     } catch (error) {
       await dropSpooled(this.#temporary, spooled);
@@ -222,11 +224,25 @@ export class SharedStore implements BlobStore {
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    const refused = blobs.map((blob) => refusalOf(blob, options.signal));
+    const refused = blobs.map((blob) => refusalOf(blob, options));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    const results = good.length === 0 ? [] : await this.#tracked(this.deps.mainThread.commitMany(good, options));
+    // A single blob joins the others of this turn. Its write has started, so it need not be cancelable.
+    const commit = () =>
+      good.length === 1 ? this.#batchOf(options).writeMany(good) : this.deps.mainThread.commitMany(good, options);
+    const results = good.length === 0 ? [] : await this.#tracked(commit());
     let next = 0;
     return refused.map((refusal) => refusal ?? results[next++]!);
+  }
+
+  #batchOf({ collectable, packs }: WriteManyOptions): BatchedWrites {
+    const key = `${collectable} ${packs}`;
+    let batch = this.#batches.get(key);
+    if (batch === undefined) {
+      const { mainThread } = this.deps;
+      batch = new BatchedWrites((blobs) => mainThread.commitMany(blobs, { collectable, packs }), this.deps.beforeSend);
+      this.#batches.set(key, batch);
+    }
+    return batch;
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
@@ -266,10 +282,10 @@ export class SharedStore implements BlobStore {
   }
 }
 
-function refusalOf({ digest, bytes }: NamedBlob, signal: AbortSignal | undefined): CairnError | undefined {
+function refusalOf({ digest, bytes }: NamedBlob, { signal, areVerified }: WriteManyOptions): CairnError | undefined {
   try {
     throwIfCanceled(signal);
-    checkExpected(digest, digestBlob(bytes));
+    if (!areVerified) checkExpected(digest, digestBlob(bytes));
     return undefined;
   } catch (error) {
     if (error instanceof CairnError) return error;

@@ -3,11 +3,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashKey } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { readReference } from '../../../src/names/cache-key/reference.js';
+import { readReference, referenceKey } from '../../../src/names/cache-key/reference.js';
 import { ReferencedBlobs, withReferences } from '../../../src/names/cache-key/referenced-blobs.js';
 import { References } from '../../../src/names/cache-key/references.js';
 import { Sha256Store, sha256Digest } from '../../../src/names/cache-key/sha256-store.js';
@@ -65,6 +66,42 @@ it('rejects a reference to a missing blob, and an oversized one', async () => {
   const long = { tag: 'x'.repeat(limits.keyRecordBytesMax) };
   const oversized = references.set({ namespace: 'a', key: 'long' }, await put('three'), long);
   await expect(oversized).rejects.toMatchObject({ code: 'invalid_argument' });
+});
+
+describe('a value that shares a group commit with its key', () => {
+  const over = (writeMany: LocalStore['writeMany']) =>
+    new References({
+      store: { stat: (...blobs) => store.stat(...blobs), write: (...blob) => store.write(...blob), writeMany },
+      ...{
+        keyRecords: store.keyRecords,
+        retention,
+        isShared: () => false,
+        sharesLog: () => true,
+        clock: { now: () => 1 },
+      },
+    });
+  const read = async (key: string) => (await readReference(store.keyRecords, { namespace: 'group', key }))?.blob;
+
+  it('replaces no value when the store refuses it, and adds no keys while the store keeps refusing', async () => {
+    const old = await put('the old value');
+    await references.set({ namespace: 'group', key: 'known' }, old);
+    const refusing = over(async () => [new CairnError('no_space', 'full')]);
+    for (const key of ['known', 'new']) {
+      await expect(refusing.put({ namespace: 'group', key }, Buffer.from('refused'))).rejects.toThrow('full');
+    }
+    expect([await read('known'), await read('new')]).toEqual([old, undefined]);
+  });
+
+  it('gets its key again if that was dropped as stale before the value arrived', async () => {
+    const name = { namespace: 'group', key: 'dropped' };
+    const late = over(async (...blobs) => {
+      await expect.poll(() => read(name.key)).toBeDefined();
+      await store.keyRecords.delete([referenceKey(name)]);
+      return store.writeMany(...blobs);
+    });
+    await late.put(name, Buffer.from('late'));
+    expect(await read(name.key)).toEqual(digestBlob(Buffer.from('late')));
+  });
 });
 
 it('finds the reference that protects a blob, until it is overwritten', async () => {

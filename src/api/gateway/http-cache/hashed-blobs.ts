@@ -14,7 +14,7 @@ import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume } from '../../http/request-body.js';
 import type { HttpResponse } from '../../http/response.js';
-import type { GatewayDeps, GatewayReading } from '../gateway-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { uploadedValue } from '../uploaded-value.js';
 
 const view = { contentType: 'application/octet-stream', headers: {}, size: undefined };
@@ -74,33 +74,22 @@ async function serveUnverifiedValue(
 }
 
 /** Stores the request body. Throws `digest_mismatch`, and stores nothing, unless one of its two hashes matches. */
-export async function writeHashed(deps: GatewayReading, exchange: Exchange, hash: BlobHash): Promise<void> {
+export async function writeHashed(deps: GatewayDeps, exchange: Exchange, hash: BlobHash): Promise<void> {
   const { size, pieces } = uploadedValue(exchange);
   for (const store of [deps.sha256, deps.blobs]) {
     const [present] = await store.stat([hash], { intent: 'keep' });
     if (present !== undefined) return consume(pieces);
   }
   const { signal } = exchange;
-  if (size === undefined || size > limits.packedBlobBytesMax) {
-    const { digest } = await deps.blobs.write(checked(pieces, hash), { size, signal });
-    if (!hashesEqual(digest.hash, hash)) await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
-    return;
-  }
-  const bytes = await buffered(pieces, size);
-  const sha256 = sha256Digest(bytes).hash;
-  const isSha256 = hashesEqual(sha256, hash);
-  if (!isSha256) refuseMismatch(hash, sha256, hashBytes(bytes));
-  await (isSha256 ? deps.sha256 : deps.blobs).write(bytes, { expect: toDigest(hash, bytes.length), signal });
-}
-
-async function buffered(pieces: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
-  const bytes = new Uint8Array(size);
-  let length = 0;
-  for await (const piece of pieces) {
-    bytes.set(piece, length);
-    length += piece.length;
-  }
-  return bytes.subarray(0, length);
+  const writing = deps.wholeBlobs.receive(pieces, { size, signal }, async (bytes) => {
+    const sha256 = sha256Digest(bytes).hash;
+    const isSha256 = hashesEqual(sha256, hash);
+    if (!isSha256) refuseMismatch(hash, sha256, hashBytes(bytes));
+    await (isSha256 ? deps.sha256 : deps.blobs).write(bytes, { expect: toDigest(hash, bytes.length), signal });
+  });
+  if (writing !== undefined) return writing;
+  const { digest } = await deps.blobs.write(checked(pieces, hash), { size, signal });
+  if (!hashesEqual(digest.hash, hash)) await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
 }
 
 /** Yields the pieces, and throws instead of ending unless one of their two hashes matches. */

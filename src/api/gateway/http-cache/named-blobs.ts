@@ -3,19 +3,15 @@
 // and the check leases them.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import type { Digest } from '../../../base/digest.js';
+import { type Digest, hashHex } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import {
-  type ActionResult,
-  ActionResultSchema,
-  DigestFunction_Value,
-} from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
-import { type Cancelable, hasOutputs } from '../remote-execution/action-cache.js';
-import { readMessage } from '../remote-execution/read-message.js';
+import { type NamedDigests, namedDigests } from '../remote-execution/named-digests.js';
+import { readEncoded } from '../remote-execution/read-message.js';
+import { type Cancelable, hasOutputs } from '../remote-execution/result-outputs.js';
 
 const resultKey = /^(.*\/)?ac\/[0-9a-f]{64}$/;
 const archiveInfoKey = /^(.*\/)?[0-9a-z]{32}\.narinfo$/;
@@ -42,13 +38,14 @@ async function hasOutputsOfValue(
   call: Cancelable,
 ): Promise<boolean> {
   try {
-    const result = await readMessage(deps.blobs, ActionResultSchema, value);
+    const result = await readEncoded(deps.blobs, 'ActionResult', value);
     if (result === undefined) return false;
+    const outputs = namedDigests('ActionResult', result);
     // The protocol does not name the hash function.
     return (
-      (await hasOutputs(deps, result.message, DigestFunction_Value.SHA256, call)) ||
-      (await hasOutputs(deps, result.message, DigestFunction_Value.BLAKE3, call)) ||
-      (await hasProxiedOutputs(deps, folder, result.message, call))
+      (await hasOutputs(deps.sha256, outputs, call)) ||
+      (await hasOutputs(deps.blobs, outputs, call)) ||
+      (await hasProxiedOutputs(deps, folder, outputs, call))
     );
   } catch (error) {
     if (errorCode(error) === 'invalid_argument') return true;
@@ -63,16 +60,13 @@ async function hasOutputsOfValue(
 async function hasProxiedOutputs(
   deps: GatewayReading,
   folder: ReferenceName,
-  { outputFiles, outputDirectories, stdoutDigest, stderrDigest }: ActionResult,
+  { files, trees }: NamedDigests,
   call: Cancelable,
 ): Promise<boolean> {
-  const files = outputFiles.map(({ digest }) => digest);
-  const trees = outputDirectories.map(({ treeDigest }) => treeDigest);
-  const outputs = [...files, ...trees, stdoutDigest, stderrDigest].filter((digest) => digest !== undefined);
-  const stored = outputs.filter(({ sizeBytes }) => sizeBytes > 0n);
+  const stored = [...files, ...trees].filter(({ size }) => size > 0);
   for (const [index, { hash }] of stored.entries()) {
     if (index > 0 && index % limits.lookupSliceCountMax === 0) await yieldTurn(call.signal);
-    if (!(await hasValue(deps, { ...folder, key: `${folder.key}cas.v2/${hash}` }))) return false;
+    if (!(await hasValue(deps, { ...folder, key: `${folder.key}cas.v2/${hashHex(hash)}` }))) return false;
   }
   return stored.length > 0;
 }

@@ -1,4 +1,5 @@
-// GetTree: streams each directory below a root once. Missing directories are skipped, as the API specifies.
+// GetTree: streams each directory below a root once. Missing directories are skipped, as the API specifies. A page token
+// is the number of directories that the walk has visited, so a later call repeats the walk up to there.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import type { NamedBlobs } from '../../../base/blob-store.js';
@@ -18,35 +19,35 @@ export async function* walkTree(
   store: NamedBlobs,
   { rootDigest, pageSize, pageToken }: GetTreeRequest,
   signal: AbortSignal,
-): AsyncGenerator<{ directories: Directory[] }> {
-  if (pageToken !== '')
-    throw new CairnError('invalid_argument', 'page_token must be empty: the whole tree is returned in one call');
+): AsyncGenerator<{ directories: Directory[]; nextPageToken: string }> {
+  if (!/^\d{0,9}$/.test(pageToken)) throw new CairnError('invalid_argument', 'page_token is not from this server');
   const root = fromRemoteDigest(rootDigest);
   const seen = new Set([hashKey(root.hash)]);
-  const pending = [root];
+  const visits = [root];
   let directories: Directory[] = [];
   let bytes = 0;
-  for (let digest = pending.pop(); digest !== undefined; digest = pending.pop()) {
+  for (const [index, digest] of visits.entries()) {
     await yieldTurn(signal);
-    const stored = await readMessage(store, DirectorySchema, digest);
-    if (stored === undefined) {
+    const directory = await readMessage(store, DirectorySchema, digest);
+    if (directory === undefined) {
       if (digest === root) throw new CairnError('not_found', 'root directory not found');
       continue;
     }
-    const directory = stored.message;
     for (const child of directory.directories) {
       const below = fromRemoteDigest(child.digest);
       if (seen.has(hashKey(below.hash))) continue;
       seen.add(hashKey(below.hash));
       refuseTooMany(seen.size, limits.remoteDirectoriesCountMax, 'directories');
-      pending.push(below);
+      visits.push(below);
+    }
+    if (index < Number(pageToken)) continue;
+    if (bytes >= limits.remoteTreePageBytes || (pageSize > 0 && directories.length === pageSize)) {
+      yield { directories, nextPageToken: String(index) };
+      directories = [];
+      bytes = 0;
     }
     directories.push(directory);
     bytes += digest.size;
-    if (bytes < limits.remoteTreePageBytes && directories.length !== pageSize) continue;
-    yield { directories };
-    directories = [];
-    bytes = 0;
   }
-  if (directories.length > 0) yield { directories };
+  yield { directories, nextPageToken: '' };
 }

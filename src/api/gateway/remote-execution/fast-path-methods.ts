@@ -9,6 +9,7 @@ import {
   FindMissingBlobsRequestSchema,
   FindMissingBlobsResponseSchema,
   GetActionResultRequestSchema,
+  UpdateActionResultRequestSchema,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import {
   ByteStream,
@@ -20,27 +21,22 @@ import {
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import type { MessageCost } from '../../rpc/call/message-limits.js';
-import { messagesOf, sendRange } from '../../rpc/fast-path/download.js';
+import { messagesOf, respondSynchronously, sendRange } from '../../rpc/fast-path/download.js';
 import { lookupsPerStep } from '../../rpc/fast-path/field-list.js';
 import type { FastPathMethod, Serve } from '../../rpc/fast-path/method.js';
 import { fastPathMethod, unaryMethod } from '../../rpc/fast-path/method.js';
 import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload.js';
 import type { GatewayReading } from '../gateway-deps.js';
-import { getActionResult } from './action-cache.js';
+import { getActionResult, updateActionResult } from './action-cache.js';
 import { batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
-import type { BlobResource } from './byte-stream.js';
-import {
-  openResource,
-  resourceBlocks,
-  sentDigest,
-  storeUnlessPresent,
-  uploadedResource,
-  writeResource,
-} from './byte-stream.js';
+import { openResource, resourceBlocks } from './byte-stream.js';
 import { storeFor } from './remote-digest.js';
 import { RemoteDigestList } from './remote-digest-list.js';
+import { type BlobResource, parseResourceName } from './resource-name.js';
 import { WritePrefix } from './write-prefix.js';
+import { writeResource, writeWhole } from './write-resource.js';
+import { WriteSequence } from './write-sequence.js';
 
 /** ReadResponse.data: field 10, length-delimited. */
 const readDataTag = 0x52;
@@ -52,16 +48,19 @@ const readPlainFindMissing = messageReader(FindMissingBlobsRequestSchema);
 const readFindMissing = (message: Uint8Array, cost: MessageCost) =>
   RemoteDigestList.parse(message) ?? readPlainFindMissing(message, cost);
 const readGetActionResult = messageReader(GetActionResultRequestSchema);
+const readUpdateActionResult = messageReader(UpdateActionResultRequestSchema);
 const nothing = new Uint8Array(0);
 
-const writeRequests: ChunkMessageForm = {
-  newPrefix: () => new WritePrefix(),
-  readChunk: (message, cost) => readWriteRequest(message, cost).data,
-};
+/** `first` is the data of the first message. */
+const writeRequests = (sequence: WriteSequence, first: Uint8Array): ChunkMessageForm => ({
+  newPrefix: () => new WritePrefix(sequence),
+  readChunk: (message, cost) => sequence.dataOf(readWriteRequest(message, cost)),
+  first,
+});
 
 /** Whether the first message contains the whole upload, as it does for small blobs. */
-function isWhole({ finishWrite, data }: WriteRequest, { isCompressed, digest }: BlobResource): boolean {
-  return finishWrite && !isCompressed && data.length === digest.size;
+function isWhole({ writeOffset, finishWrite, data }: WriteRequest, { isCompressed, digest }: BlobResource): boolean {
+  return finishWrite && writeOffset === 0n && !isCompressed && data.length === digest.size;
 }
 
 function encodeWriteResponse(response: MessageInitShape<typeof WriteResponseSchema>): Uint8Array[] {
@@ -71,7 +70,12 @@ function encodeWriteResponse(response: MessageInitShape<typeof WriteResponseSche
 export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathMethod[] {
   const read: Serve = async (call, messages) => {
     const request = await messages.only('server-streaming', readReadRequest);
-    const opened = await openResource(deps, request);
+    const resource = parseResourceName(request.resourceName, 'read');
+    const isPlain = !resource.isCompressed && request.readOffset === 0n && request.readLimit === 0n;
+    const store = storeFor(deps, resource.digestFunction);
+    const whole = isPlain && respondSynchronously(store, call, resource.digest, readDataTag);
+    if (whole) return whole;
+    const opened = await openResource(deps, request, resource);
     if (!opened.isCompressed) return sendRange(call, opened, readDataTag);
     for await (const frames of resourceBlocks(opened, call.signal, call.memory)) {
       await call.send(messagesOf(frames, readDataTag));
@@ -81,17 +85,15 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
   };
   const write: Serve = async (call, messages) => {
     const first = await messages.next(readWriteRequest);
-    const resource = uploadedResource(first);
-    if (isWhole(first!, resource)) {
-      // Copy the data, because the message's memory is reused.
-      return encodeWriteResponse(await storeUnlessPresent(deps, resource, first!.data.slice(), call.signal));
-    }
-    const sent = sentDigest(resource);
+    const sequence = new WriteSequence(first);
+    const { resource, sent } = sequence;
+    // Copy the data, because the message's memory is reused.
+    const data = new Uint8Array(first!.data);
+    if (isWhole(first!, resource)) return encodeWriteResponse(await writeWhole(deps, resource, data));
     const batches = new BatchBuffers(sent.size, call.memory);
     try {
-      const begun = { ...writeRequests, first: first!.data.slice() };
-      const chunks = new UploadChunks(messages, sent, batches, begun);
-      return encodeWriteResponse(await writeResource(deps, resource, chunks.source, call));
+      const chunks = new UploadChunks(messages, sent, batches, writeRequests(sequence, data));
+      return encodeWriteResponse(await writeResource(deps, sequence, chunks.source, call));
     } finally {
       batches.close();
     }
@@ -112,13 +114,19 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
   };
   const getResult: Serve = async (call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
-    return [envelopeOf((await getActionResult(deps, request, call)).bytes)];
+    return [envelopeOf(await getActionResult(deps, request, call))];
+  };
+  const updateResult: Serve = async (_call, messages) => {
+    // Copy the bytes, because inlined outputs are views of them.
+    const request = await messages.only('unary', (bytes, cost) => readUpdateActionResult(new Uint8Array(bytes), cost));
+    return [envelopeOf(await updateActionResult(deps, request))];
   };
   const storage = ContentAddressableStorage.method;
   return [
     fastPathMethod(ByteStream.method.read, read),
     fastPathMethod(ByteStream.method.write, write),
     fastPathMethod(ActionCache.method.getActionResult, getResult),
+    fastPathMethod(ActionCache.method.updateActionResult, updateResult),
     fastPathMethod(storage.findMissingBlobs, findMissing),
     unaryMethod(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
     unaryMethod(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),

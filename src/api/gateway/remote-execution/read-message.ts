@@ -1,4 +1,4 @@
-// Reads a blob and decodes it as a protobuf message.
+// Reads a blob that is a protobuf message.
 
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import type { NamedBlobs } from '../../../base/blob-store.js';
@@ -8,26 +8,25 @@ import { limits } from '../../../base/limits.js';
 import { countBinaryFields } from '../../flow/message-cost.js';
 import { readWhole } from '../read-whole.js';
 
-export interface StoredMessage<Schema extends DescMessage> {
-  readonly message: MessageShape<Schema>;
-  /** The stored encoding. */
-  readonly bytes: Uint8Array;
+type Reader = Pick<NamedBlobs, 'open' | 'readNow'>;
+
+/** Undefined if the blob is missing. Throws `invalid_argument` if it is too large for a message. */
+export function readEncoded(store: Reader, message: string, digest: Digest): Promise<Uint8Array | undefined> {
+  if (digest.size <= limits.storedMessageBytesMax) return readWhole(store, digest);
+  throw new CairnError('invalid_argument', `a ${message} must not exceed ${limits.storedMessageBytesMax} bytes`);
 }
 
-/** Undefined if the blob is missing. Throws `invalid_argument` if it is too large or not a valid message. */
+/** Like `readEncoded`, and decodes the message. Throws `invalid_argument` also if it is not valid. */
 export async function readMessage<Schema extends DescMessage>(
-  store: Pick<NamedBlobs, 'open' | 'readNow'>,
+  store: Reader,
   schema: Schema,
   digest: Digest,
-): Promise<StoredMessage<Schema> | undefined> {
-  if (digest.size > limits.storedMessageBytesMax) {
-    throw new CairnError('invalid_argument', `a ${schema.name} must not exceed ${limits.storedMessageBytesMax} bytes`);
-  }
-  const bytes = await readWhole(store, digest);
+): Promise<MessageShape<Schema> | undefined> {
+  const bytes = await readEncoded(store, schema.name, digest);
   if (bytes === undefined) return undefined;
   const countMax = limits.storedMessageFieldsCountMax;
   try {
-    if (countBinaryFields(schema, bytes, countMax) <= countMax) return { bytes, message: fromBinary(schema, bytes) };
+    if (countBinaryFields(schema, bytes, countMax) <= countMax) return fromBinary(schema, bytes);
   } catch (error) {
     throw new CairnError('invalid_argument', `the blob is not a valid ${schema.name}`, { cause: error });
   }

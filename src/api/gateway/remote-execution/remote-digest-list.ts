@@ -1,12 +1,11 @@
 // Reads the digests of a FindMissingBlobsRequest in place, like `DigestList`. An instance name may precede them, and a
 // digest function may follow.
 
-import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { type Digest, hashLength } from '../../../base/digest.js';
 import type { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { RequestedDigests } from '../../rpc/blobs/missing-digests.js';
 import { continues, FieldList, numberIn } from '../../rpc/fast-path/field-list.js';
-import { fromRemoteDigest } from './remote-digest.js';
+import { digestAt } from './remote-digest.js';
 
 const [instanceTag, digestTag, functionTag] = [0x0a, 0x12, 0x18];
 const [hashTag, sizeTag] = [0x0a, 0x10];
@@ -14,10 +13,6 @@ const hexBytes = 2 * hashLength;
 /** The position of the hex digits within a field. */
 const hexStart = 4;
 const hexEnd = hexStart + hexBytes;
-
-/** Maps the character code of a lower-case hex digit to its value, and all others to 255. */
-const valueOfDigit = new Uint8Array(256).fill(255);
-for (const [value, digit] of [...'0123456789abcdef'].entries()) valueOfDigit[digit.charCodeAt(0)] = value;
 
 export class RemoteDigestList extends FieldList implements RequestedDigests {
   digestFunction: DigestFunction_Value = 0;
@@ -51,20 +46,7 @@ export class RemoteDigestList extends FieldList implements RequestedDigests {
   }
 
   at(index: number): Digest {
-    const { bytes } = this;
-    const start = this.startOf(index) + hexStart;
-    const size = this.#sizes[index]!;
-    const hash = new Uint8Array(hashLength);
-    let digits = 0;
-    for (let i = 0; i < hashLength; i++) {
-      const high = valueOfDigit[bytes[start + 2 * i]!]!;
-      const low = valueOfDigit[bytes[start + 2 * i + 1]!]!;
-      digits |= high | low;
-      hash[i] = (high << 4) | low;
-    }
-    if (digits < 16 && size <= limits.blobBytesMax) return toDigest(toHash(hash), size);
-    // Let the general decoder produce the error.
-    const text = new TextDecoder().decode(bytes.subarray(start, start + hexBytes));
-    return fromRemoteDigest({ hash: text, sizeBytes: BigInt(size) });
+    const start = this.startOf(index);
+    return digestAt(this.bytes, start + hexStart, start + hexEnd, this.#sizes[index]!);
   }
 }

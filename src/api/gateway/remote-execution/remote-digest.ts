@@ -1,7 +1,7 @@
 // Decodes the digests of the Remote Execution API, and selects the store for a digest function.
 
 import type { NamedBlobs } from '../../../base/blob-store.js';
-import { type Digest, parseHash, toDigest } from '../../../base/digest.js';
+import { type Digest, hashLength, parseHash, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import {
@@ -31,4 +31,24 @@ export function fromRemoteDigest(message: Pick<DigestMessage, 'hash' | 'sizeByte
     throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
   }
   return toDigest(parseHash(hash), sizeBytes);
+}
+
+/** Maps the character code of a lower-case hex digit to its value, and all others to 255. */
+const valueOfDigit = new Uint8Array(256).fill(255);
+for (const [value, digit] of [...'0123456789abcdef'].entries()) valueOfDigit[digit.charCodeAt(0)] = value;
+
+/** Like `fromRemoteDigest`, for a hash that is still text in an encoded message. */
+export function digestAt(bytes: Uint8Array, start: number, end: number, size: number): Digest {
+  const hash = new Uint8Array(hashLength);
+  let digits = end - start === 2 * hashLength ? 0 : 255;
+  for (let i = 0; i < hashLength && digits < 16; i++) {
+    const high = valueOfDigit[bytes[start + 2 * i]!]!;
+    const low = valueOfDigit[bytes[start + 2 * i + 1]!]!;
+    digits |= high | low;
+    hash[i] = (high << 4) | low;
+  }
+  if (digits < 16 && size <= limits.blobBytesMax) return toDigest(toHash(hash), size);
+  // Let the general decoder produce the error.
+  const text = new TextDecoder().decode(bytes.subarray(start, Math.min(end, start + 4 * hashLength)));
+  return fromRemoteDigest({ hash: text, sizeBytes: size < 2 ** 63 ? BigInt(size) : -1n });
 }

@@ -1,9 +1,11 @@
 // The `bazel` gateway: the cache services of the Remote Execution API, version 2.
 
+import { fromBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
 import { limits } from '../../../base/limits.js';
 import {
   ActionCache,
+  ActionResultSchema,
   Capabilities,
   Compressor_Value,
   ContentAddressableStorage,
@@ -11,9 +13,10 @@ import {
   SymlinkAbsolutePathStrategy_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
+import { principalKey } from '../../rpc/call/call-state.js';
 import { dataMessage, limitEntries, type MessageLimitTable } from '../../rpc/call/message-limits.js';
 import { rpcService } from '../../rpc/call/rpc-service.js';
-import type { Gateway, GatewayChunks } from '../gateway-deps.js';
+import type { Gateway, GatewayDeps } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
 import { blobStorageService } from './blob-storage.js';
 import { byteStreamService } from './byte-stream.js';
@@ -22,10 +25,11 @@ import { remoteMethods } from './fast-path-methods.js';
 const compressors = [Compressor_Value.ZSTD];
 
 /** SHA-256 must come first: some clients reject the server otherwise. */
-const capabilitiesOf = ({ averageChunkBytes }: GatewayChunks) => ({
+const capabilitiesOf = ({ chunks: { averageChunkBytes }, blobBytesMax }: GatewayDeps, mayWrite: boolean) => ({
   cacheCapabilities: {
     digestFunctions: [DigestFunction_Value.SHA256, DigestFunction_Value.BLAKE3],
-    actionCacheUpdateCapabilities: { updateEnabled: true },
+    actionCacheUpdateCapabilities: { updateEnabled: mayWrite },
+    maxCasBlobSizeBytes: BigInt(blobBytesMax),
     maxBatchTotalSizeBytes: BigInt(limits.remoteBatchBytesMax),
     supportedCompressors: compressors,
     supportedBatchUpdateCompressors: compressors,
@@ -52,14 +56,18 @@ const messageLimits: MessageLimitTable = new Map([
   ...limitEntries({ ...dataMessage, code }, ActionCache.method.updateActionResult),
 ]);
 
+const decoded = (result: Uint8Array) => fromBinary(ActionResultSchema, result);
+
 export const remoteExecution: Gateway = {
   services: (deps, rpc) => [
-    rpcService(Capabilities, { getCapabilities: () => capabilitiesOf(deps.chunks) }),
+    rpcService(Capabilities, {
+      getCapabilities: (_request, { values }) => capabilitiesOf(deps, values.get(principalKey).operations.has('write')),
+    }),
     rpcService(
       ActionCache,
       {
-        getActionResult: async (request, context) => (await getActionResult(deps, request, context)).message,
-        updateActionResult: (request) => updateActionResult(deps, request),
+        getActionResult: async (request, context) => decoded(await getActionResult(deps, request, context)),
+        updateActionResult: async (request) => decoded(await updateActionResult(deps, request)),
       },
       { messageLimits },
     ),

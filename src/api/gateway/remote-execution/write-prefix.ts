@@ -2,22 +2,30 @@
 // precede the data. A message with a resource name or another field order is decoded whole.
 
 import type { MessagePrefix } from '../../rpc/fast-path/chunk-prefix.js';
+import type { WriteSequence } from './write-sequence.js';
 
 const [offsetTag, finishTag, dataTag] = [0x10, 0x18, 0x52];
-/** Three tags, a ten-byte offset, a one-byte flag, and a four-byte length. */
-const prefixBytesMax = 3 + 10 + 1 + 4;
+/** Three tags, a seven-byte offset, a one-byte flag, and a four-byte length. */
+const prefixBytesMax = 3 + 7 + 1 + 4;
 
 export class WritePrefix implements MessagePrefix {
   readonly #bytes = new Uint8Array(prefixBytesMax);
   #count = 0;
   /** The tag whose varint is being read; undefined if a tag comes next. */
   #field: number | undefined;
-  #length = 0;
-  #shift = 0;
+  #value = 0;
+  #unit = 1;
+  #offset = 0;
+  #finishes = false;
+
+  /** The sequence gets each message that is not decoded whole. */
+  constructor(private readonly sequence: Pick<WriteSequence, 'take'>) {}
 
   reset(): void {
     this.#count = 0;
     this.#field = undefined;
+    this.#offset = 0;
+    this.#finishes = false;
   }
 
   get bytes(): Uint8Array {
@@ -30,19 +38,22 @@ export class WritePrefix implements MessagePrefix {
     if (this.#field === undefined) {
       if (byte !== offsetTag && byte !== finishTag && byte !== dataTag) return false;
       this.#field = byte;
-      this.#length = 0;
-      this.#shift = 0;
+      this.#value = 0;
+      this.#unit = 1;
       return undefined;
     }
-    const shift = this.#shift;
-    this.#shift += 7;
     // Leave overlong varints to the generated decoder.
-    if (shift > (this.#field === dataTag ? 21 : 63)) return false;
+    if (this.#unit > (this.#field === dataTag ? 2 ** 21 : 2 ** 42)) return false;
+    this.#value += (byte & 0x7f) * this.#unit;
+    this.#unit *= 128;
+    if (byte >= 0x80) return undefined;
     if (this.#field === dataTag) {
-      this.#length |= (byte & 0x7f) << shift;
-      return byte < 0x80 ? this.#length === remaining : undefined;
+      if (this.#value === remaining) this.sequence.take(this.#offset, this.#finishes, remaining);
+      return this.#value === remaining;
     }
-    if (byte < 0x80) this.#field = undefined;
+    if (this.#field === offsetTag) this.#offset = this.#value;
+    else this.#finishes = this.#value !== 0;
+    this.#field = undefined;
     return undefined;
   }
 }

@@ -42,14 +42,15 @@ export async function serveDownload(
 }
 
 /** Returns the whole response if the store can read the blob synchronously. */
-function respondSynchronously(
+export function respondSynchronously(
   store: Pick<BlobStore, 'readNow'>,
   call: FastPathCall,
   { hash, size }: Digest,
+  tag = dataTag,
 ): Uint8Array[] | undefined {
   if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
   const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
-  const start = writeHead(envelope, size, dataTag);
+  const start = writeHead(envelope, size, tag);
   // A blob of another size does not match the digest.
   return store.readNow?.(hash, envelope.subarray(start)) === size ? [envelope.subarray(0, start + size)] : undefined;
 }

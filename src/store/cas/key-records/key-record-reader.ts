@@ -28,6 +28,13 @@ export class KeyRecordReader {
     return keyRecords;
   }
 
+  /** As `KeyRecordStore.readNow`. */
+  readNow(key: BlobHash): Uint8Array | undefined {
+    const row = this.locator.find(key);
+    if (row instanceof Promise) return void row.catch(() => {});
+    return row?.keyRecord !== true || row.damaged ? undefined : (this.recent?.get(row) ?? this.#readNow(key, row));
+  }
+
   #readOne(key: BlobHash): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const row = this.locator.find(key);
     return row instanceof Promise ? row.then((found) => this.#readAt(key, found)) : this.#readAt(key, row);
@@ -35,14 +42,14 @@ export class KeyRecordReader {
 
   #readAt(key: BlobHash, row: BlobRow | undefined): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     if (row?.keyRecord !== true || row.damaged) return undefined;
-    return this.recent?.get(key, row) ?? this.#readNow(key, row) ?? this.#readRecord(key, row);
+    return this.recent?.get(row) ?? this.#readNow(key, row) ?? this.#readRecord(key, row);
   }
 
   /** Undefined if the record cannot be read synchronously. */
   #readNow(key: BlobHash, row: BlobRow): Uint8Array | undefined {
     const bytes = new Uint8Array(row.size);
     if (readBlobNow(this.locator, key, () => row, bytes) !== row.size) return undefined;
-    this.recent?.set(key, row, bytes);
+    this.recent?.set(row, bytes);
     return bytes;
   }
 
@@ -54,7 +61,7 @@ export class KeyRecordReader {
         const bytes = await handle.read({ start: 0, end: handle.digest.size });
         const current = this.locator.find(key);
         // The record may have been overwritten meanwhile.
-        if (!(current instanceof Promise) && isSameRow(current, row)) this.recent?.set(key, row, bytes);
+        if (!(current instanceof Promise) && isSameRow(current, row)) this.recent?.set(row, bytes);
         return bytes;
       } finally {
         await handle.close();

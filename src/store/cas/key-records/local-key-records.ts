@@ -24,7 +24,7 @@ import { hashBeforeRange } from '../scrub-record.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from '../writes/commit-queue.js';
 import { KeyRecordReader } from './key-record-reader.js';
-import { RecentKeyRecords } from './recent-key-records.js';
+import type { RecentKeyRecords } from './recent-key-records.js';
 
 export interface LocalKeyRecordsDeps {
   readonly log: Log;
@@ -34,6 +34,7 @@ export interface LocalKeyRecordsDeps {
   readonly reserve: DiskReserve;
   /** Sets the feature bit that makes older versions, which would lose key records, refuse the directory. */
   readonly allow: (records: 'keyRecords') => Promise<void>;
+  readonly recentKeyRecords: RecentKeyRecords;
   /** Must also find the rows of key records. */
   readonly locator: BlobLocator;
   /** Runs a write that `close` waits for. Fails if the store is closed. */
@@ -53,12 +54,16 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   readonly #uncachedReader: KeyRecordReader;
 
   constructor(private readonly deps: LocalKeyRecordsDeps) {
-    this.#reader = new KeyRecordReader(deps.locator, new RecentKeyRecords());
+    this.#reader = new KeyRecordReader(deps.locator, deps.recentKeyRecords);
     this.#uncachedReader = new KeyRecordReader(deps.locator);
   }
 
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     return this.#reader.read(keys);
+  }
+
+  readNow(key: BlobHash): Uint8Array | undefined {
+    return this.#reader.readNow(key);
   }
 
   async write(keyRecords: readonly KeyRecord[], replaces?: Replaces): Promise<void> {
@@ -78,7 +83,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   #write(keyRecord: KeyRecord, replaces: Replaces): Promise<boolean> {
     const { key, bytes } = keyRecord;
     assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
-    const { log, catalog, commits, syncFailure, reserve } = this.deps;
+    const { log, catalog, commits, syncFailure, reserve, recentKeyRecords } = this.deps;
     const append = async () => {
       syncFailure.refuseWrites();
       reserve.refuseWhenFull();
@@ -88,6 +93,8 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
       }
       await log.append(encodeKeyRecord(key, bytes), ({ segment, offset }) => {
         catalog.place(key, { size: bytes.length, segment, offset, large: false, keyRecord: true });
+        recentKeyRecords.growFor(this.count);
+        recentKeyRecords.set({ segment, offset }, bytes);
         const written = toDigest(key, bytes.length);
         this.#listeners.emit(written);
         this.#waiting.announce(written);

@@ -7,28 +7,49 @@ import { limits } from '../../../base/limits.js';
 import type { BlobLocator } from '../files/open-blob.js';
 import type { MainThreadStore } from '../main-thread-store.js';
 import { KeyRecordReader } from './key-record-reader.js';
-import { RecentKeyRecords } from './recent-key-records.js';
+import type { RecentKeyRecords } from './recent-key-records.js';
 
 export interface SharedKeyRecordsDeps {
   /** Must also find the rows of key records. */
   readonly locator: BlobLocator;
-  readonly mainThread: Pick<MainThreadStore, 'writeNotes' | 'keyRecordWritten'>;
+  readonly recent: RecentKeyRecords;
+  readonly mainThread: Pick<MainThreadStore, 'writeKeyRecords' | 'keyRecordWritten'>;
+  /** See `SharedStoreDeps`. */
+  readonly beforeSend: (callback: () => void) => void;
   readonly clock: Pick<Clock, 'after'>;
 }
 
 export class SharedKeyRecords implements KeyRecordStore {
   readonly #reader: KeyRecordReader;
+  /** The writes of this turn, which become one call. */
+  #batch: { readonly records: KeyRecord[]; readonly written: Promise<void> } | undefined;
 
   constructor(private readonly deps: SharedKeyRecordsDeps) {
-    this.#reader = new KeyRecordReader(deps.locator, new RecentKeyRecords());
+    this.#reader = new KeyRecordReader(deps.locator, deps.recent);
   }
 
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     return this.#reader.read(keys);
   }
 
+  readNow(key: BlobHash): Uint8Array | undefined {
+    return this.#reader.readNow(key);
+  }
+
   write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    return this.deps.mainThread.writeNotes(keyRecords);
+    const { mainThread, beforeSend } = this.deps;
+    if (this.#batch === undefined) {
+      const records: KeyRecord[] = [];
+      const written = new Promise<void>((resolve) =>
+        beforeSend(() => {
+          this.#batch = undefined;
+          resolve(mainThread.writeKeyRecords(records));
+        }),
+      );
+      this.#batch = { records, written };
+    }
+    for (const record of keyRecords) this.#batch.records.push(record);
+    return this.#batch.written;
   }
 
   keep(keyRecords: readonly KeyRecord[]): Promise<void> {

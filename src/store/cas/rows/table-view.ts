@@ -40,6 +40,11 @@ type Words = Uint32Array<SharedArrayBuffer>;
 
 const noWords: Words = new Uint32Array(new SharedArrayBuffer(0));
 
+/** The second load of a sequence number. */
+export function loadAfterReads(words: Int32Array, at: number): number {
+  return keepsReadsInOrder ? Atomics.load(words, at) : Atomics.add(words, at, 0);
+}
+
 export class TableView {
   readonly #table: SharedTable;
   readonly #buffers: ShardBuffer[];
@@ -107,8 +112,7 @@ export class TableView {
       const words = this.#sequences[shard] === before ? this.#words[shard]! : this.#wordsOf(shard, before);
       if (words === undefined) return 'unknown';
       const found = search(words, mixed, hash);
-      const after = keepsReadsInOrder ? Atomics.load(control, sequenceAt) : Atomics.add(control, sequenceAt, 0);
-      if (after !== before) continue;
+      if (loadAfterReads(control, sequenceAt) !== before) continue;
       return found === undefined && Atomics.load(control, partialWord) !== 0 ? 'unknown' : found;
     }
     return 'unknown';

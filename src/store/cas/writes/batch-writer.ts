@@ -3,7 +3,7 @@
 // nothing comes between a blob's lookup and its commit. One blob's failure does not affect the others.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { Collectable, Durability, NamedBlob, WriteResult } from '../../../base/blob-store.js';
+import type { Durability, NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
@@ -19,7 +19,7 @@ import type { Catalog } from '../rows/catalog.js';
 import type { SyncFailure } from '../sync-failure.js';
 import type { CommitQueue } from './commit-queue.js';
 
-export interface BatchWriterDeps {
+export interface BatchWriterDeps extends WriteManyOptions {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly commits: CommitQueue;
@@ -29,10 +29,6 @@ export interface BatchWriterDeps {
   /** Limits how many blobs all writers together hash and queue in one turn of the event loop. */
   readonly turns: TurnBudget;
   readonly durability: Durability;
-  readonly signal: AbortSignal | undefined;
-  readonly collectable: Collectable | undefined;
-  /** The bytes have already been checked against the digests. */
-  readonly areVerified: boolean;
   /** Called in log order, when a small blob's record is durable. */
   readonly appear: (digest: Digest, place: RecordPlace) => void;
   /** Writes one blob that is large, or that another writer is committing. */
@@ -86,11 +82,11 @@ export class BatchWriter implements AppendObserver {
   }
 
   #begin(index: number, blob: NamedBlob): void {
-    const { syncFailure, signal, areVerified } = this.deps;
+    const { syncFailure, signal, areVerified, packs } = this.deps;
     try {
       throwIfCanceled(signal);
       syncFailure.refuseWrites();
-      if (blob.bytes.length > limits.packedBlobBytesMax) {
+      if (blob.bytes.length > (packs ? limits.packableBlobBytesMax : limits.packedBlobBytesMax)) {
         this.#writeOther(index, blob);
         return;
       }

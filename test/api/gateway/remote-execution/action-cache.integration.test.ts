@@ -1,14 +1,14 @@
 // Action results in a full cache. A client that builds without downloading, like Bazel with
 // `--remote_download_minimal`, fetches outputs long after the cache hit.
 
-import { create } from '@bufbuild/protobuf';
+import { create, fromBinary } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
-import type { GatewayDeps } from '../../../../src/api/gateway/gateway-deps.js';
+import type { GatewayReading } from '../../../../src/api/gateway/gateway-deps.js';
 import { getActionResult, updateActionResult } from '../../../../src/api/gateway/remote-execution/action-cache.js';
 import { type Digest, hashHex } from '../../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../../src/base/errors.js';
-import { systemRandom } from '../../../../src/base/random.js';
 import {
+  ActionResultSchema,
   GetActionResultRequestSchema,
   UpdateActionResultRequestSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
@@ -23,12 +23,13 @@ const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffe
 it('evicts the oldest results without delay, and retains all outputs of a hit', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { keyRecords } = local;
-    const deps: Omit<GatewayDeps, 'lfsObjects' | 'lfsLocks' | 'chunks'> = {
+    const references = new References({
+      ...{ keyRecords, store, retention: store, isShared: () => false, sharesLog: () => true, clock: { now: () => 1 } },
+    });
+    const deps: Omit<GatewayReading, 'uploads'> = {
       ...{ blobs: store, keyRecords, sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }) },
-      references: new References({
-        ...{ keyRecords, store, retention: store, isShared: () => false, clock: { now: () => 1 } },
-      }),
-      ...{ random: systemRandom, isEncrypted: false, countLookup() {} },
+      putValue: (name, value) => references.put(name, value),
+      countLookup() {},
     };
     const random = seededRandom(1);
     const outputs: Uint8Array[][] = [];
@@ -44,7 +45,7 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
     };
     const lookUp = (step: number) =>
       getActionResult(deps, create(GetActionResultRequestSchema, actionOf(step))).then(
-        ({ message }) => message.outputFiles.length,
+        (result) => fromBinary(ActionResultSchema, result).outputFiles.length,
         errorCode,
       );
 

@@ -131,6 +131,12 @@ function remoteExecutionTests(fastPath: boolean): void {
     const cache = { bytesMax: 2 ** 20, keepSeconds: 600 };
     const { server, url } = await serve(undefined, { data: other, fastPath, cache, gateways: ['bazel'] });
     const to = createClient(ByteStream, createGrpcTransport({ baseUrl: url }));
+    const { cacheCapabilities } = await createClient(
+      Capabilities,
+      createGrpcTransport({ baseUrl: url }),
+    ).getCapabilities({});
+    expect(cacheCapabilities?.maxCasBlobSizeBytes).toBeGreaterThan(600_000n);
+    expect(cacheCapabilities?.maxCasBlobSizeBytes).toBeLessThanOrEqual(2n ** 20n);
     expect(await write(randomBytes(600_000), { to })).toBe(600_000n);
     for (const size of [600_000, 2_000_000]) {
       expect(await code(write(randomBytes(size), { to }))).toBe('FailedPrecondition');
@@ -229,6 +235,48 @@ function remoteExecutionTests(fastPath: boolean): void {
       await update({});
       expect((await get()).outputFiles).toEqual([]);
     });
+
+    it('may name a directory by its root alone, and need every blob below it', async () => {
+      const file = randomBytes(70);
+      const directory = (init: MessageInitShape<typeof DirectorySchema>) =>
+        toBinary(DirectorySchema, create(DirectorySchema, init));
+      const leaf = directory({ files: [{ name: 'f', digest: digestOf(file) }] });
+      const root = directory({ directories: [{ name: 'd', digest: digestOf(leaf) }] });
+      await update({ outputDirectories: [{ path: 'o', rootDirectoryDigest: digestOf(root) }] });
+      for (const blob of [root, leaf, file]) {
+        expect(await code(get())).toBe('NotFound');
+        await write(blob);
+      }
+      expect(await code(get())).toBe('ok');
+    });
+
+    it('are misses if a tree is malformed', async () => {
+      const notTree = Buffer.from([0x0a, 0x7f, 1]);
+      await write(notTree);
+      await update({ outputDirectories: [{ path: 'o', treeDigest: digestOf(notTree) }] });
+      expect(await code(get())).toBe('NotFound');
+    });
+
+    it('are refused if they could never be a hit, and the earlier result stays', async () => {
+      await update({});
+      await expect(update({ outputFiles: [{ path: 'o' }] })).rejects.toThrow('the output "o" has no digest');
+      await expect(update({ outputDirectories: [{ path: 'd' }] })).rejects.toThrow('the output "d" has no digest');
+      await expect(update({ stdoutDigest: { hash: 'abc' } })).rejects.toThrow('invalid hash "abc"');
+      await expect(update({ stdoutRaw: Buffer.from('a'), stdoutDigest: digestOf(Buffer.from('b')) })).rejects.toThrow(
+        'content hashes to',
+      );
+      expect(await code(get())).toBe('ok');
+      const unsized = { instanceName: 'i', actionDigest: { ...action, sizeBytes: -1n } };
+      await expect(results.getActionResult(unsized)).rejects.toThrow('invalid blob size: -1');
+    });
+
+    it('store their inlined outputs as blobs', async () => {
+      const [contents, stdoutRaw] = [randomBytes(20), randomBytes(30)];
+      const outputFiles = [{ path: 'o', digest: digestOf(contents), contents }];
+      await update({ outputFiles, stdoutRaw, stdoutDigest: digestOf(stdoutRaw), stderrRaw: randomBytes(5) });
+      expect(stdoutRaw.equals((await get()).stdoutRaw)).toBe(true);
+      expect(contents.equals(await read(`blobs/${digestOf(contents).hash}/20`))).toBe(true);
+    });
   });
 
   it('accepts any number of blobs in a batch of the advertised size, and refuses a larger batch permanently', async () => {
@@ -296,6 +344,16 @@ function remoteExecutionTests(fastPath: boolean): void {
       for (const { files, directories: below } of directories) found.push(`${files.length} ${below.length}`);
     }
     expect(found).toEqual(['0 2', '1 0']);
+    const pagesFrom = async (pageToken: string) => {
+      const pages = [];
+      for await (const page of storage.getTree({ rootDigest: digestOf(root), pageSize: 1, pageToken }))
+        pages.push(page);
+      return pages;
+    };
+    const [first, last] = await pagesFrom('');
+    expect([first!.directories.length, last!.nextPageToken]).toEqual([1, '']);
+    expect(await pagesFrom(first!.nextPageToken)).toEqual([last]);
+    expect(await code(pagesFrom('other'))).toBe('InvalidArgument');
     const missing = storage.getTree({ rootDigest: digestOf(randomBytes(5)) });
     expect(await code(missing[Symbol.asyncIterator]().next())).toBe('NotFound');
   });

@@ -1,0 +1,123 @@
+// ByteStream.Write and QueryWriteStatus. An upload of an existing blob is acknowledged before its bytes arrive. A large
+// upload can be resumed (`open-uploads.ts`); any other restarts from the beginning.
+
+import { Interruptible } from '../../../base/async/interruptible.js';
+import type { BlobSource } from '../../../base/blob-store.js';
+import { limits } from '../../../base/limits.js';
+import type { BatchCall } from '../../rpc/blobs/batch-call.js';
+import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
+import type { GatewayReading } from '../gateway-deps.js';
+import { decompressed } from './compressed-blobs.js';
+import { orFinalRefusal } from './final-refusal.js';
+import { notReceived, type OpenUpload } from './open-uploads.js';
+import { storeFor } from './remote-digest.js';
+import { type BlobResource, parseResourceName } from './resource-name.js';
+import type { WriteSequence } from './write-sequence.js';
+
+interface WriteOutcome {
+  readonly committedSize: bigint;
+}
+
+/** Clients expect different sizes for compressed uploads, but all accept -1, which means that the blob exists. */
+function completed({ digest, isCompressed }: BlobResource): WriteOutcome {
+  return { committedSize: isCompressed ? -1n : BigInt(digest.size) };
+}
+
+/** Leases the blob. */
+async function isStored(deps: GatewayReading, { digestFunction, digest }: BlobResource): Promise<boolean> {
+  const [present] = await storeFor(deps, digestFunction).stat([digest.hash], { intent: 'keep' });
+  return present?.size === digest.size;
+}
+
+function store(deps: GatewayReading, resource: BlobResource, bytes: BlobSource, signal?: AbortSignal) {
+  return orFinalRefusal(storeFor(deps, resource.digestFunction).write(bytes, { expect: resource.digest, signal }));
+}
+
+/** For an upload that arrived in one message. `bytes` must not change afterwards. */
+export async function writeWhole(deps: GatewayReading, resource: BlobResource, bytes: Uint8Array) {
+  if (!(await isStored(deps, resource))) await store(deps, resource, bytes);
+  return completed(resource);
+}
+
+/** `data` is that of all messages of the call, which must pass through `sequence`. */
+export async function writeResource(
+  deps: GatewayReading,
+  sequence: WriteSequence,
+  data: ChunkSource,
+  { signal, held }: Pick<BatchCall, 'signal' | 'held'>,
+): Promise<WriteOutcome> {
+  const { name, resource, start } = sequence;
+  if (await isStored(deps, resource)) return completed(resource);
+  const blob = resource.isCompressed ? decompressed(data, resource.digest, held) : data;
+  try {
+    if (start > 0) return await resume(deps, sequence, blob);
+    const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, signal);
+    const isLarge = resource.digest.size >= limits.resumableBlobBytesMin;
+    const feeding = isLarge ? deps.uploads.own.begin(name, write, (upload) => feed(upload, sequence, blob)) : undefined;
+    if (feeding !== undefined) return await feeding;
+    await write(blob, signal);
+    return completed(resource);
+  } catch (error) {
+    // The error in the client's messages is more specific than the store's resulting error.
+    throw data.failure ?? error;
+  }
+}
+
+async function resume(deps: GatewayReading, sequence: WriteSequence, blob: AsyncIterable<Uint8Array>) {
+  const { all } = deps.uploads;
+  const { name, start, resource } = sequence;
+  const receivedBytes = (await all.receivedBytes(name)) ?? 0;
+  if (start > receivedBytes) throw notReceived(start, receivedBytes);
+  const upload = {
+    append: (offset: number, piece: Uint8Array) => all.append(name, offset, piece),
+    finish: () => all.finish(name),
+  };
+  try {
+    return await feed(upload, sequence, blob);
+  } catch (error) {
+    // Another upload of the same blob ends this one.
+    if (await isStored(deps, resource)) return completed(resource);
+    throw error;
+  }
+}
+
+/** A call that ends early without `finish_write` leaves the upload open, and gets the number of bytes so far. */
+async function feed(
+  upload: Pick<OpenUpload, 'append' | 'finish'> & Partial<Pick<OpenUpload, 'stored'>>,
+  sequence: WriteSequence,
+  blob: AsyncIterable<Uint8Array>,
+): Promise<WriteOutcome> {
+  const { resource } = sequence;
+  const pieces = new Interruptible(blob);
+  // The write may end while the client stalls.
+  const storeEnded = Symbol('the write has ended');
+  const interrupt = () => pieces.interrupt(storeEnded);
+  upload.stored?.then(interrupt, interrupt);
+  let offset = sequence.start;
+  try {
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
+      refuseExcess(resource.digest, offset + piece.length);
+      if (await upload.append(offset, piece)) return completed(resource);
+      offset += piece.length;
+    }
+  } catch (error) {
+    if (error !== storeEnded) throw error;
+    await upload.stored;
+    return completed(resource);
+  } finally {
+    pieces.abandon();
+  }
+  if (offset < resource.digest.size && !sequence.isFinished) return { committedSize: BigInt(offset) };
+  await upload.finish();
+  return completed(resource);
+}
+
+/** An unknown upload has 0 bytes. The API prescribes NOT_FOUND, but Bazel would then give up instead of starting again. */
+export async function queryWriteStatus(deps: GatewayReading, name: string) {
+  const resource = parseResourceName(name, 'write');
+  const { size } = resource.digest;
+  if (await isStored(deps, resource)) return { committedSize: BigInt(size), complete: true };
+  // Some clients take the full size for success, so they must send at least the last byte again.
+  const receivedBytes = Math.min((await deps.uploads.all.receivedBytes(name)) ?? 0, size - 1);
+  return { committedSize: BigInt(Math.max(0, receivedBytes)), complete: false };
+}

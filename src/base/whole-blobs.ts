@@ -1,0 +1,52 @@
+// Receives an upload of moderate size into memory, so that the store can append it to its log instead of creating and
+// syncing a file. Above the size of a spool's buffer, that takes memory from the budget; if there is none, the caller
+// streams the upload instead.
+
+import type { ByteBudget } from './async/byte-budget.js';
+import { Interruptible, throwIfCanceled } from './async/interruptible.js';
+import type { BlobSource, WriteOptions } from './blob-store.js';
+import { CairnError } from './errors.js';
+import { limits } from './limits.js';
+
+export class WholeBlobs {
+  constructor(private readonly budget?: Pick<ByteBudget, 'take' | 'give'>) {}
+
+  /**
+   * Calls `use` with all bytes of the source. Returns undefined, and reads nothing, if `size` is unknown or too large.
+   * Throws `digest_mismatch` if a stream does not have that size.
+   */
+  receive<T>(
+    source: BlobSource,
+    { size, signal }: Pick<WriteOptions, 'size' | 'signal'>,
+    use: (bytes: Uint8Array) => Promise<T>,
+  ): Promise<T> | undefined {
+    if (source instanceof Uint8Array) return source.length <= limits.packableBlobBytesMax ? use(source) : undefined;
+    if (size === undefined || size > limits.packableBlobBytesMax) return undefined;
+    if (size <= limits.spoolBufferBytes) return readWhole(source, size, signal).then(use);
+    if (!this.budget?.take(size, limits.unprovenBudgetBytes)) return undefined;
+    return readWhole(source, size, signal)
+      .then(use)
+      .finally(() => this.budget!.give(size));
+  }
+}
+
+async function readWhole(source: AsyncIterable<Uint8Array>, size: number, signal?: AbortSignal): Promise<Uint8Array> {
+  const pieces = new Interruptible(source);
+  const cancel = () => pieces.interrupt(new CairnError('canceled', 'the write was canceled'));
+  signal?.addEventListener('abort', cancel);
+  try {
+    throwIfCanceled(signal);
+    const bytes = new Uint8Array(size);
+    let length = 0;
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
+      if (length + piece.length > size) throw new CairnError('digest_mismatch', `expected ${size} bytes, got more`);
+      bytes.set(piece, length);
+      length += piece.length;
+    }
+    if (length < size) throw new CairnError('digest_mismatch', `expected ${size} bytes, got ${length}`);
+    return bytes;
+  } finally {
+    signal?.removeEventListener('abort', cancel);
+    pieces.abandon();
+  }
+}

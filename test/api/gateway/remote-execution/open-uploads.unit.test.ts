@@ -1,0 +1,44 @@
+import { expect, it } from 'vitest';
+import { OpenUploads } from '../../../../src/api/gateway/remote-execution/open-uploads.js';
+import { limits } from '../../../../src/base/limits.js';
+import { MemoryStore } from '../../../support/memory-store.js';
+
+function setUp() {
+  const timers = new Set<() => void>();
+  const after = (_milliseconds: number, callback: () => void) => {
+    timers.add(callback);
+    return () => void timers.delete(callback);
+  };
+  const uploads = new OpenUploads({ after });
+  const store = new MemoryStore();
+  const begin = (name: string, call: Promise<void> = Promise.resolve()) =>
+    uploads.begin(
+      name,
+      (source, signal) => store.write(source, { signal }),
+      (upload) => upload.append(0, Uint8Array.of(1, 2, 3)).then(() => call),
+    );
+  return { uploads, timers, begin };
+}
+
+it('ends an upload that no call feeds, and none that is in its first call', async () => {
+  const { uploads, timers, begin } = setUp();
+  void begin('slow', new Promise(() => {}));
+  await begin('left');
+  expect(await uploads.receivedBytes('left')).toBe(3);
+  for (const expire of timers) expire();
+  await expect.poll(() => uploads.receivedBytes('left')).toBeUndefined();
+  await expect(uploads.append('left', 3, Uint8Array.of(4))).rejects.toMatchObject({ code: 'unavailable' });
+  expect(await uploads.receivedBytes('slow')).toBe(3);
+  expect(begin('slow')).toBeUndefined();
+  uploads.close();
+});
+
+it('keeps a limited number of uploads open', async () => {
+  const { uploads, begin } = setUp();
+  for (let index = 0; index < limits.openUploadsCountMax; index++) await begin(`${index}`);
+  expect(begin('one more')).toBeUndefined();
+  await uploads.finish('0');
+  await expect(begin('one more')).resolves.toBeUndefined();
+  expect(await uploads.receivedBytes('one more')).toBe(3);
+  uploads.close();
+});
