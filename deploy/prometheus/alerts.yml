@@ -47,6 +47,22 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.instance }} fail with server errors"
           description: "`cairn status` shows the problem, and the server's log has the details."
 
+      # A cache that is at its size limit and evicts is healthy, and raises neither of the next two alerts.
+      - alert: CairnCacheRefusesUploads
+        expr: increase(cairn_cache_refused_writes_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The cache on {{ $labels.instance }} refuses uploads"
+          description: It is usually too small for --keep. `cairn status` shows the cause, and when uploads will fit again.
+
+      - alert: CairnCacheBreaksLeases
+        expr: increase(cairn_cache_evicted_leased_blobs_total[10m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cache on {{ $labels.instance }} evicts leased blobs"
+          description: It is too small for --keep, so running builds may miss blobs that they rely on. Raise --max-size.
+
       - alert: CairnBusy
         expr: nodejs_eventloop_lag_p99_seconds{job="cairn"} > 0.5
         for: 15m

@@ -17,6 +17,21 @@ import type { ByteRange } from './range.js';
 export interface BlobStat {
   /** Length of the blob in bytes. */
   readonly size: number;
+  /** Set if a cache has not leased the blob, although the caller gave an intent. */
+  readonly isUnleased?: true;
+}
+
+/**
+ * What a cache does for a blob in place of granting a lease.
+ *   - `reader`: it grants the lease only within the budget of read-only callers, and otherwise records a use.
+ *   - `use`: it records a use, for the LRU order.
+ *   - `none`: nothing, as for a backup.
+ */
+export type Protection = 'reader' | 'use' | 'none';
+
+export interface OpenOptions {
+  /** The read is no use of the blob, and leaves a cache's LRU order unchanged. */
+  readonly isBackground?: true | undefined;
 }
 
 export interface StatOptions {
@@ -26,6 +41,8 @@ export interface StatOptions {
    *   - `hold`: it is about to reference the blob. Collectable blobs count, and stay until the caller's hold ends.
    */
   readonly intent?: 'keep' | 'hold' | undefined;
+  /** Matters only with an intent. */
+  readonly protection?: Protection | undefined;
   /** A hint to treat the chunks that the server has cut from blobs as missing. */
   readonly withoutChunks?: true | undefined;
   /** Treats blobs with fewer replicas as missing. `failed_precondition` if this exceeds the replication factor. */
@@ -147,7 +164,7 @@ export type NamedBlobs = Pick<BlobStore, 'stat' | 'open' | 'readNow' | 'write' |
 export interface BlobStore {
   /** Returns one result per hash, in order. */
   stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]>;
-  open(hash: BlobHash): Promise<BlobHandle | undefined>;
+  open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined>;
   /**
    * Optional synchronous fast path: copies a small verified blob to the start of `target` and returns its length.
    * Returns undefined if the read would be slow, or the blob is missing, damaged or too large; then use `open`.

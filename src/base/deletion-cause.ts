@@ -6,5 +6,9 @@ export type DeletionCause =
   | 'unneeded'
   /** An explicit delete. */
   | 'ordered'
-  /** Cache eviction. Blobs that are leased, or were used within the last `unusedSeconds`, are retained. */
+  /**
+   * Cache eviction. A server retains a blob that it has leased, unless it breaks leases. It also retains a blob that was
+   * used within one lease period plus `unusedSeconds`, which is negative if a full cache evicts more recent blobs. That
+   * is sent as an unsigned 32-bit number, so that a server of 0.2.0 retains every blob.
+   */
   | { readonly unusedSeconds: number };

@@ -9,6 +9,7 @@ import type {
   DeleteOptions,
   ListOptions,
   NamedBlob,
+  OpenOptions,
   StatOptions,
   StoreUsage,
   WriteManyOptions,
@@ -29,8 +30,8 @@ export abstract class ForwardingStore implements BlobStore {
     return this.store.stat(hashes, options);
   }
 
-  open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    return this.store.open(hash);
+  open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    return this.store.open(hash, options);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {

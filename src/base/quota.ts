@@ -9,7 +9,11 @@ export interface Quota {
   want(hash: BlobHash): void;
   /** Whether a blob must be retained. Called once the blob is hidden from lookups, so it cannot race with `want`. */
   isWanted(hash: BlobHash): boolean;
-  /** Returns undefined if `bytes` fit. Otherwise resolves when eviction has freed space, or cannot free any. */
+  hasSpace(bytes: number): boolean;
+  /**
+   * Returns undefined if `bytes` fit, or if eviction is known not to help. Otherwise resolves after one round of
+   * eviction. Must not be awaited within a commit, because eviction waits for commits.
+   */
   makeSpace(bytes: number): Promise<void> | undefined;
   /** Reserves space for a blob that is about to be written. Throws `no_space` if it does not fit. */
   take(bytes: number): void;

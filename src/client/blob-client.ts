@@ -56,6 +56,8 @@ export interface StatOptions extends CallOptions {
   readonly reliedOn?: boolean | undefined;
   /** For calls between nodes: reports the chunks that the server has cut from blobs as absent. */
   readonly withoutChunks?: boolean | undefined;
+  /** For calls between nodes: a cache records a use of the blobs, but grants no lease. */
+  readonly asUse?: boolean | undefined;
 }
 
 export interface ListAfterOptions extends CallOptions {
@@ -412,10 +414,17 @@ export class BlobClient {
   async #statOnce(
     hashes: readonly BlobHash[],
     withLocalPath: boolean,
-    { signal, withoutParts = false, asParts = false, reliedOn = false, withoutChunks = false }: StatOptions,
+    {
+      signal,
+      withoutParts = false,
+      asParts = false,
+      reliedOn = false,
+      withoutChunks = false,
+      asUse = false,
+    }: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
     const blobs = await this.#blobs();
-    const request = { hashes: [...hashes], withLocalPath, withoutParts, asParts, reliedOn, withoutChunks };
+    const request = { hashes: [...hashes], withLocalPath, withoutParts, asParts, reliedOn, withoutChunks, asUse };
     const { items } = await called(blobs.stat(request, signal && { signal }), signal);
     return hashes.map((_, i) => {
       const item = items[i];

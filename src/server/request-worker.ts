@@ -11,6 +11,7 @@ import { nodeFileSystem } from '../lib/log/node-file-system.js';
 import type { SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
+import { Leases } from '../store/gc/leases.js';
 import { localChunksFirst } from '../store/replicated/read/local-chunks-first.js';
 import type { WorkerReplication } from './backend/worker-replication.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
@@ -67,9 +68,10 @@ async function run(start: WorkerStart): Promise<void> {
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
-  const own = config.meta === 'level' ? store : new LocalReplicaProxy(store, channel, numbers);
+  const leases = numbers.leases && new Leases(numbers.leases, channel.proxy('leases').unrecord);
+  const own = config.meta === 'level' ? store : new LocalReplicaProxy(store, channel, numbers, leases);
   const composition = composeWorker({
-    ...{ config, name: String(index + 1), store, own, outboards, numbers, shares },
+    ...{ config, name: String(index + 1), store, own, outboards, numbers, leases, shares },
     ...{ channel, logger, clock, random, tracer, connections },
   });
   channel.expose('worker', {

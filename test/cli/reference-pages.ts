@@ -14,6 +14,7 @@ import { createProgram } from '../../src/cli/program.js';
 import { exitCodeFor, exitCodeMeanings, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { isBrokenConnection } from '../../src/client/transport/error-codes.js';
 import type { ScrubState } from '../../src/store/cas/scrub/scrubber.js';
+import { EvictionCounts } from '../../src/store/gc/eviction-counts.js';
 
 const help = new Help();
 const code = (text: string) => `\`${text}\``;
@@ -119,6 +120,7 @@ async function renderAllMetrics(): Promise<string> {
     cacheReads: () => ({ hits: 0, misses: 0 }),
     upstream: () => ({ isConnected: true, hits: 0, misses: 0, fetchedBytes: 0 }),
     health: async () => healthReport(['server'], [condition]),
+    cache: { bytesMax: 0, counts: new EvictionCounts(), leasedBytes: async () => 0 },
     isReadOnly: () => false,
     freeBytes: async () => 0,
     ignoredTokens: () => 0,

@@ -19,7 +19,7 @@ const numberIn = (text: string, before: string) => Number(text.split(before)[1]!
 
 it('alerts and panels use only metrics that exist', () =>
   withDirectory(async (data) => {
-    const { server, url } = await serve(undefined, { data });
+    const { server, url } = await serve(undefined, { data, cache: { bytesMax: 2 ** 30, keepSeconds: 60 } });
     const metrics = await (await fetch(`${url}/metrics`)).text();
     await server.close();
     const there = new Set([...metrics.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name!));

@@ -386,6 +386,7 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
           gateways: undefined,
           cluster: undefined,
+          unrecord: undefined,
         },
         forwardingSockets: ['nowhere'],
         logger: { error: () => {}, warn: () => {} },

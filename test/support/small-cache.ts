@@ -4,7 +4,7 @@ import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
 import { Evictor } from '../../src/store/gc/evictor.js';
 import { shareHolds } from '../../src/store/gc/holds.js';
-import { Leases, shareLeases } from '../../src/store/gc/leases.js';
+import { type LeasePolicy, Leases, shareLeases } from '../../src/store/gc/leases.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { openStoreIn, withDirectory } from './local-store.js';
@@ -14,27 +14,34 @@ import { openMemoryKv } from './retained.js';
 /** The lease duration. */
 export const keepSeconds = 60;
 
-interface CacheOptions {
+export type TestCache = Awaited<ReturnType<typeof openCache>>;
+
+interface CacheOptions extends Partial<LeasePolicy> {
   readonly bytesMax: number;
   /** Hex hashes of the blobs that are reachable from a GC root. */
   readonly needed?: ReadonlySet<string>;
 }
 
 export async function withCache(
-  { bytesMax, needed = new Set() }: CacheOptions,
-  body: (cache: Awaited<ReturnType<typeof openCache>>) => Promise<void>,
+  { bytesMax, needed = new Set(), ...policy }: CacheOptions,
+  body: (cache: TestCache) => Promise<void>,
 ): Promise<void> {
   await withDirectory(async (directory) => {
-    const cache = await openCache(directory, bytesMax, needed);
+    const cache = await openCache(directory, bytesMax, needed, policy);
     await body(cache);
     await cache.evictor.close();
     await cache.store.close();
   });
 }
 
-async function openCache(directory: string, bytesMax: number, needed: ReadonlySet<string>) {
+async function openCache(
+  directory: string,
+  bytesMax: number,
+  needed: ReadonlySet<string>,
+  policy: Partial<LeasePolicy>,
+) {
   const clock = new ManualClock();
-  const shared = shareLeases(keepSeconds);
+  const shared = shareLeases(keepSeconds, undefined, policy);
   const failures: unknown[] = [];
   const evictor = new Evictor({
     ...{ clock, random: systemRandom, bytesMax, leases: new Leases(shared) },

@@ -80,8 +80,7 @@ export async function writeValue(
  * Reports a full store as 413. Gradle keeps using a cache after a 413, but disables it after any other error; Turborepo
  * would wait and retry.
  */
-export function refuseWhenFull(exchange: Exchange, error: Error): never {
+export function refuseWhenFull(error: Error): never {
   if (errorCode(error) !== 'no_space') throw error;
-  exchange.fault = error;
   throw new Refusal(error, {}, 413);
 }

@@ -2,10 +2,12 @@
 // the bytes of both bodies, and aborts its signal if the client disconnects early.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { Protection } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Authorizer } from '../auth/authorizer.js';
+import { protectionFor } from '../auth/blob-protection.js';
 import { challengeFor } from '../auth/challenge.js';
 import { anonymousPrincipal, authorize, type Permission, type Principal } from '../auth/principal.js';
 import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../common/error-map.js';
@@ -37,6 +39,8 @@ export class Exchange {
   silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
   /** The outcome, for the log: the code of the first failure. */
   code: ErrorCode | 'ok' = 'ok';
+  /** For the request's lookups, once it is admitted. */
+  protection: Protection | undefined;
   /** The cause, if the server was at fault. */
   fault: unknown;
   /** Builds the body of an error, except in the file API. */
@@ -80,6 +84,7 @@ export class Exchange {
   admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
     this.#principal = principal;
+    this.protection = protectionFor(principal, (name) => this.header(name));
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {
       this.#fail('unauthenticated');

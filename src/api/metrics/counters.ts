@@ -13,9 +13,36 @@ interface Value {
 }
 
 /** Builds a metric in the form that prom-client's aggregator takes. */
-function metric(type: 'counter' | 'histogram', name: string, help: string, values: readonly Value[]): MetricObject {
+export function metric(
+  type: 'counter' | 'gauge' | 'histogram',
+  name: string,
+  help: string,
+  values: readonly Value[],
+): MetricObject {
   // prom-client's typings declare a numeric `type` and a function that plain data lacks.
   return { name, help, type, values, aggregator: 'sum' } as unknown as MetricObject;
+}
+
+/** `counts` has a non-cumulative count for each of the upper `bounds`, and then one for larger values. */
+export function histogramValues(
+  name: string,
+  labels: Value['labels'],
+  {
+    bounds,
+    counts,
+    sum,
+  }: { readonly bounds: readonly number[]; readonly counts: readonly number[]; readonly sum: number },
+): Value[] {
+  let count = 0;
+  const buckets = counts.map((more, index) => {
+    count += more;
+    return { metricName: `${name}_bucket`, labels: { le: bounds[index] ?? '+Inf', ...labels }, value: count };
+  });
+  return [
+    ...buckets,
+    { metricName: `${name}_sum`, labels, value: sum },
+    { metricName: `${name}_count`, labels, value: count },
+  ];
 }
 
 /** Upper bounds in seconds. */
@@ -35,14 +62,7 @@ class Durations {
   }
 
   values(name: string, labels: Value['labels']): Value[] {
-    let count = 0;
-    const buckets = this.#counts.map((more, index) => {
-      count += more;
-      const le = durationBounds[index] ?? '+Inf';
-      return { metricName: `${name}_bucket`, labels: { le, ...labels }, value: count };
-    });
-    const sum = { metricName: `${name}_sum`, labels, value: this.#seconds };
-    return [...buckets, sum, { metricName: `${name}_count`, labels, value: count }];
+    return histogramValues(name, labels, { bounds: durationBounds, counts: this.#counts, sum: this.#seconds });
   }
 }
 

@@ -16,6 +16,7 @@ import { limits } from '../../base/limits.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
+import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, OperationTallies } from './counters.js';
 import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
 
@@ -32,6 +33,8 @@ export interface MetricsDeps {
     readonly cacheReads?: (() => { readonly hits: number; readonly misses: number }) | undefined;
     /** Undefined unless the server is a tier. */
     readonly upstream?: (() => UpstreamCounts) | undefined;
+    /** Undefined unless the server is a cache. */
+    readonly cache?: MeteredCache | undefined;
     health(): Promise<HealthReport>;
     isReadOnly(): boolean;
     /** Undefined without a data directory. */
@@ -167,6 +170,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const snapshot = async (): Promise<Snapshot> => [
     ...calls.metrics(),
     ...operations.metrics(),
+    ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache)),
     ...(await registry.getMetricsAsJSON()),
   ];
 

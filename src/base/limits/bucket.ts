@@ -23,6 +23,8 @@ export const bucketLimits = {
   /** A node's heartbeat interval, and how long its session lease stays valid after a heartbeat. */
   bucketHeartbeatMilliseconds: 2000,
   bucketLeaseMilliseconds: 10_000,
+  /** How often a cache server checks whether a server that crashed is back with its leases. */
+  bucketHandOverPollMilliseconds: 3000,
   /** Other nodes declare a node dead after this long without a heartbeat, measured on their own clocks. */
   bucketSilenceMilliseconds: 25_000,
   /** How long a read waits for the node to renew an expired session lease. */

@@ -31,6 +31,17 @@ export const gcLimits = {
   prunedPerTxnCountMax: 100,
   /** Cells of the hash table of lease expiry times that all blobs share, 4 bytes each. A power of two. */
   leaseCellsCount: 2 ** 22,
+  /** A lease is idle once this share of it has passed without a renewal. Only idle leases are recorded durably. */
+  idleLeaseDivisor: 4,
+  /** The interval of the checkpoints of idle leases: this share of the lease duration, up to a maximum. */
+  leaseCheckpointDivisor: 16,
+  leaseCheckpointSecondsMax: 600,
+  /** The leases of read-only callers cover at most this share of a cache's size. */
+  readerLeasesDivisor: 4,
+  /** Rounds of eviction that a write waits for, and attempts of a round to make up for dead bytes. */
+  evictionTriesCountMax: 3,
+  /** How long a cache reports that it is full after it has refused a write. */
+  refusalReportedSecondsMax: 300,
   /** How often a cache checks its size, and the pause after a pass that found too little to evict. */
   evictionCheckMilliseconds: second,
   evictionPauseSeconds: 10,

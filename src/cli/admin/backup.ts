@@ -11,7 +11,7 @@ import type { KeepRule } from '../../base/keep-rule.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { RemoteStore } from '../../client/remote-store.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
-import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { addKeepRule, type KeepFlags, keepRuleOf } from '../command/keep-options.js';
 import { loadServer } from '../command/load-server.js';
@@ -49,7 +49,7 @@ export function addBackupCommand(program: Command): void {
     .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
     .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups');
   addKeepRule(backup, 'backup').action(
-    withContext(async (context, repository: string, flags: BackupFlags) => {
+    withBackgroundContext(async (context, repository: string, flags: BackupFlags) => {
       const { list, contents, check, at, keepLast, keepDaily, keepWeekly, keepMonthly } = flags;
       if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
         throw new CairnError(

@@ -10,7 +10,7 @@ import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
 import type { ServerNode } from '../../client/services/cluster-client.js';
-import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { connection } from '../command/connection.js';
 import { viewOf } from '../server-view.js';
 import { count, formatBytes } from '../terminal/format.js';
@@ -35,7 +35,7 @@ export function addMoveCommand(program: Command): void {
     .option('--replace', 'delete names that exist only on the destination')
     .option('--without-accounts', 'do not fail if the destination lacks accounts of the source; it keeps its own')
     .option('--to-token <token>', 'authenticate to the destination with this token')
-    .action(withContext(move));
+    .action(withBackgroundContext(move));
 }
 
 async function move(context: CommandContext, server: string, flags: MoveFlags): Promise<void> {

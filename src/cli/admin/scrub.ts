@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
 import type { DamagedBlob, ScrubClient, ScrubState } from '../../client/services/scrub-client.js';
-import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count } from '../terminal/format.js';
 
@@ -19,7 +19,7 @@ export function addScrubCommand(program: Command): void {
     examples: ['cairn scrub', 'cairn scrub --now'],
   })
     .option('--now', 'read and verify all blobs now, at full disk speed')
-    .action(withContext(scrub));
+    .action(withBackgroundContext(scrub));
 }
 
 async function scrub(context: CommandContext, { now = false }: ScrubFlags): Promise<void> {

@@ -54,6 +54,18 @@ export function withContext<Args extends unknown[]>(work: (context: CommandConte
   return (...args: unknown[]) => runCommand(args.pop() as Command, (context) => work(context, ...(args as Args)));
 }
 
+/** Like `withContext`, for a command that reads blobs without using them. A cache then keeps its leases and LRU order. */
+export function withBackgroundContext<Args extends unknown[]>(
+  work: (context: CommandContext, ...args: Args) => Promise<void>,
+) {
+  const connectionOf: typeof connection = async (flags) => {
+    const found = await connection(flags);
+    return { ...found, options: { ...found.options, background: true } };
+  };
+  return (...args: unknown[]) =>
+    runCommand(args.pop() as Command, (context) => work(context, ...(args as Args)), connectionOf);
+}
+
 /** Runs a command and exits the process with its exit code. */
 export async function runCommand(
   command: Command,

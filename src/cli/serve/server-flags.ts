@@ -39,6 +39,7 @@ interface ServeFlags extends RaftFlags, UpstreamFlags {
   cacheSize?: number;
   maxSize?: number;
   keep?: number;
+  whenFull?: 'refuse' | 'evict';
   coldAfter?: number;
   gateway?: ServerConfig['gateways'];
 }
@@ -108,6 +109,11 @@ export function addServerFlags(command: Command): void {
     '--keep <time>',
     `with --max-size, do not evict a blob for this long after a client was informed that it exists (default: ${defaultKeep})`,
     parseDuration,
+  );
+  choice(
+    '--when-full <policy>',
+    'with --max-size, when only leased blobs are left: refuse new blobs, or evict the oldest leased ones (default: refuse)',
+    ['refuse', 'evict'],
   );
   option(
     '--store <url>',
@@ -264,7 +270,7 @@ export function configOf(command: Command): ServerConfig {
 
 function readFlags(flags: ServeFlags): ServerConfig {
   const { corsOrigin, allowHost, drainSeconds: seconds, slowCalls, indexMemory, gateway, allowRegistration } = flags;
-  const { store, cacheSize, maxSize, keep, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
+  const { store, cacheSize, maxSize, keep, whenFull, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
   const raft = raftConfig(flags);
   const ofTier = upstreamSettings(flags, process.env);
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
@@ -272,6 +278,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
   }
   if (keep !== undefined && maxSize === undefined) {
     throw new CairnError('invalid_argument', '--keep needs --max-size: without it, blobs stay until they are deleted');
+  }
+  if (whenFull !== undefined && maxSize === undefined) {
+    throw new CairnError('invalid_argument', '--when-full needs --max-size: without it, nothing is evicted');
   }
   if (cacheSize !== undefined && store === undefined) {
     throw new CairnError(
@@ -292,7 +301,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(corsOrigin && { corsOrigins: corsOrigin }),
     ...(allowHost && { allowedHosts: allowHost }),
     ...(maxSize !== undefined && {
-      cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep) },
+      cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep), whenFull },
     }),
     ...(store !== undefined && { bucket: { url: store, cacheBytesMax: cacheSize ?? defaultCacheBytes } }),
     ...(coldAfter !== undefined && { coldAfterSeconds: coldAfter }),

@@ -4,6 +4,7 @@
 // then proved slow.
 
 import type { OutgoingHttpHeaders } from 'node:http2';
+import { backgroundHeader } from '../../base/background-header.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -50,7 +51,7 @@ export interface KnownServer {
 }
 
 export class GrpcConnection implements GrpcCalls {
-  readonly #credentials: OutgoingHttpHeaders;
+  readonly #headers: OutgoingHttpHeaders;
   readonly #idleTimeouts: Readonly<Record<ReturnType<typeof idleTimeoutOf>, number | undefined>>;
   #session: Session | undefined;
   readonly #sessions = new Set<Session>();
@@ -63,7 +64,10 @@ export class GrpcConnection implements GrpcCalls {
     private readonly known: KnownServer = { protocol: 'grpc', link: new Link(options.compression) },
   ) {
     const authorization = authorizationOf(options);
-    this.#credentials = authorization === undefined ? {} : { authorization };
+    this.#headers = {
+      ...(authorization !== undefined && { authorization }),
+      ...(options.background && { [backgroundHeader]: '1' }),
+    };
     this.#idleTimeouts = {
       short: options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds,
       long: options.streamTimeoutMilliseconds ?? limits.clientStreamSilenceMilliseconds,
@@ -125,7 +129,7 @@ export class GrpcConnection implements GrpcCalls {
   }
 
   #headersOf(method: string, protocol: Protocol): OutgoingHttpHeaders {
-    const common = { ...this.#credentials, ':method': 'POST', ':path': `${this.address.prefix}${method}` };
+    const common = { ...this.#headers, ':method': 'POST', ':path': `${this.address.prefix}${method}` };
     if (protocol === 'grpc') return { ...common, 'content-type': 'application/grpc+proto', te: 'trailers' };
     return { ...common, 'content-type': 'application/grpc-web+proto', 'x-grpc-web': '1' };
   }

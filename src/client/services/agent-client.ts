@@ -92,7 +92,7 @@ export class AgentClient {
   async prepare(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
     const { staying } = await this.#service.condemnParts({
       ...{ sweep, hashes: [...blobs], ordered: cause === 'ordered' },
-      ...(typeof cause === 'object' && cause),
+      ...(typeof cause === 'object' && { unusedSeconds: cause.unusedSeconds >>> 0 }),
     });
     return staying.map(toHash);
   }

@@ -122,8 +122,7 @@ export class RetentionClient {
       const request = { digests: run.map(encodeDigest) };
       const response = await called(this.#service.extendLease(request, signal && { signal }));
       for (const digest of response.missing) missing.push(decodeDigest(digest));
-      // The first batch's lease expires first.
-      keptUntil ??= Number(response.keptUntilMs) || undefined;
+      keptUntil = Math.min(keptUntil ?? Number.POSITIVE_INFINITY, Number(response.keptUntilMs)) || undefined;
     }
     return { missing, keptUntil };
   }

@@ -45,6 +45,8 @@ export interface ConnectOptions extends Credentials, Timeouts {
   readonly compression?: CompressionMode | boolean | undefined;
   /** `false` turns delta transfers off: content is always sent and fetched whole. */
   readonly delta?: boolean | undefined;
+  /** For backups and similar jobs: a cache counts this client's reads and lookups of blobs as no use, and leases none. */
+  readonly background?: boolean | undefined;
 }
 
 /** Builds the `authorization` header. Throws `invalid_argument` if `user` has no password or contains a colon. */

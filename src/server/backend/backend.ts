@@ -14,7 +14,7 @@ import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
-import type { EvictableStore } from '../../store/gc/evictor.js';
+import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { ServerConfig } from '../config/config.js';

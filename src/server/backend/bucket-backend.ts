@@ -5,7 +5,7 @@ import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
-import type { EvictableStore } from '../../store/gc/evictor.js';
+import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck } from '../health/watched-bucket.js';
 import { bucketDirectory } from '../open/data-directory.js';
@@ -62,6 +62,7 @@ function evictableBucket(store: BucketStore): EvictableStore {
     get liveBytes() {
       return store.bytesToWatch;
     },
+    hasSoftLimit: true,
     deadBytes: () => 0,
     // Every eviction goes through the two-phase delete, so the evictor never deletes directly.
     evict: async (hashes) => hashes.map(() => false),

@@ -3,7 +3,6 @@
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { Tracer } from '../../base/tracer.js';
-import { Leases } from '../../store/gc/leases.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { Upstream } from '../../tier/upstream.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -56,7 +55,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
     if (config.meta === 'level') return localBackend(deps, store);
     const replication = await openReplication({
       ...{ ...deps, store, kv: metadata.kv, members: metadata.members, nodeView, findHeld },
-      leases: cache && new Leases(cache.leases),
+      leases: cache?.leases,
       pendingDeletesCount: numbers.pendingDeletes,
       onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
     });

@@ -20,6 +20,8 @@ import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import { replicaBase } from '../../store/gc/durable-lease-store.js';
+import type { Leases } from '../../store/gc/leases.js';
 import { holdersOf, TwoPhaseDeletes } from '../../store/replicated/delete/two-phase-delete.js';
 import { cacheCapabilities, checkCacheSettings } from '../../store/replicated/placement/cache-settings.js';
 import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/placement/client-nodes.js';
@@ -38,7 +40,7 @@ import { Rebalancer } from '../../store/replicated/repair/rebalancer.js';
 import { repairBlob } from '../../store/replicated/repair/repair-blob.js';
 import { ReplicaRebalancing } from '../../store/replicated/repair/replica-rebalancing.js';
 import type { DeleteParticipant } from '../../store/replicated/replica/delete-participant.js';
-import { LocalReplica, type StoredLeases } from '../../store/replicated/replica/local-replica.js';
+import { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { ServerConfig } from '../config/config.js';
@@ -53,7 +55,7 @@ export interface ReplicationDeps extends Runtime {
   /** The store on this node's disk. */
   readonly store: LocalStore;
   /** The leases that this node has granted. Undefined unless it is a cache. */
-  readonly leases: StoredLeases | undefined;
+  readonly leases: Leases | undefined;
   readonly pendingDeletesCount: Int32Array;
   readonly nodeView: ThisNode;
   /** The members of the Raft group. Undefined if the metadata is in etcd. */
@@ -104,7 +106,13 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     ...deps,
     localReplica: (map, staleMarks) =>
       new LocalReplica({
-        ...{ store: deps.store, map, clock, leases: deps.leases, pendingDeletesCount: deps.pendingDeletesCount },
+        ...{
+          store: replicaBase(deps.store, deps.leases),
+          map,
+          clock,
+          leases: deps.leases,
+          pendingDeletesCount: deps.pendingDeletesCount,
+        },
         onDeleteLost: (blobs) => staleMarks.mark(() => holdersOf(map.placement, blobs)),
       }),
   });

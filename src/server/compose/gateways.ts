@@ -111,10 +111,13 @@ function gatewayChunks(deps: GatewaysDeps): GatewayChunks {
         stat: (...blobs) => store.stat(...blobs),
         open: (hash) => store.open(hash),
         writeMany: (...blobs) => store.writeMany(...blobs),
-        write: (source, options = {}) =>
-          savings === undefined || source instanceof Uint8Array
-            ? store.write(source, options)
-            : savings.splice(source, lengths, options),
+        async write(source, options = {}) {
+          if (savings === undefined || source instanceof Uint8Array) return store.write(source, options);
+          const written = await savings.splice(source, lengths, options);
+          // A splice bypasses the store stack, which makes leases durable.
+          await store.stat([written.digest.hash], { intent: 'keep' });
+          return written;
+        },
       };
       return { blobs: splicing, sha256: new Sha256Store({ ...deps, store: splicing, durability: config.durability }) };
     },

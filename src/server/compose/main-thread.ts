@@ -69,7 +69,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
   const cache = openCache(common);
-  const numbers = newSharedNumbers(cache?.leases);
+  const numbers = newSharedNumbers(cache?.shared);
 
   // The blobs and the metadata.
   const voter = new DeleteVoter();
@@ -126,6 +126,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       ...backend.metrics,
       usage: () => backend.nodeStore.usage(),
       scrub: scrub && (() => scrub.scrubber.state),
+      cache: cache?.evictor,
       health: () => health.localReport(),
       isReadOnly: () => serving.reason !== undefined,
       ignoredTokens: () => tokens.ignoredCount,
@@ -183,7 +184,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...{ accounts, serving, http, shutdown, listenersFor },
     sharing: backend.disk && {
       ...{ store: backend.disk, retaining, numbers, maintenance: cluster.cluster, files: files.files },
-      ...{ authorizer: accounts.authorizer, admit, verifyNode, gateways: gateways?.shared },
+      ...{ authorizer: accounts.authorizer, admit, verifyNode, gateways: gateways?.shared, unrecord: cache?.unrecord },
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     async join(url) {

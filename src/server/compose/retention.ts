@@ -84,7 +84,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const forced = new Listeners();
   const holds = new Holds(numbers.holds, onReleased);
   const { store, guard: retaining } = storeStack({
-    ...{ ...deps, backend: blobs },
+    ...{ ...deps, backend: blobs, leases: cache?.leases },
     guardDeletes: (store) =>
       new RetainingStore({
         ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, distrust },

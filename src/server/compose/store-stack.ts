@@ -20,19 +20,22 @@
 // `Backend.nodeStore`.
 
 import type { Metrics } from '../../api/metrics/metrics.js';
+import type { KeptUntil } from '../../api/rpc/blobs/missing-digests.js';
 import type { BlobStore, DeleteOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { MaintenanceStore } from '../../cluster/maintenance-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
-import { Leases, type SharedLeases } from '../../store/gc/leases.js';
+import type { Leases, SharedLeases } from '../../store/gc/leases.js';
 import { LeasingStore } from '../../store/gc/leasing-store.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 
 export interface StoreStackDeps<Guard extends BlobStore> {
   readonly backend: BlobStore;
-  readonly numbers: Pick<SharedNumbers, 'leases' | 'holds'>;
+  readonly numbers: Pick<SharedNumbers, 'holds'>;
+  /** Undefined unless the server is a cache. */
+  readonly leases: Leases | undefined;
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'observeStore'>;
   guardDeletes(store: BlobStore): Guard;
@@ -41,8 +44,7 @@ export interface StoreStackDeps<Guard extends BlobStore> {
 }
 
 export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>): { store: BlobStore; guard: Guard } {
-  const { backend, numbers, clock, metrics, refuseWrites } = deps;
-  const leases = numbers.leases && new Leases(numbers.leases);
+  const { backend, numbers, leases, clock, metrics, refuseWrites } = deps;
   const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds });
   const guard = deps.guardDeletes(leasing);
   const metered = new MeteredStore({ store: guard, clock, observe: metrics.observeStore });
@@ -63,7 +65,7 @@ export class DelegatedDeletes extends ForwardingStore {
   }
 }
 
-/** Returns when the leases that are granted now expire, in milliseconds of Unix time. Undefined unless the server is a cache. */
-export function keptUntil(clock: Clock, leases: SharedLeases | undefined): (() => number) | undefined {
-  return leases && (() => clock.now() + 1000 * leases.seconds);
+/** Undefined unless the server is a cache. */
+export function keptUntil(clock: Clock, leases: SharedLeases | undefined): KeptUntil | undefined {
+  return leases && ((isLeased = true) => clock.now() + (isLeased ? 1000 * leases.seconds : 0));
 }

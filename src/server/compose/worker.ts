@@ -44,6 +44,7 @@ import { WholeBlobs } from '../../base/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
+import type { Leases } from '../../store/gc/leases.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { WorkerReplication } from '../backend/worker-replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
@@ -68,6 +69,8 @@ export interface ComposeWorkerDeps extends Runtime {
   readonly own: BlobStore;
   readonly outboards: Outboards;
   readonly numbers: SharedNumbers;
+  /** Undefined unless the server is a cache. */
+  readonly leases: Leases | undefined;
   readonly shares: BudgetShares;
   readonly channel: WorkerChannel;
   readonly tracer: CallTracer | undefined;
@@ -145,7 +148,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   };
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({
-      ...{ backend, numbers, clock, metrics, refuseWrites },
+      ...{ backend, numbers, leases: deps.leases, clock, metrics, refuseWrites },
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
   const handlersOver = (

@@ -81,6 +81,13 @@ export interface UpstreamConfig {
   readonly caFile?: string | undefined;
 }
 
+interface CacheConfig {
+  readonly bytesMax: number;
+  readonly keepSeconds: number;
+  /** What the cache does when only leased blobs are left to evict. Default: `refuse`. */
+  readonly whenFull?: 'refuse' | 'evict' | undefined;
+}
+
 export interface ServerConfig {
   readonly listen: readonly ListenAddress[];
   /** The data directory, with the store and its metadata. It is created if it is missing. */
@@ -113,7 +120,7 @@ export interface ServerConfig {
   /** Memory for the blob index, about 64 bytes per blob. Beyond this limit, lookups read the disk. */
   readonly indexMemoryBytes: number;
   /** Runs the server as a cache, with this size limit and lease duration. If undefined, blobs are never evicted. */
-  readonly cache: { readonly bytesMax: number; readonly keepSeconds: number } | undefined;
+  readonly cache: CacheConfig | undefined;
   /** The build tool protocols to serve. */
   readonly gateways: readonly GatewayName[];
   /** The interval of the store's background work: index checkpoints and log compaction. */

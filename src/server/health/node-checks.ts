@@ -8,7 +8,7 @@ import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { count, formatBytes } from '../../base/quantities.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
-import type { Evictor } from '../../store/gc/evictor.js';
+import { describeObstacle, type Evictor, type Obstacle } from '../../store/gc/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 const freeSpace = 'free space on its file system, or delete unneeded data (`cairn du` shows what uses the space)';
@@ -71,22 +71,32 @@ export function diskSpaceCheck(
   };
 }
 
+const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
+  failure: 'fix the cause; eviction resumes automatically',
+  names: 'delete names (`cairn du` shows what they reference), or raise --max-size',
+  leases: 'the cache is too small for --keep: raise --max-size, shorten --keep, or pass --when-full evict',
+  use: 'if this lasts, raise --max-size, shorten --keep, or pass --when-full evict to every server',
+};
+
 /** A cache at its size limit is healthy, as long as it can evict. */
-export function cacheCheck(evictor: Pick<Evictor, 'obstacle'>): HealthCheck {
+export function cacheCheck(evictor: Pick<Evictor, 'trouble'>): HealthCheck {
   return {
     part: 'cache',
-    read() {
-      const { obstacle } = evictor;
-      if (obstacle === undefined) return [];
-      const state = obstacle.isFull ? 'failing' : 'degraded';
-      if (obstacle.error !== undefined) {
-        const message = `eviction is failing: ${obstacle.error.message}`;
-        return [{ code: 'eviction_fails', state, message, advice: 'fix the cause; eviction resumes automatically' }];
+    read(): Finding[] {
+      const { trouble } = evictor;
+      if (trouble === undefined) return [];
+      const { obstacle } = trouble;
+      const state = trouble.state === 'refusing' ? 'failing' : 'degraded';
+      const advice = cacheAdvice[obstacle.cause];
+      if (obstacle.cause === 'failure') {
+        return [{ code: 'eviction_fails', state, message: `eviction is failing: ${obstacle.error.message}`, advice }];
       }
-      if (!obstacle.isFull) return [];
-      const message = 'the cache refuses new blobs: all its blobs are leased, or referenced by a name';
-      const advice = 'raise --max-size, shorten --keep, or delete names (`cairn du` shows what they reference)';
-      return [{ code: 'cache_full', state, message, advice }];
+      if (state === 'failing') {
+        return [{ code: 'cache_full', state, message: `new blobs are refused: ${describeObstacle(obstacle)}`, advice }];
+      }
+      const cause = obstacle.cause === 'names' ? 'referenced by names' : 'leased';
+      const message = `the cache is above its size limit, because its blobs are ${cause}`;
+      return [{ code: 'cache_overfull', state, message, advice }];
     },
   };
 }

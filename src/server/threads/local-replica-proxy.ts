@@ -15,9 +15,10 @@ import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import type { ReplicaStatOptions, ReplicaStore } from '../../base/replica-store.js';
-import { Leases } from '../../store/gc/leases.js';
+import { replicaBase } from '../../store/gc/durable-lease-store.js';
+import type { Leases } from '../../store/gc/leases.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';
-import type { BegunWrite, LocalReplica } from '../../store/replicated/replica/local-replica.js';
+import { type BegunWrite, type LocalReplica, protectBlobs } from '../../store/replicated/replica/local-replica.js';
 import type { Channel, Notifier, Remote } from './channel.js';
 import type { SharedNumbers } from './shared-numbers.js';
 
@@ -59,8 +60,13 @@ export class LocalReplicaProxy extends ForwardingStore {
   readonly #notify: Notifier<ReplicaService>;
   readonly #numbers: SharedNumbers;
 
-  constructor(store: BlobStore, channel: Channel<unknown, { replica: ReplicaService }>, numbers: SharedNumbers) {
-    super(store);
+  constructor(
+    store: BlobStore,
+    channel: Channel<unknown, { replica: ReplicaService }>,
+    numbers: SharedNumbers,
+    private readonly leases: Leases | undefined,
+  ) {
+    super(replicaBase(store, leases));
     this.#remote = channel.proxy('replica');
     this.#notify = channel.notifier('replica');
     this.#numbers = numbers;
@@ -70,8 +76,8 @@ export class LocalReplicaProxy extends ForwardingStore {
     hashes: readonly BlobHash[],
     options: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
-    const { pendingDeletes, leases } = this.#numbers;
-    if (options.reliedOn && leases !== undefined) new Leases(leases).grant(hashes);
+    const { pendingDeletes } = this.#numbers;
+    protectBlobs(this.leases, hashes, options);
     const stats = await super.stat(hashes, options);
     // A deletion that is prepared after this check sees the caller's lease or hold.
     if (!(options.intent === 'hold' || options.reliedOn) || Atomics.load(pendingDeletes, 0) === 0) return stats;

@@ -16,6 +16,7 @@ import type { KvStore } from '../../meta/kv.js';
 import type { ReferenceName } from '../../names/cache-key/reference.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { CommitOptions, MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
+import type { Unrecord } from '../../store/gc/leases.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { Channel, PlainError } from './channel.js';
@@ -36,6 +37,8 @@ interface MainThreadServices {
   /** This and the next service exist only with gateways. */
   readonly values: { put(name: ReferenceName, value: Uint8Array): Promise<void> };
   readonly uploads: UploadHolder;
+  /** Exists only in a cache. */
+  readonly leases: { unrecord: Unrecord };
   /** This and the next two services exist only in a cluster. */
   readonly replica: ReplicaService;
   readonly kv: KvService;
@@ -68,6 +71,8 @@ export interface Sharing {
   /** Deletes blobs for every thread. */
   readonly retaining: Pick<BlobStore, 'delete'>;
   readonly numbers: SharedNumbers;
+  /** Undefined unless the server is a cache. */
+  readonly unrecord: Unrecord | undefined;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly files: SharedFiles;
   readonly authorizer: Authorizer;
@@ -119,6 +124,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
       channel.expose('uploads', uploads);
       exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));
     }
+    if (sharing.unrecord !== undefined) channel.expose('leases', { unrecord: sharing.unrecord });
     if (sharing.cluster === undefined) return;
     const { replication, kv, nodeToken } = sharing.cluster;
     channel.expose('replica', replicaService(replication.local, exited.signal));

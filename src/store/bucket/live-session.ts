@@ -22,7 +22,7 @@ import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import type { StoreReport } from '../cas/store-report.js';
 import { CommitQueue } from '../cas/writes/commit-queue.js';
 import { findLargeObject } from './blob-reader.js';
-import { type BlobUse, inheritLeases, leaseHandOverName } from './delete/blob-use.js';
+import { type BlobUse, inheritLeases, leaseHandOverName, markResumed } from './delete/blob-use.js';
 import { DeadObjects } from './delete/dead-objects.js';
 import { Deletions } from './delete/deletions.js';
 import { TwoPhaseDelete } from './delete/two-phase-delete.js';
@@ -165,7 +165,10 @@ export class LiveSession {
     this.#chunkedReads = chunkedReads;
     const events: RowEvents = {
       ...{ onStored, onKeyRecord },
-      onWritten: (hash) => encodings.uses.touch(hash),
+      onWritten(hash) {
+        encodings.uses.touch(hash);
+        deps.use?.onWritten(hash);
+      },
       onUnchunked(hash, at) {
         chunkedReads.onUnchunked(hash, at);
         encodings.onUnchunked(hash);
@@ -176,7 +179,10 @@ export class LiveSession {
     this.#rows = new ObjectRows(catalog, events, { objects: knownObjects, revision });
     this.#commitLog = new CommitLog({
       ...{ kv, objects, clock, random, rows: this.#rows, session: id, onSessionLost: over },
-      onEnded: (session) => void (deps.use && session !== id && inheritLeases(deps.use, objects, session)),
+      onEnded: (session) => {
+        const { use } = deps;
+        if (use && session !== id) void inheritLeases({ objects, clock, signal: this.#stopping.signal }, use, session);
+      },
       onPrepared: (pending) => void twoPhaseDelete.vote(pending),
       onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
@@ -362,7 +368,7 @@ export class LiveSession {
     this.#heartbeat.start();
     await this.#commitLog.load();
     this.#chunkedReads.begin(this.#commitLog.applied);
-    this.deps.use?.begin(this.#commitLog.servers.length > 0);
+    const predecessor = await this.deps.use?.begin(this.#id, this.#commitLog.servers);
     this.#commitLog.follow();
     await this.fence.open();
     await this.#changes.make({
@@ -373,7 +379,10 @@ export class LiveSession {
       ],
     });
     await this.#commitLog.until(() => this.#commitLog.ready.includes(this.#id));
-    this.#upkeep = Promise.all([this.#keepUp(), this.deps.isGuest || this.fence.run()]);
+    const { objects, clock } = this.deps;
+    // Only now does this node vote on evictions.
+    const marking = predecessor && markResumed({ objects, clock, signal: this.#stopping.signal }, predecessor);
+    this.#upkeep = Promise.all([this.#keepUp(), this.deps.isGuest || this.fence.run(), marking]);
   }
 
   /** Runs the periodic maintenance tasks one at a time. Never rejects. */

@@ -203,8 +203,8 @@ export class LocalStore implements BlobStore {
   }
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    const bytes = source instanceof Uint8Array ? source.length : (options.expect?.size ?? options.size ?? 0);
-    return this.#checkFreeSpace(bytes, () => writeSource(this.#committer, this.deps.files.temporary, source, options));
+    // Eviction waits for the commit, so that an upload that fails or is a duplicate evicts nothing.
+    return this.#checkFreeSpace(0, () => writeSource(this.#committer, this.deps.files.temporary, source, options));
   }
 
   /** Before the write, checks whether a full disk has free space again, or evicts blobs to stay within the quota. */

@@ -8,6 +8,7 @@ import type {
   DeleteOptions,
   ListOptions,
   NamedBlob,
+  OpenOptions,
   StatOptions,
   StoreUsage,
   WriteManyOptions,
@@ -81,10 +82,10 @@ export class MeteredStore extends ForwardingStore {
     );
   }
 
-  override async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+  override async open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     const handle = await this.#metered(
       'open',
-      () => super.open(hash),
+      () => super.open(hash, options),
       (opened) => (opened === undefined ? oneMissing : oneFound),
     );
     if (handle === undefined) return undefined;

@@ -1,41 +1,30 @@
-// Approximate LRU eviction for a store with a size limit. Above the high watermark the evictor deletes the least
-// recently used blobs until the store is below the low watermark. It skips reachable and leased blobs; if only those
-// are left, the store rejects writes.
+// Keeps a store within its size limit: decides when to evict and how much, and admits or refuses writes.
 //
-// A blob's lease expiry serves as its last-use time. The evictor estimates a cutoff time from a random sample, and then
-// scans the blobs in hash order from where the last round stopped. So using a blob costs no disk write, and no memory
-// per blob.
+// Above the high watermark, the evictor deletes blobs that have been unused for a lease period, down to the low
+// watermark, or further for a large blob that waits. Only if a write would still be refused does it delete blobs that
+// were used more recently: those without a lease, or any under the policy that breaks leases.
 //
 // In a cluster each node watches its own space. It evicts a blob from all replicas, unless another replica has seen a
 // more recent use.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { type BlobHash, type Digest, hashKey, toHash } from '../../base/digest.js';
+import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { formatBytes } from '../../base/quantities.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
+import { CacheSurvey } from './cache-survey.js';
 import type { Collected } from './collector.js';
-import type { HashSet } from './hash-set.js';
+import { EvictionCounts } from './eviction-counts.js';
+import { EvictionScan, type EvictionStores } from './eviction-scan.js';
 import type { Leases } from './leases.js';
-import type { RetainingStore } from './retaining-store.js';
 
-/** Fractions of the size limit. Writes stop at `fullMark`, because compaction needs the rest to copy records. */
-const [fullMark, highWatermark, lowWatermark] = [0.94, 0.85, 0.75];
-
-/** Each pass of a round aims at this multiple of the bytes that are still too many. The last evicts any unleased blob. */
-const cutoffBoosts = [1, 2, 4, 8, undefined];
-
-const nothing: Collected = { blobs: 0, bytes: 0 };
-
-export interface EvictableStore extends Pick<BlobStore, 'list'> {
-  readonly liveBytes: number;
-  deadBytes(): number;
-  /** Deletes those of the blobs that are standalone and not leased. */
-  evict(hashes: readonly BlobHash[]): Promise<boolean[]>;
-  compact(): Promise<void>;
-}
+/**
+ * Fractions of the size limit. Writes stop at `fullMark`, because compaction needs the rest to copy records. Eviction of
+ * recently used blobs stops at `reliefMark`.
+ */
+const [fullMark, reliefMark, highWatermark, lowWatermark] = [0.94, 0.9, 0.85, 0.75];
 
 export interface EvictorDeps {
   readonly leases: Leases;
@@ -46,34 +35,43 @@ export interface EvictorDeps {
   readonly onFailed: (error: unknown) => void;
 }
 
-interface Stores {
-  readonly store: EvictableStore;
-  readonly retaining: Pick<RetainingStore, 'sweep'>;
-  /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
-  protectedBlobs?(): Promise<ProtectedBlobs>;
-  /** Evicts and returns the collectable blobs that only evictable data references. These predate the cache mode. */
-  evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
-  /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
-  withChunks?(candidates: readonly Digest[], evict: () => Promise<readonly BlobHash[]>): Promise<boolean>;
-  /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
-  obstacle?(): string | undefined;
-}
+/** Why eviction cannot free enough space. */
+export type Obstacle =
+  | { readonly cause: 'failure'; readonly error: Error }
+  /** Names reference this many bytes. */
+  | { readonly cause: 'names'; readonly bytes: number }
+  /** Enough leases expire in this many seconds, unless they are renewed. */
+  | { readonly cause: 'leases'; readonly seconds: number }
+  /** Other servers use the oldest blobs, or writes in flight have reserved the space. */
+  | { readonly cause: 'use' };
 
-type ProtectedBlobs = Pick<HashSet, 'has'>;
+export interface CacheTrouble {
+  /** `crowded`: writes still fit. `overfull`: a store with a soft limit is above it. */
+  readonly state: 'crowded' | 'refusing' | 'overfull';
+  readonly obstacle: Obstacle;
+}
 
 export class Evictor implements Quota {
   readonly bytesMax: number;
-  #stores: Stores | undefined;
+  readonly counts = new EvictionCounts();
+  #started: (EvictionStores & { readonly scan: EvictionScan }) | undefined;
   /** Cached, because it is expensive to compute. */
   #deadBytes = 0;
   /** Reserved for writes in flight. */
   #reservedBytes = 0;
-  #cursor: BlobHash | undefined;
-  /** No round starts before this lease time, because the last round could not reach the low watermark. */
+  /** The writes that wait for the current round. */
+  readonly #waiting = new Set<{ readonly bytes: number }>();
+  /** The most that eviction could make space for, by the current round's survey. */
+  #attainableBytes = 0;
+  /** No background round starts before this lease time, because the last round could not reach the low watermark. */
   #pausedUntil = 0;
+  /** The last round could not make space for this many bytes, so no larger write starts a round before `until`. */
+  #shortage: { readonly bytes: number; readonly until: number } | undefined;
+  /** Taken at the end of the last round that fell short. */
+  #survey: CacheSurvey | undefined;
   #failure: Error | undefined;
-  /** The size of the last rejected blob; 0 once a blob is accepted. */
-  #refusedBytes = 0;
+  /** The last refused blob, and the lease time until which it counts for the cache's health. */
+  #refused: { readonly bytes: number; readonly until: number } | undefined;
   #round: Promise<void> | undefined;
   #cancel = () => {};
   #isClosed = false;
@@ -83,14 +81,15 @@ export class Evictor implements Quota {
   }
 
   /** Until this is called, stored blobs do not count against the limit and are not evicted. */
-  start(stores: Stores): void {
-    this.#stores = stores;
+  start(stores: EvictionStores): void {
+    const { leases, random } = this.deps;
+    this.#started = { ...stores, scan: new EvictionScan({ ...stores, leases, random, counts: this.counts }) };
     this.#poll();
   }
 
   #poll(): void {
     const { leases, clock } = this.deps;
-    if (this.isCrowded) void this.#makeSpace();
+    if (this.isCrowded && leases.now >= this.#pausedUntil) void this.#joinRound();
     this.#cancel = clock.after(limits.evictionCheckMilliseconds, () => {
       leases.advanceClock();
       this.#poll();
@@ -108,29 +107,54 @@ export class Evictor implements Quota {
   }
 
   isWanted(hash: BlobHash): boolean {
-    return this.deps.leases.isActive(hash);
+    return this.#started?.scan.retains(hash) ?? true;
   }
 
   get isCrowded(): boolean {
-    if (this.#stores === undefined) return false;
-    const { store } = this.#stores;
-    this.#deadBytes = store.deadBytes();
-    return store.liveBytes + this.#deadBytes > highWatermark * this.bytesMax;
+    if (this.#started === undefined) return false;
+    this.#deadBytes = this.#started.store.deadBytes();
+    return this.#storedBytes + this.#wantedBytes > highWatermark * this.bytesMax;
   }
 
-  /** Undefined while eviction keeps up. `isFull` means that the last rejected blob would still be rejected. */
-  get obstacle(): { readonly isFull: boolean; readonly error: Error | undefined } | undefined {
-    return this.isCrowded ? { isFull: !this.#hasSpace(this.#refusedBytes), error: this.#failure } : undefined;
+  /** The stored size of the leased blobs. An estimate in a large cache. */
+  async leasedBytes(): Promise<number> {
+    if (this.#started === undefined) return 0;
+    const survey = await CacheSurvey.take({ ...this.deps, ...this.#started, findEvictable: async (blobs) => blobs });
+    return Math.round(survey.leasedBytes(this.deps.leases.now));
+  }
+
+  /** Undefined while eviction keeps up, however full the cache is. */
+  get trouble(): CacheTrouble | undefined {
+    const { isCrowded } = this;
+    const refused = this.#refused !== undefined && this.deps.leases.now < this.#refused.until ? this.#refused.bytes : 0;
+    const obstacle = this.#obstacleTo(refused);
+    if (this.hasSpace(refused)) {
+      return isCrowded && obstacle.cause === 'failure' ? { state: 'crowded', obstacle } : undefined;
+    }
+    // Without a refusal or a round that fell short, the next round will free the space.
+    if (refused === 0 && this.#shortage === undefined) return undefined;
+    return { state: this.#started?.store.hasSoftLimit ? 'overfull' : 'refusing', obstacle };
+  }
+
+  hasSpace(bytes: number): boolean {
+    return this.#storedBytes + this.#reservedBytes + bytes <= this.#capacityBytes;
   }
 
   makeSpace(bytes: number): Promise<void> | undefined {
-    return this.#hasSpace(bytes) ? undefined : this.#makeSpace();
+    if (this.hasSpace(bytes) || bytes > this.#capacityBytes || this.#started === undefined) return undefined;
+    const shortage = this.#shortage;
+    if (shortage !== undefined && bytes >= shortage.bytes && this.deps.leases.now < shortage.until) return undefined;
+    const write = { bytes };
+    this.#waiting.add(write);
+    return this.#joinRound().finally(() => this.#waiting.delete(write));
   }
 
   take(bytes: number): void {
-    const hasSpace = this.#hasSpace(bytes);
-    this.#refusedBytes = hasSpace || bytes > fullMark * this.bytesMax ? 0 : bytes;
-    if (!hasSpace) throw this.#refusal(bytes);
+    if (bytes > this.#capacityBytes) {
+      throw new CairnError('too_large', `a blob of ${bytes} bytes exceeds the size of this cache`);
+    }
+    if (!this.hasSpace(bytes)) throw this.#refuse(bytes);
+    if (this.#refused !== undefined && bytes >= this.#refused.bytes) this.#refused = undefined;
     this.#reservedBytes += bytes;
   }
 
@@ -138,128 +162,129 @@ export class Evictor implements Quota {
     this.#reservedBytes -= bytes;
   }
 
-  #refusal(bytes: number): CairnError {
-    if (bytes > fullMark * this.bytesMax) {
-      return new CairnError('too_large', `a blob of ${bytes} bytes exceeds the size of this cache`);
+  get #capacityBytes(): number {
+    return fullMark * this.bytesMax;
+  }
+
+  get #storedBytes(): number {
+    return this.#started === undefined ? 0 : this.#started.store.liveBytes + this.#deadBytes;
+  }
+
+  /** The space that waiting writes need. Leaves out a large blob that cannot fit, which would empty the cache in vain. */
+  get #wantedBytes(): number {
+    let wanted = 0;
+    for (const { bytes } of this.#waiting) {
+      const isSmall = bytes <= (fullMark - lowWatermark) * this.bytesMax;
+      if (isSmall || wanted + bytes <= this.#attainableBytes) wanted += bytes;
     }
-    const seconds = Math.max(1, this.#pausedUntil - this.deps.leases.now);
-    const message = `the cache is full of leased blobs: try again in ${seconds} s`;
-    const obstacle = this.#stores?.obstacle?.();
-    return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
+    return wanted;
   }
 
-  #hasSpace(bytes: number): boolean {
-    const storedBytes = this.#stores === undefined ? 0 : this.#stores.store.liveBytes + this.#deadBytes;
-    return storedBytes + this.#reservedBytes + bytes <= fullMark * this.bytesMax;
+  #refuse(bytes: number): CairnError {
+    const obstacle = this.#obstacleTo(bytes);
+    const seconds = Math.min(limits.refusalReportedSecondsMax, secondsUntilRetry(obstacle));
+    this.#refused = { bytes, until: this.deps.leases.now + seconds };
+    this.counts.refusedWrites++;
+    const advice = obstacle.cause === 'failure' ? undefined : this.#started?.obstacle?.();
+    return new CairnError('no_space', describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`));
   }
 
-  #makeSpace(): Promise<void> {
-    if (this.#isClosed || this.deps.leases.now < this.#pausedUntil) return Promise.resolve();
-    this.#round ??= this.#evict(this.#stores!)
-      .then(
-        () => {
-          this.#failure = undefined;
-        },
-        (error: Error) => {
-          this.#failure = error;
-          this.deps.onFailed(error);
-        },
-      )
-      .finally(() => {
-        this.#round = undefined;
-      });
+  #obstacleTo(bytes: number): Obstacle {
+    const survey = this.#survey;
+    if (this.#failure !== undefined) return { cause: 'failure', error: this.#failure };
+    if (survey === undefined) return { cause: 'use' };
+    if (survey.referencedBytes + bytes > this.#capacityBytes) return { cause: 'names', bytes: survey.referencedBytes };
+    const seconds = survey.expiryThatFrees(this.#storedBytes + bytes - this.#capacityBytes) - this.deps.leases.now;
+    return seconds > 0 ? { cause: 'leases', seconds } : { cause: 'use' };
+  }
+
+  #joinRound(): Promise<void> {
+    if (this.#isClosed) return Promise.resolve();
+    this.#round ??= this.#runRound().finally(() => {
+      this.#round = undefined;
+    });
     return this.#round;
   }
 
-  async #evict(stores: Stores): Promise<void> {
-    const { store } = stores;
-    const { leases, onEvicted } = this.deps;
-    if (!this.#isLow(store)) {
-      const retained = await stores.protectedBlobs?.();
-      let evicted = nothing;
-      // An estimate often falls short, because old blobs are compressed or share chunks, and free less than their size.
-      for (const boost of cutoffBoosts) {
-        const { now } = leases;
-        const cutoff = boost === undefined ? now : await this.#estimateCutoff(store, boost);
-        const { blobs, bytes } = await this.#evictUntil(stores, retained, cutoff);
-        evicted = { blobs: evicted.blobs + blobs, bytes: evicted.bytes + bytes };
-        if (this.#isLow(store) || cutoff >= now) break;
-      }
-      if (evicted.blobs > 0) onEvicted(evicted);
-      if (!this.#isLow(store)) this.#pausedUntil = leases.now + limits.evictionPauseSeconds;
+  /** Never rejects. */
+  async #runRound(): Promise<void> {
+    const { leases, onEvicted, onFailed } = this.deps;
+    const { blobs, bytes } = this.counts;
+    // A write that joins later may come too late for this round, so its failure proves no shortage.
+    const served = [...this.#waiting].map((write) => write.bytes);
+    try {
+      await this.#evict(this.#started!, served);
+      this.#failure = undefined;
+    } catch (error) {
+      this.#failure = error as Error;
+      this.#shortage = { bytes: 0, until: leases.now + 1 };
+      onFailed(error);
     }
+    if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
+  }
+
+  async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }, served: readonly number[]): Promise<void> {
+    const { leases } = this.deps;
+    if (this.#waiting.size === 0 && store.liveBytes <= lowWatermark * this.bytesMax) return this.#compact(store);
+    await scan.begin();
+    const survey = await scan.survey();
+    const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
+    this.#attainableBytes = this.#capacityBytes - survey.referencedBytes - leasedBytes;
+    await this.#evictDownTo(lowWatermark, leases.now);
+    if (!this.hasSpace(this.#wantedBytes)) await this.#evictDownTo(reliefMark, leases.latestExpiry);
+
+    const pauseSeconds = Math.min(limits.evictionPauseSeconds, leases.seconds);
+    const isAboveLow = store.liveBytes > lowWatermark * this.bytesMax;
+    if (isAboveLow) this.#pausedUntil = leases.now + pauseSeconds;
+    const bytes = [0, ...served].sort((a, b) => a - b).find((size) => !this.hasSpace(size));
+    if (bytes !== undefined || isAboveLow) this.#survey = await scan.survey();
+    [this.#failure, this.#shortage] = [undefined, undefined];
+    if (bytes === undefined) return;
+    const obstacle = this.#obstacleTo(bytes);
+    // Concurrent writes may have taken the space that this round has freed, and then the next one frees more.
+    if (obstacle.cause === 'use' && this.hasSpace(bytes - this.#reservedBytes)) return;
+    this.#shortage = { bytes, until: leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
+  }
+
+  /** Evicts down to a fraction of the limit, and further if the waiting writes need that. */
+  async #evictDownTo(mark: number, rankMax: number): Promise<void> {
+    const { store, scan } = this.#started!;
+    /** The dead bytes that compaction has left. */
+    let leftBytes = 0;
+    const excessBytes = () => {
+      const fitting = this.#capacityBytes - this.#wantedBytes - this.#reservedBytes - leftBytes;
+      return this.#isClosed ? 0 : store.liveBytes - Math.min(mark * this.bytesMax, fitting);
+    };
+    for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
+      await scan.evict({ excessBytes, rankMax });
+      const isExhausted = excessBytes() > 0;
+      await this.#compact(store);
+      if (isExhausted || this.hasSpace(this.#wantedBytes)) return;
+      leftBytes = this.#deadBytes;
+    }
+  }
+
+  async #compact(store: EvictionStores['store']): Promise<void> {
     await store.compact();
     this.#deadBytes = store.deadBytes();
   }
-
-  #isLow({ liveBytes }: EvictableStore): boolean {
-    return this.#isClosed || liveBytes <= lowWatermark * this.bytesMax;
-  }
-
-  /** Estimates the lease expiry up to which blobs must be evicted to reach the low watermark. */
-  async #estimateCutoff(store: EvictableStore, boost: number): Promise<number> {
-    const { leases, random } = this.deps;
-    const sample: Digest[] = [];
-    for (let i = 0; i < limits.evictionSamplesCount; i++) {
-      const after = toHash(random.bytes(32));
-      sample.push(...(await store.list({ after, limit: limits.evictionSampleBlobsCount, withoutChunks: true })));
-    }
-    const byEnd = sample.map(({ hash, size }) => ({ end: leases.expiryOf(hash), size })).sort((a, b) => a.end - b.end);
-    const all = byEnd.reduce((sum, { size }) => sum + size, 0);
-    let left = boost * all * (1 - (lowWatermark * this.bytesMax) / store.liveBytes);
-    const last = byEnd.find(({ size }) => {
-      left -= size;
-      return left <= 0;
-    });
-    return Math.min(leases.now, last?.end ?? leases.now);
-  }
-
-  /** Evicts blobs whose leases expired by `end`. Stops at the low watermark, or after one pass over the store. */
-  async #evictUntil(
-    { store, retaining, evictCollectable, withChunks }: Stores,
-    retained: ProtectedBlobs | undefined,
-    end: number,
-  ): Promise<Collected> {
-    let start = this.#cursor;
-    let { blobs, bytes } = nothing;
-    let hasWrapped = start === undefined;
-    let hasFreedChunks = false;
-    for (;;) {
-      const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax, withoutChunks: true });
-      const old = page.filter(({ hash }) => this.deps.leases.expiryOf(hash) <= end && !retained?.has(hash));
-      const hashes = old.map(({ hash }) => hash);
-      const cause = { unusedSeconds: this.deps.leases.now - end };
-      const gone = new Set<string>();
-      const evict = async () => {
-        const deleted = await retaining.sweep(hashes, { remove: (some) => store.evict(some), cause, evicts: true });
-        for (const hash of deleted) gone.add(hashKey(hash));
-        return deleted;
-      };
-      if (withChunks === undefined) await evict();
-      else if (await withChunks(old, evict)) hasFreedChunks = true;
-      if (evictCollectable !== undefined && gone.size < old.length) {
-        const isOld = new Set(hashes.map(hashKey));
-        const collectableBlobs = await store.list({
-          after: this.#cursor,
-          limit: page.length,
-          collectableOnly: true,
-          withoutChunks: true,
-        });
-        const oldCollectable = collectableBlobs.map(({ hash }) => hash).filter((hash) => isOld.has(hashKey(hash)));
-        for (const hash of await evictCollectable(oldCollectable)) gone.add(hashKey(hash));
-      }
-      blobs += gone.size;
-      for (const { hash, size } of old) if (gone.has(hashKey(hash))) bytes += size;
-      this.#cursor = page.length < limits.gcBatchCountMax ? undefined : page.at(-1)!.hash;
-      const isFullPass = hasWrapped && (this.#cursor === undefined || isAtOrAfter(this.#cursor, start));
-      if (this.#isLow(store) || (isFullPass && !hasFreedChunks)) return { blobs, bytes };
-      // Standalone blobs that were chunks of the evicted ones can be evicted now, so make another pass.
-      if (isFullPass) [start, hasWrapped, hasFreedChunks] = [this.#cursor, false, false];
-      if (this.#cursor === undefined) hasWrapped = true;
-    }
-  }
 }
 
-function isAtOrAfter(cursor: BlobHash, start: BlobHash | undefined): boolean {
-  return start !== undefined && Buffer.compare(cursor, start) >= 0;
+/** Infinite if only an operator can remove the obstacle. */
+function secondsUntilRetry(obstacle: Obstacle): number {
+  if (obstacle.cause === 'leases') return obstacle.seconds;
+  return obstacle.cause === 'use' ? 1 : Number.POSITIVE_INFINITY;
+}
+
+export function describeObstacle(obstacle: Obstacle): string {
+  switch (obstacle.cause) {
+    case 'failure':
+      return `the cache is full, and eviction is failing: ${obstacle.error.message}`;
+    case 'names':
+      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} cannot be evicted, because files, trees or other names reference them`;
+    case 'leases':
+      return `the cache is full of leased blobs: try again in ${obstacle.seconds} s`;
+    case 'use':
+      return 'the cache is full, and its oldest blobs are in use: try again in 1 s';
+  }
 }

@@ -1,12 +1,13 @@
-// A `BlobStore` that protects the blobs that its callers rely on. It grants a lease on every read and on every `stat`
-// with an intent, and applies the open holds to collectable blobs that are found or written. The underlying store
-// grants the leases of new blobs, because only it knows when they become visible.
+// A `BlobStore` that protects the blobs that its callers rely on. It grants a lease on every `stat` with an intent,
+// records every read as a use, and applies the open holds to collectable blobs that are found or written. The underlying
+// store grants the leases of new blobs, because only it knows when they become visible.
 
 import type {
   BlobHandle,
   BlobStat,
   BlobStore,
   NamedBlob,
+  OpenOptions,
   StatOptions,
   WriteManyOptions,
   WriteResult,
@@ -14,6 +15,7 @@ import type {
 import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
+import { DurableLeaseStore } from './durable-lease-store.js';
 import { holdBlobs, type SharedHolds } from './holds.js';
 import type { Leases } from './leases.js';
 
@@ -24,30 +26,54 @@ export interface LeasingStoreDeps {
   readonly holds: SharedHolds;
 }
 
+/** A caller without an intent does not rely on the result. */
+const isLeasing = ({ intent, protection }: StatOptions) => intent !== undefined && protection === undefined;
+
 export class LeasingStore extends ForwardingStore {
   readonly #leases: Leases | undefined;
   readonly #holds: SharedHolds;
 
   constructor({ store, leases, holds }: LeasingStoreDeps) {
-    super(store);
+    super(leases === undefined ? store : new DurableLeaseStore(store, leases, isLeasing));
     this.#leases = leases;
     this.#holds = holds;
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    // A caller without an intent does not rely on the result.
-    if (options?.intent) this.#leases?.grant(hashes);
     if (options?.intent === 'hold') holdBlobs(this.#holds, hashes);
+    const leases = this.#leases;
+    if (options?.intent === undefined) return super.stat(hashes, options);
+    if (leases === undefined) return super.stat(hashes, options.protection ? withLease(options) : options);
+    if (options.protection !== undefined) return this.#statForLimitedCaller(leases, hashes, options);
+    leases.grant(hashes);
     return super.stat(hashes, options);
   }
 
-  override open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.#leases?.grant([hash]);
-    return super.open(hash);
+  /** Looks the blobs up without a lease. Leases them for a reader, if the readers' budget covers their sizes. */
+  async #statForLimitedCaller(leases: Leases, hashes: readonly BlobHash[], options: StatOptions) {
+    const isUse = options.protection !== 'none';
+    const stats = await super.stat(hashes, { ...options, protection: isUse ? 'use' : 'none' });
+    const found = hashes.flatMap((hash, index) => (stats[index] ? [{ hash, size: stats[index].size }] : []));
+    if (found.length === 0) return stats;
+    if (options.protection === 'reader' && leases.chargeReaders(found)) {
+      const present = found.map(({ hash }) => hash);
+      leases.grant(present);
+      // A blob may have been evicted before the lease was granted.
+      const confirmed = await super.stat(present, withLease(options));
+      let next = 0;
+      return stats.map((stat) => stat && confirmed[next++]);
+    }
+    if (isUse) for (const { hash } of found) leases.touch(hash);
+    return stats.map((stat): BlobStat | undefined => stat && { size: stat.size, isUnleased: true });
+  }
+
+  override open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    if (!options?.isBackground) this.#leases?.touch(hash);
+    return super.open(hash, options);
   }
 
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    this.#leases?.grant([hash]);
+    this.#leases?.touch(hash);
     return super.readNow(hash, target);
   }
 
@@ -58,4 +84,8 @@ export class LeasingStore extends ForwardingStore {
     }
     return super.writeMany(blobs, options);
   }
+}
+
+function withLease({ protection: _, ...options }: StatOptions): StatOptions {
+  return options;
 }

@@ -172,6 +172,12 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#deletions.runExclusive(() => this.#sweepNow(blobs, options));
   }
 
+  /** Returns the blobs that neither a root nor a write in progress protects from eviction now. */
+  async findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
+    if (blobs.length === 0) return [];
+    return this.#deletions.runExclusive(() => this.#findCandidates(blobs, true, () => nextTurn()));
+  }
+
   /** Describes a root that references the blob, for display; undefined if there is none. */
   referrersOf(blob: BlobHash): Promise<string | undefined> {
     return this.#deletions.runExclusive(async () =>

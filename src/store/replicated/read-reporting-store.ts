@@ -2,7 +2,7 @@
 // that were served elsewhere. Reports are delayed and batched, which is safe because a read promises the client
 // nothing.
 
-import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import type { BlobHandle, BlobStore, OpenOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
@@ -20,9 +20,9 @@ export class ReadReportingStore extends ForwardingStore {
     super(store);
   }
 
-  override open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.#record(hash);
-    return super.open(hash);
+  override open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    if (!options?.isBackground) this.#record(hash);
+    return super.open(hash, options);
   }
 
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
@@ -40,8 +40,8 @@ export class ReadReportingStore extends ForwardingStore {
     const used = [...this.#used.values()];
     this.#used = new Map();
     this.#cancel = undefined;
-    // A `stat` with an intent renews the leases. A replica that misses the report evicts by its own data.
-    super.stat(used, { intent: 'keep' }).catch(() => {});
+    // A replica that misses the report evicts by its own data.
+    super.stat(used, { intent: 'keep', protection: 'use' }).catch(() => {});
   }
 
   override close(): Promise<void> {

@@ -39,6 +39,7 @@ it('is equivalent to the flags, for every flag', async () => {
     'max-size': 1_000_000,
     keep: '2h',
     upstream: 'http://a:1,https://b:2',
+    'when-full': 'evict',
     'cold-after': '1d',
     'slow-calls': '5s',
     'cache-size': '1GiB',

@@ -9,7 +9,7 @@ import { projectRoot } from '../../support/project-root.js';
 import { describeWith } from '../../support/shared.js';
 
 describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
-  it('fires one alert for a condition that two servers report, and none for maintenance', () =>
+  it('fires one alert for a condition that two servers report, none for maintenance, and two for a cache in trouble', () =>
     withDirectory(async (directory) => {
       const conditions = [
         { state: 'failing', part: 'bucket', code: 'missing_objects', alert: 'CairnFailing', severity: 'critical' },
@@ -29,10 +29,20 @@ describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
           labels: `ALERTS{alertname="${alert}",alertstate="firing",job="cairn",part="${part}",code="${code}",severity="${severity}"}`,
           value: 1,
         }));
+      const cacheAlerts = {
+        refused_writes: 'CairnCacheRefusesUploads',
+        evicted_leased_blobs: 'CairnCacheBreaksLeases',
+      };
+      for (const [name, alert] of Object.entries(cacheAlerts)) {
+        series.push({ series: `cairn_cache_${name}_total{job="cairn",instance="a"}`, values: '0+1x20' });
+        series.push({ series: `cairn_cache_${name}_total{job="cairn",instance="b"}`, values: '7x20' });
+        const labels = `ALERTS{alertname="${alert}",alertstate="firing",job="cairn",instance="a",severity="warning"}`;
+        firing.push({ labels, value: 1 });
+      }
       const test = {
         interval: '1m',
         input_series: series,
-        promql_expr_test: [{ expr: 'ALERTS', eval_time: '15m', exp_samples: firing }],
+        promql_expr_test: [{ expr: 'ALERTS', eval_time: '19m', exp_samples: firing }],
       };
       const file = join(directory, 'test.yml');
       // JSON is YAML.

@@ -31,13 +31,15 @@ it('reports damage, and an overdue scrub of a disk as unknown', () => {
 });
 
 it('names the error with which eviction fails', () => {
-  const check = cacheCheck({ obstacle: { isFull: false, error: new Error('the tree "docs" is damaged') } });
+  const check = cacheCheck({
+    trouble: { state: 'crowded', obstacle: { cause: 'failure', error: new Error('the tree "docs" is damaged') } },
+  });
   expect(check.read(true)).toMatchObject([{ code: 'eviction_fails', message: expect.stringContaining('"docs"') }]);
 });
 
 it('reports a small cache only once it refuses blobs, and stays ready', () =>
   withDirectory(async (data) => {
-    const { server, url } = await serve(undefined, { data, cache: { bytesMax: 8 * 2 ** 20, keepSeconds: 3600 } });
+    const { server, url } = await serve(undefined, { data, cache: { bytesMax: 4 * 2 ** 20, keepSeconds: 3600 } });
     try {
       const text = async (path: string) => (await fetch(url + path)).text();
       const random = seededRandom(1);
@@ -50,6 +52,7 @@ it('reports a small cache only once it refuses blobs, and stays ready', () =>
       const metrics = await text('/metrics');
       expect(metrics).toContain('cairn_health{part="cache"} 3\n');
       expect(metrics).toMatch(/^cairn_health_condition\{.*code="cache_full".*\} 1$/m);
+      expect(cluster.conditions[0].message).toMatch(/try again in 3[56]\d\d s$/);
       expect(await text('/healthz')).toContain('"serving"');
     } finally {
       await server.close();

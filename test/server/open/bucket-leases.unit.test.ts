@@ -20,16 +20,16 @@ function openUse() {
   };
 }
 
-it('honors the leases of a server that stopped, and evicts nothing after one that crashed', () => {
+it('honors the leases of a server that stopped, and evicts nothing after one that crashed', async () => {
   const [first, second] = [openUse(), openUse()];
-  first.use.begin(false);
+  await first.use.begin('first', []);
   expect(first.findUsed()).toEqual(blobs);
   first.passSeconds(keepSeconds + 1);
   first.use.want(wanted!);
-  second.use.begin(true);
+  await second.use.begin('second', ['first']);
   expect(second.findUsed()).toEqual([]);
 
-  const inherit = second.use.onNodeGone();
+  const { inherit } = second.use.onNodeGone('first');
   expect(second.findUsed()).toEqual(blobs);
   expect(second.use.leave()).toBeUndefined();
   inherit(first.use.leave()!);
@@ -37,19 +37,40 @@ it('honors the leases of a server that stopped, and evicts nothing after one tha
   second.passSeconds(keepSeconds + 2);
   expect(second.findUsed()).toEqual([]);
 
-  second.use.onNodeGone()(new Uint8Array(1));
+  second.use.onNodeGone('third').inherit(new Uint8Array(1));
   expect(second.findUsed()).toEqual(blobs);
   second.passSeconds(keepSeconds);
   expect(second.findUsed()).toEqual([]);
 });
 
-it('evicts nothing when a server rejoins, and no peer knows the leases that were granted meanwhile', () => {
+it('evicts nothing when a server rejoins, and no peer knows the leases that were granted meanwhile', async () => {
   const { use, findUsed, passSeconds } = openUse();
-  use.begin(true);
-  use.begin(true);
+  expect(await use.begin('1', ['peer'])).toBeUndefined();
+  expect(await use.begin('2', ['peer'])).toBe('1');
   expect(findUsed()).toEqual([]);
-  use.begin(false);
+  await use.begin('3', []);
   expect(findUsed()).toEqual(blobs);
   passSeconds(keepSeconds);
+  expect(findUsed()).toEqual([]);
+});
+
+it('evicts again once a crashed server is back with its leases', async () => {
+  const { use, findUsed, passSeconds } = openUse();
+  await use.begin('own', []);
+  passSeconds(keepSeconds + 1);
+  const ended = use.onNodeGone('crashed');
+  expect([ended.isUnknown(), findUsed()]).toEqual([true, blobs]);
+  ended.onResumed();
+  expect([ended.isUnknown(), findUsed()]).toEqual([false, []]);
+});
+
+it('evicts nothing after joining if every server that knew the earlier leases has crashed', async () => {
+  const { use, findUsed, passSeconds } = openUse();
+  await use.begin('own', ['first', 'second']);
+  use.onNodeGone('first').onResumed();
+  expect(findUsed()).toEqual([]);
+  use.onNodeGone('second').onResumed();
+  expect([findUsed(), use.leave()]).toEqual([blobs, undefined]);
+  passSeconds(keepSeconds + 1);
   expect(findUsed()).toEqual([]);
 });

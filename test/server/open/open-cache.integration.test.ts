@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { emptyDigest } from '../../../src/base/digest.js';
 import { serverConfig } from '../../../src/server/config/config.js';
-import { restoreLeases, saveLeases } from '../../../src/server/open/leases-file.js';
+import { readLeases, saveLeases } from '../../../src/server/open/leases-file.js';
 import { startServer } from '../../../src/server/server.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
+import { cellOf } from '../../../src/store/gc/shared-cells.js';
 
 let data: string;
 
@@ -44,13 +45,12 @@ it('preserves the expiry of leases, and discards them if the file is damaged', a
   for (let second = 0; second < 100; second++) leases.advanceClock();
   leases.grant([emptyDigest.hash]);
   const endAfter = async () => {
-    const after = shareLeases(60);
-    await restoreLeases(data, after);
-    return [new Leases(after).now, new Leases(after).expiryOf(emptyDigest.hash)];
+    const saved = await readLeases(data);
+    return saved && 'cells' in saved ? [saved.now, saved.cells[cellOf(emptyDigest.hash, before.cells)]] : saved;
   };
   await saveLeases(data, before);
   expect(await endAfter()).toEqual([100, 161]);
   await saveLeases(data, before);
   await writeFile(join(data, 'promises'), 'x', { flag: 'r+' });
-  expect(await endAfter()).toEqual([0, 60]);
+  expect(await endAfter()).toBeUndefined();
 });

@@ -12,6 +12,7 @@ import { decompress } from '../../../src/lib/zstd/zstd.js';
 import { keyName, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
+import { noUse } from '../../../src/store/bucket/delete/blob-use.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../src/store/bucket/log/heartbeat.js';
 import { convertToChunks, noPause, readBytes, storeChunks } from '../../support/bucket-chunks.js';
@@ -221,7 +222,7 @@ describe('a conversion', () => {
     { deleter: 'another node', isOwn: false },
   ])('neither vetoes nor undoes an eviction by $deleter that starts during its commit', ({ isOwn }) =>
     withTurningNodes(async (nodes, clock) => {
-      const use = { want() {}, findUsed: () => [], begin() {}, onNodeGone: () => () => {}, leave: () => undefined };
+      const use = noUse;
       const objects = new HeldObjects(nodes.objects);
       const converter = await nodes.start({ ...maintained, objects, use });
       const deleter = isOwn ? converter : await nodes.start({ ...maintained, use });
@@ -307,7 +308,7 @@ describe('a conversion', () => {
   it('is no use of the blob, while a write on any node is', () =>
     withTurningNodes(async (nodes) => {
       const wanted: BlobHash[] = [];
-      const use = { findUsed: () => [], begin() {}, onNodeGone: () => () => {}, leave: () => undefined };
+      const use = noUse;
       const store = await nodes.start({ use: { ...use, want: (hash) => void wanted.push(hash) } });
       const { uses } = store.encodings;
       uses.tick();

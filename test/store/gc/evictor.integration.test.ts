@@ -4,9 +4,10 @@ import { expect, it } from 'vitest';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
+import { streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
-import { keepSeconds, withCache } from '../../support/small-cache.js';
+import { keepSeconds, type TestCache, withCache } from '../../support/small-cache.js';
 
 const mib = 2 ** 20;
 
@@ -135,3 +136,83 @@ itRandom('never evicts a blob that it reported present before the lease expires'
     expect(takenBytes()).toBeLessThanOrEqual(2 * mib);
   }),
 );
+
+/** Stores blobs of 100 kB, one each second. */
+async function fill({ store, pass }: TestCache, count: number, seed = 1): Promise<BlobHash[]> {
+  const random = seededRandom(seed);
+  const hashes: BlobHash[] = [];
+  for (; hashes.length < count; pass(1)) hashes.push((await store.write(random.bytes(100_000))).digest.hash);
+  return hashes;
+}
+
+async function present({ store }: TestCache, hashes: readonly BlobHash[]): Promise<BlobHash[]> {
+  const stats = await store.stat(hashes);
+  return hashes.filter((_, index) => stats[index] !== undefined);
+}
+
+it('evicts the oldest blobs for a large one of unknown size, and no more than it needs', () =>
+  withCache({ bytesMax: 4_000_000 }, async (cache) => {
+    const hashes = await fill(cache, 30);
+    cache.pass(keepSeconds + 1);
+    await cache.store.write(streamOf([seededRandom(2).bytes(2_500_000)]));
+    expect(await present(cache, hashes)).toEqual(hashes.slice(18));
+  }));
+
+it('evicts nothing for a large blob that cannot fit, and says when it will', () =>
+  withCache({ bytesMax: 4_000_000 }, async (cache) => {
+    const old = await fill(cache, 10);
+    cache.pass(keepSeconds + 1);
+    await fill(cache, 19, 2);
+    const large = seededRandom(3).bytes(2_500_000);
+    // The old blobs and seven of the leased ones must go. The seventh was stored 13 seconds ago.
+    const seconds = keepSeconds + 1 - 13;
+    await expect(cache.store.write(large)).rejects.toThrow(`try again in ${seconds} s`);
+    expect(await present(cache, old)).toEqual(old);
+    expect(cache.evictor.trouble).toEqual({ state: 'refusing', obstacle: { cause: 'leases', seconds } });
+    cache.pass(seconds - 1);
+    await expect(cache.store.write(large)).rejects.toThrow('try again in 1 s');
+    cache.pass(1);
+    expect(cache.evictor.trouble).toBeUndefined();
+    await cache.store.write(large);
+  }));
+
+it('evicts blobs that were only read last, but before it refuses a write', () =>
+  withCache({ bytesMax: 4_000_000 }, async (cache) => {
+    const read = await fill(cache, 30);
+    cache.pass(keepSeconds + 1);
+    for (const hash of read) await (await cache.store.open(hash))!.close();
+    await fill(cache, 7, 2);
+    expect(await present(cache, read)).toEqual(read);
+    await fill(cache, 28, 3);
+    expect(cache.evictor.counts).toMatchObject({ leasedBlobs: 0, refusedWrites: 0 });
+  }));
+
+it('evicts leased blobs oldest first if it may, and refuses none of many concurrent writes', () =>
+  withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
+    const hashes = await fill(cache, 45);
+    const left = await present(cache, hashes);
+    expect(left.length).toBeGreaterThanOrEqual(34);
+    expect(left).toEqual(hashes.slice(-left.length));
+    expect(cache.evictor.counts.leasedBlobs).toBe(45 - left.length);
+    await Promise.all([2, 3, 4, 5, 6, 7].map((seed) => fill(cache, 15, seed)));
+  }));
+
+it('bounds what readers lease, and renews their budget with time', () =>
+  withCache({ bytesMax: 4_000_000, readerBytes: 500_000 }, async (cache) => {
+    const hashes = await fill(cache, 20);
+    cache.pass(keepSeconds + 1);
+    const leaseAll = async () => {
+      for (const hash of hashes) {
+        const [stat] = await cache.store.stat([hash], { intent: 'keep', protection: 'reader' });
+        expect(stat).toMatchObject({ size: 100_000 });
+        if (!stat!.isUnleased) expect(cache.leases.expiryOf(hash)).toBe(cache.leases.latestExpiry);
+      }
+      return hashes.filter((hash) => cache.leases.isActive(hash)).length;
+    };
+    expect(await leaseAll()).toBe(5);
+    for (let round = 0; round < 20; round++, cache.pass(10)) {
+      hashes.reverse();
+      expect(await leaseAll()).toBeLessThanOrEqual(10);
+    }
+    expect(await leaseAll()).toBeGreaterThanOrEqual(4);
+  }));

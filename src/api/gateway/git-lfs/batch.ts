@@ -71,7 +71,10 @@ async function sizesOf(
   oids: readonly BlobHash[],
 ): Promise<(number | undefined)[]> {
   // An object's row also retains a blob that was stored again as collectable.
-  const stats = await sha256.stat(oids, operation === 'upload' ? { intent: 'keep' } : { intent: 'hold' });
+  const stats = await sha256.stat(
+    oids,
+    operation === 'upload' ? { intent: 'keep' } : { intent: 'hold', protection: 'reader' },
+  );
   const lookups = new Semaphore(limits.lfsLookupsCountMax);
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // A blob that another client stored may be evicted. Only an upload, which needs write permission, records the root.

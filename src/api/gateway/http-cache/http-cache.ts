@@ -47,7 +47,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
               hash === undefined
                 ? writeValue(deps, exchange, nameOf(namespace, key))
                 : writeHashed(deps, exchange, hash);
-            await written.catch((error: Error) => refuseWhenFull(exchange, error));
+            await written.catch(refuseWhenFull);
             return done;
           },
         },

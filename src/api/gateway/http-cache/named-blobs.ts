@@ -27,7 +27,7 @@ export async function hasNamedBlobs(
   const result = resultKey.exec(name.key);
   if (result !== null) return hasOutputsOfValue(deps, folderOf(result), value, call);
   const info = archiveInfoKey.exec(name.key);
-  return info === null || hasArchive(deps, folderOf(info), value);
+  return info === null || hasArchive(deps, folderOf(info), value, call);
 }
 
 /** Tools other than Bazel store arbitrary values under such keys. A value that does not parse counts as complete. */
@@ -66,21 +66,30 @@ async function hasProxiedOutputs(
   const stored = [...files, ...trees].filter(({ size }) => size > 0);
   for (const [index, { hash }] of stored.entries()) {
     if (index > 0 && index % limits.lookupSliceCountMax === 0) await yieldTurn(call.signal);
-    if (!(await hasValue(deps, { ...folder, key: `${folder.key}cas.v2/${hashHex(hash)}` }))) return false;
+    if (!(await hasValue(deps, { ...folder, key: `${folder.key}cas.v2/${hashHex(hash)}` }, call))) return false;
   }
   return stored.length > 0;
 }
 
 /** `folder` is the root of the Nix cache; archive paths are relative to it. */
-async function hasArchive(deps: GatewayReading, folder: ReferenceName, value: Digest): Promise<boolean> {
+async function hasArchive(
+  deps: GatewayReading,
+  folder: ReferenceName,
+  value: Digest,
+  call: Cancelable,
+): Promise<boolean> {
   const info = new TextDecoder().decode(await readWhole(deps.blobs, value));
   const path = /^URL: (nar\/\S+)$/m.exec(info)?.[1];
-  return path === undefined || hasValue(deps, { ...folder, key: folder.key + path });
+  return path === undefined || hasValue(deps, { ...folder, key: folder.key + path }, call);
 }
 
-async function hasValue({ blobs, keyRecords }: GatewayReading, name: ReferenceName): Promise<boolean> {
+async function hasValue(
+  { blobs, keyRecords }: GatewayReading,
+  name: ReferenceName,
+  { protection }: Cancelable,
+): Promise<boolean> {
   const reference = await readReference(keyRecords, name);
   if (reference === undefined) return false;
-  const [stat] = await blobs.stat([reference.blob.hash], { intent: 'hold' });
+  const [stat] = await blobs.stat([reference.blob.hash], { intent: 'hold', protection });
   return stat !== undefined;
 }

@@ -69,7 +69,7 @@ async function reportedAs(
     if (error instanceof Refusal) throw error;
     const actual = errorCode(error);
     if ([code, 'already_exists', 'canceled', ...reportedUnchanged].includes(actual)) throw error;
-    if (actual !== 'failed_precondition') exchange.fault = error;
+    if (actual !== 'failed_precondition' && actual !== 'no_space') exchange.fault = error;
     throw new Refusal(new CairnError(code, `the cache is temporarily unavailable: ${actual}`), {}, status);
   }
 }

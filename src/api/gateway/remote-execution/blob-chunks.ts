@@ -37,9 +37,9 @@ export async function splitBlob(
   const digest = fromRemoteDigest(blobDigest);
   const isBlake3 = digestFunction === DigestFunction_Value.BLAKE3;
   const store = storeFor(deps, digestFunction);
-  const [found] = await store.stat([digest.hash]);
+  // The blob's lease also keeps its chunks in a cache.
+  const [found] = await store.stat([digest.hash], { intent: 'hold', protection: mayWrite ? undefined : 'reader' });
   if (found?.size !== digest.size) throw absent(digest);
-  // Opening the blob also grants the lease that keeps its chunks in a cache.
   const handle = await open(store, digest);
   try {
     let chunks = await sharedChunks(deps, digest, isBlake3, signal);

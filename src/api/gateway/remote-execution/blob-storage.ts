@@ -1,7 +1,7 @@
 // The ContentAddressableStorage service of the Remote Execution API.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import type { NamedBlob } from '../../../base/blob-store.js';
+import type { NamedBlob, Protection } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import {
@@ -21,7 +21,7 @@ import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
 import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing-digests.js';
-import { principalKey } from '../../rpc/call/call-state.js';
+import { principalKey, protectionOf } from '../../rpc/call/call-state.js';
 import { concurrently } from '../../rpc/call/concurrently.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { type BlobChunksDeps, spliceBlob, splitBlob } from './blob-chunks.js';
@@ -36,7 +36,7 @@ export function blobStorageService(
   rpc: Pick<BlobDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
 ): ServiceImpl<typeof ContentAddressableStorage> {
   return {
-    findMissingBlobs: (request, { signal }) => findMissingBlobs(deps, rpc, request, signal),
+    findMissingBlobs: (request, context) => findMissingBlobs(deps, rpc, request, context.signal, protectionOf(context)),
     batchUpdateBlobs: (request, context) => batchUpdateBlobs(deps, request, batchCall(rpc, context)),
     batchReadBlobs: (request, context) => batchReadBlobs(deps, rpc, request, batchCall(rpc, context)),
     getTree: (request, { signal }) => walkTree(storeFor(deps, request.digestFunction), request, signal),
@@ -51,10 +51,11 @@ export async function findMissingBlobs(
   lookups: Lookups,
   { blobDigests, digestFunction }: FindMissingBlobsRequest,
   signal: AbortSignal,
+  protection?: Protection,
 ): Promise<{ missingBlobDigests: DigestMessage[] }> {
   const store = storeFor(deps, digestFunction);
   const requested = { count: blobDigests.length, at: (index: number) => fromRemoteDigest(blobDigests[index]) };
-  const missing = await missingIndexes({ ...lookups, store }, requested, signal);
+  const missing = await missingIndexes({ ...lookups, store }, requested, signal, { protection });
   return { missingBlobDigests: missing.map((index) => blobDigests[index]!) };
 }
 

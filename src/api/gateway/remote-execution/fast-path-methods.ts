@@ -102,11 +102,11 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     const request = await messages.only('unary', readFindMissing);
     try {
       if (!(request instanceof RemoteDigestList)) {
-        const response = await findMissingBlobs(deps, lookups, request, call.signal);
+        const response = await findMissingBlobs(deps, lookups, request, call.signal, call.protection);
         return [envelopeOf(toBinary(FindMissingBlobsResponseSchema, create(FindMissingBlobsResponseSchema, response)))];
       }
       const requested = { ...lookups, store: storeFor(deps, request.digestFunction) };
-      const missing = await missingIndexes(requested, request, call.signal);
+      const missing = await missingIndexes(requested, request, call.signal, { protection: call.protection });
       return [await request.encode(missing, nothing, () => lookups.lookups.take(lookupsPerStep))];
     } finally {
       messages.release();

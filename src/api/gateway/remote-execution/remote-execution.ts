@@ -13,7 +13,7 @@ import {
   SymlinkAbsolutePathStrategy_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
-import { principalKey } from '../../rpc/call/call-state.js';
+import { principalKey, protectionOf } from '../../rpc/call/call-state.js';
 import { dataMessage, limitEntries, type MessageLimitTable } from '../../rpc/call/message-limits.js';
 import { rpcService } from '../../rpc/call/rpc-service.js';
 import type { Gateway, GatewayDeps } from '../gateway-deps.js';
@@ -66,7 +66,8 @@ export const remoteExecution: Gateway = {
     rpcService(
       ActionCache,
       {
-        getActionResult: async (request, context) => decoded(await getActionResult(deps, request, context)),
+        getActionResult: async (request, context) =>
+          decoded(await getActionResult(deps, request, { signal: context.signal, protection: protectionOf(context) })),
         updateActionResult: async (request) => decoded(await updateActionResult(deps, request)),
       },
       { messageLimits },

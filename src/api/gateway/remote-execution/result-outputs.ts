@@ -2,7 +2,7 @@
 // them hours later.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import type { NamedBlobs } from '../../../base/blob-store.js';
+import type { NamedBlobs, Protection } from '../../../base/blob-store.js';
 import { type Digest, digestKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
@@ -12,6 +12,7 @@ import { readEncoded } from './read-message.js';
 /** Only long walks read the signal, because the fast path creates it on demand. */
 export interface Cancelable {
   readonly signal: AbortSignal;
+  readonly protection?: Protection | undefined;
 }
 
 /** Throws `invalid_argument` or `too_large` if an output directory is malformed or exceeds a limit. */
@@ -23,7 +24,7 @@ export async function hasOutputs(store: NamedBlobs, result: NamedDigests, call?:
     if (start > 0) await yieldTurn(call?.signal);
     const slice = digests.slice(start, start + limits.lookupSliceCountMax);
     const hashes = slice.map(({ hash }) => hash);
-    const stats = await store.stat(hashes, { intent: 'keep' });
+    const stats = await store.stat(hashes, { intent: 'keep', protection: call?.protection });
     if (slice.some(({ size }, index) => stats[index]?.size !== size)) return false;
   }
   return true;

@@ -75,7 +75,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
           need: 'write',
           async handle(exchange, hash) {
             const written = writeValue(deps, exchange, nameOf(exchange, hash), detailsOf(exchange));
-            await written.catch((error: Error) => refuseWhenFull(exchange, error));
+            await written.catch(refuseWhenFull);
             return jsonResponse(200, { urls: [] });
           },
         },

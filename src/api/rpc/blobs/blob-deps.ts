@@ -4,13 +4,14 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Outboards } from '../../../store/cas/outboards/outboards.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
+import type { KeptUntil } from './missing-digests.js';
 
 export interface BlobDeps extends Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
   readonly store: BlobStore;
   /** The hash trees from which slices are proved. */
   readonly outboards: Pick<Outboards, 'open'>;
   /** When a lease that begins now ends, in Unix milliseconds. Undefined if blobs stay until they are deleted. */
-  readonly keptUntil?: (() => number) | undefined;
+  readonly keptUntil?: KeptUntil | undefined;
   /** How many slices of one list of digests are looked up concurrently. */
   readonly negotiateConcurrency: number;
   /** Limits the lookups of all calls in one iteration of the event loop. */

@@ -1,7 +1,7 @@
 // cairn.v1.BlobService: blob operations with a single request message.
 
 import { resolve } from 'node:path';
-import type { ServiceImpl } from '@connectrpc/connect';
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { ReplicaStatOptions } from '../../../base/replica-store.js';
@@ -13,6 +13,8 @@ import {
   type StatRequest,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
+import { forReading } from '../../auth/blob-protection.js';
+import { protectionOf } from '../call/call-state.js';
 import { concurrently } from '../call/concurrently.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
@@ -36,10 +38,12 @@ export interface BlobServiceDeps extends BlobDeps {
 export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobService> {
   const { store } = deps;
   return {
-    findMissing: (request, { signal }) => findMissing(deps, request, signal),
-    batchRead: (request, context) => batchRead(deps, request, batchCall(deps, context)),
+    findMissing: (request, context) =>
+      findMissing(deps, { ...request, protection: protectionOf(context) }, context.signal),
+    batchRead: (request, context) =>
+      batchRead(forReading(deps, protectionOf(context)), request, batchCall(deps, context)),
     batchWrite: (request, context) => batchWrite(deps, request, batchCall(deps, context)),
-    stat: (request, context) => statBlobs(deps, request, isLocalPeer(context), context.signal),
+    stat: (request, context) => statBlobs(deps, request, context),
     list: (request) => listBlobs(deps, request),
     async delete(request) {
       const { force, partsOnly } = request;
@@ -52,7 +56,7 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
       await deps.refuseDeletion?.(hashes);
       return { present: (await store.stat(hashes)).map((stat) => stat !== undefined) };
     },
-    readSlice: (request, context) => readSlice(deps, request, context),
+    readSlice: (request, context) => readSlice(forReading(deps, protectionOf(context)), request, context),
   };
 }
 
@@ -64,12 +68,13 @@ function hashesOf({ hashes }: StatRequest | DeleteRequest | CheckDeleteRequest):
 async function statBlobs(
   { store, scrub, keepPath = (hash) => localPathOf(store, hash) }: BlobServiceDeps,
   request: StatRequest,
-  isLocal: boolean,
-  signal: AbortSignal,
+  context: HandlerContext,
 ) {
+  const [isLocal, { signal }] = [isLocalPeer(context), context];
   const hashes = hashesOf(request);
   const options: ReplicaStatOptions = {
     intent: request.withoutParts ? 'keep' : request.asParts ? 'hold' : undefined,
+    protection: protectionOf(context) ?? (request.asUse ? 'use' : undefined),
     reliedOn: request.reliedOn || undefined,
     withoutChunks: request.withoutChunks || undefined,
   };

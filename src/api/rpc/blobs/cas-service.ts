@@ -6,14 +6,15 @@ import { CairnError } from '../../../base/errors.js';
 import type { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Protocol } from '../../../gen/zako/v1/net/net_pb.js';
 import type { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
-import { callerKey } from '../call/call-state.js';
+import { forReading } from '../../auth/blob-protection.js';
+import { callerKey, protectionOf } from '../call/call-state.js';
 import { localEndpoint, type SocketEndpoint, toSocketAddress } from '../call/peer.js';
 import type { TokenHolders } from '../call/token-holders.js';
 import type { TransportTokens } from '../call/transport-tokens.js';
 import { untilAborted } from '../call/until-aborted.js';
 import type { BlobDeps } from './blob-deps.js';
 import { download } from './download.js';
-import { missingDigests } from './missing-digests.js';
+import { findMissing } from './missing-digests.js';
 import { upload } from './upload.js';
 
 export interface CasServiceDeps extends BlobDeps {
@@ -27,10 +28,11 @@ export interface CasServiceDeps extends BlobDeps {
 export function casService(deps: CasServiceDeps): ServiceImpl<typeof ContentAddressableStorage> {
   return {
     /** Sends one response per request, in order, even if nothing is missing: silence would look like a slow server. */
-    async *negotiateBlobs(requests, { signal }) {
+    async *negotiateBlobs(requests, context) {
+      const [{ signal }, protection] = [context, protectionOf(context)];
       for await (const { blobDigests } of untilAborted(requests, signal)) {
-        const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
-        yield { missingBlobDigests: await missingDigests(deps, blobDigests, signal), keptUntilMs };
+        const { missing, keptUntilMs } = await findMissing(deps, { digests: blobDigests, protection }, signal);
+        yield { missingBlobDigests: missing, keptUntilMs };
       }
     },
 
@@ -52,7 +54,7 @@ export function casService(deps: CasServiceDeps): ServiceImpl<typeof ContentAddr
 
 export function transportService(deps: BlobDeps): ServiceImpl<typeof Transport> {
   return {
-    download: (request, context) => download(deps, request, context),
+    download: (request, context) => download(forReading(deps, protectionOf(context)), request, context),
     upload: (requests, context) => upload(deps, requests, context),
   };
 }

@@ -1,7 +1,7 @@
 // Finds the missing blobs in a list, which is the first step of every sync. The list is looked up in slices and other
 // calls run in between, so a long list never blocks the event loop.
 
-import type { BlobStore, StatOptions } from '../../../base/blob-store.js';
+import type { BlobStore, Protection, StatOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -34,6 +34,25 @@ export interface MissingOptions {
   readonly asParts?: boolean | undefined;
   /** Count blobs with fewer replicas as missing. */
   readonly copiesMin?: number | undefined;
+  readonly protection?: Protection | undefined;
+  /** Called if a cache has not leased a blob that it found. */
+  readonly onUnleased?: (() => void) | undefined;
+}
+
+/** Returns when a lease that is granted now expires, in Unix milliseconds; without a lease, the current time. */
+export type KeptUntil = (isLeased?: boolean) => number;
+
+/** The end of the lease that one response reports. Pass `onUnleased` to the lookup, and then read `milliseconds`. */
+export class LeaseEnd {
+  milliseconds: bigint;
+
+  constructor(private readonly keptUntil: KeptUntil | undefined) {
+    this.milliseconds = BigInt(keptUntil?.() ?? 0);
+  }
+
+  readonly onUnleased = (): void => {
+    this.milliseconds = BigInt(this.keptUntil?.(false) ?? 0);
+  };
 }
 
 export interface FoundMissing {
@@ -43,12 +62,13 @@ export interface FoundMissing {
 
 /** Returns the missing digests, and the end of the lease on the other blobs. */
 export async function findMissing(
-  deps: MissingDigestsDeps & { readonly keptUntil?: (() => number) | undefined },
+  deps: MissingDigestsDeps & { readonly keptUntil?: KeptUntil | undefined },
   { digests, ...options }: MissingOptions & { readonly digests: readonly DigestMessage[] },
   signal: AbortSignal,
 ): Promise<FoundMissing> {
-  const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
-  return { missing: await missingDigests(deps, digests, signal, options), keptUntilMs };
+  const end = new LeaseEnd(deps.keptUntil);
+  const missing = await missingDigests(deps, digests, signal, { ...options, onUnleased: end.onUnleased });
+  return { missing, keptUntilMs: end.milliseconds };
 }
 
 /** Like `missingIndexes`, but returns the digests. */
@@ -72,9 +92,9 @@ export async function missingIndexes(
   { store, negotiateConcurrency, lookups }: LookupDeps,
   requested: RequestedDigests,
   signal: AbortSignal,
-  { asParts, copiesMin }: MissingOptions = {},
+  { asParts, copiesMin, protection, onUnleased }: MissingOptions = {},
 ): Promise<number[]> {
-  const statOptions: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep' };
+  const statOptions: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep', protection };
   refuseTooMany(requested.count, limits.digestsPerRequestCountMax, 'digests');
   // Concurrent slices share the budget of one event loop iteration.
   const sliceCount = Math.ceil(limits.lookupSliceCountMax / negotiateConcurrency);
@@ -83,7 +103,7 @@ export async function missingIndexes(
   const found = await concurrently(starts, negotiateConcurrency, signal, async (start) => {
     const end = Math.min(requested.count, start + sliceCount);
     await lookups.take(end - start);
-    return missingInSlice(store, requested, start, end, statOptions);
+    return missingInSlice(store, requested, start, end, statOptions, onUnleased);
   });
   const seen = new SeenDigests(requested);
   const missing: number[] = [];
@@ -101,11 +121,13 @@ async function missingInSlice(
   start: number,
   end: number,
   statOptions: StatOptions,
+  onUnleased: MissingOptions['onUnleased'],
 ): Promise<number[]> {
   const digests: Digest[] = [];
   for (let index = start; index < end; index++) digests.push(requested.at(index));
   const hashes = digests.map(({ hash }) => hash);
   const stats = await store.stat(hashes, statOptions);
+  if (statOptions.protection !== undefined && stats.some((stat) => stat?.isUnleased)) onUnleased?.();
   const missing: number[] = [];
   for (let i = 0; i < digests.length; i++) if (stats[i]?.size !== digests[i]!.size) missing.push(start + i);
   return missing;

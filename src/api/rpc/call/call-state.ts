@@ -1,6 +1,8 @@
 // The state of one call in flight. The handler creates it, and the interceptor records the outcome.
 
-import { Code, type ConnectError, type ContextKey, createContextKey } from '@connectrpc/connect';
+import { Code, type ConnectError, type ContextKey, createContextKey, type HandlerContext } from '@connectrpc/connect';
+import type { Protection } from '../../../base/blob-store.js';
+import { protectionFor } from '../../auth/blob-protection.js';
 import type { Caller } from '../../auth/credentials.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
@@ -27,6 +29,11 @@ export const callStateKey: ContextKey<CallState | undefined> = createContextKey<
 export const principalKey: ContextKey<Principal> = createContextKey<Principal>(anonymousPrincipal, {
   description: 'principal',
 });
+
+/** For the lookups of a call. */
+export function protectionOf({ values, requestHeader }: HandlerContext): Protection | undefined {
+  return protectionFor(values.get(principalKey), (name) => requestHeader.get(name));
+}
 
 /** The credentials that the caller presented. */
 export const callerKey: ContextKey<Caller> = createContextKey<Caller>(

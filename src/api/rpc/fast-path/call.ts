@@ -3,9 +3,11 @@
 
 import { Code } from '@connectrpc/connect';
 import type { BufferPool } from '../../../base/async/buffer-pool.js';
+import type { Protection } from '../../../base/blob-store.js';
 import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { protectionFor } from '../../auth/blob-protection.js';
 import type { Principal } from '../../auth/principal.js';
 import type { ErrorContext } from '../../common/error-map.js';
 import { callerStalled } from '../../flow/cut-off.js';
@@ -26,6 +28,8 @@ export class FastPathCall implements CallSignal {
   /** Whether the call was aborted before its response ended, and why. */
   aborted = false;
   reason: unknown;
+  /** For the call's lookups, once it is admitted. */
+  protection: Protection | undefined;
   readonly #deps: RpcDeps;
   readonly #pool: BufferPool;
   readonly #exchange: FastPathExchange;
@@ -82,8 +86,9 @@ export class FastPathCall implements CallSignal {
     });
   }
 
-  admitted({ name }: Principal): void {
-    this.#state.account = name;
+  admitted(principal: Principal): void {
+    this.#state.account = principal.name;
+    this.protection = protectionFor(principal, (name) => this.#exchange.headers[name]);
   }
 
   /** The dependencies of streaming buffers. */

@@ -8,7 +8,7 @@ import { FindMissingRequestSchema, FindMissingResponseSchema } from '../../../ge
 import { NegotiateBlobsRequestSchema, NegotiateBlobsResponseSchema } from '../../../gen/zako/v1/cas/cas_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
-import { missingDigests, missingIndexes } from '../blobs/missing-digests.js';
+import { LeaseEnd, missingDigests, missingIndexes } from '../blobs/missing-digests.js';
 import type { MessageCost } from '../call/message-limits.js';
 import type { FastPathCall } from './call.js';
 import { DigestList } from './digest-list.js';
@@ -52,7 +52,7 @@ export async function serveNegotiate(
   for (;;) {
     const request = await messages.next((bytes, cost) => parseRequest(deps, negotiation, bytes, cost));
     if (request === undefined) return [];
-    await call.send([await responseTo(deps, request, call.signal)]);
+    await call.send([await responseTo(deps, request, call)]);
     messages.release();
     call.throwIfAborted();
   }
@@ -65,7 +65,7 @@ export async function serveFindMissing(
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('unary', (bytes, cost) => parseRequest(deps, finding, bytes, cost));
   try {
-    return [await responseTo(deps, request, call.signal)];
+    return [await responseTo(deps, request, call)];
   } finally {
     messages.release();
   }
@@ -84,13 +84,15 @@ async function parseRequest(
 
 async function responseTo(
   deps: Deps,
-  { digests, encode, ...how }: ParsedRequest,
-  signal: AbortSignal,
+  { digests, encode, ...options }: ParsedRequest,
+  { signal, protection }: FastPathCall,
 ): Promise<Uint8Array> {
-  const keptUntil = BigInt(deps.keptUntil?.() ?? 0);
+  const end = new LeaseEnd(deps.keptUntil);
+  const how = { ...options, protection, onUnleased: end.onUnleased };
   if (digests instanceof DigestList) {
     const missing = await missingIndexes(deps, digests, signal, how);
-    return digests.encode(missing, encode([], keptUntil), () => deps.lookups.take(lookupsPerStep));
+    return digests.encode(missing, encode([], end.milliseconds), () => deps.lookups.take(lookupsPerStep));
   }
-  return envelopeOf(encode(await missingDigests(deps, digests, signal, how), keptUntil));
+  const missing = await missingDigests(deps, digests, signal, how);
+  return envelopeOf(encode(missing, end.milliseconds));
 }

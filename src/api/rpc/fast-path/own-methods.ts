@@ -5,6 +5,7 @@ import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
+import { forReading } from '../../auth/blob-protection.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { metaCalls } from '../services/meta-service.js';
 import { serveBatchRead } from './batch-read.js';
@@ -20,15 +21,17 @@ export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined 
   const { getKey, rangeKeys, commitTxn } = MetaService.method;
   const { findMissing, batchRead, batchWrite, readSlice } = BlobService.method;
   const blobMethods = [
-    fastPathMethod(Transport.method.download, (call, messages) => serveDownload(deps, call, messages)),
+    fastPathMethod(Transport.method.download, (call, messages) =>
+      serveDownload(forReading(deps, call.protection), call, messages),
+    ),
     fastPathMethod(Transport.method.upload, (call, messages) => serveUpload(deps, call, messages)),
     fastPathMethod(ContentAddressableStorage.method.negotiateBlobs, (call, messages) =>
       serveNegotiate(deps, call, messages),
     ),
     fastPathMethod(findMissing, (call, messages) => serveFindMissing(deps, call, messages)),
-    fastPathMethod(batchRead, (call, messages) => serveBatchRead(deps, call, messages)),
+    fastPathMethod(batchRead, (call, messages) => serveBatchRead(forReading(deps, call.protection), call, messages)),
     fastPathMethod(batchWrite, (call, messages) => serveBatchWrite(deps, call, messages)),
-    fastPathMethod(readSlice, (call, messages) => serveReadSlice(deps, call, messages)),
+    fastPathMethod(readSlice, (call, messages) => serveReadSlice(forReading(deps, call.protection), call, messages)),
   ];
   if (deps.kv === undefined) return blobMethods;
   const calls = metaCalls(deps.kv);

@@ -131,7 +131,8 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
     },
     shareHold: (_request, { signal }) => holdBlobs(deps, signal),
     async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {
-      const cause = unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds };
+      const cause =
+        unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds: unusedSeconds | 0 };
       return { staying: await swept().prepare(sweep, checkedHashes(hashes), cause) };
     },
     findHeldParts: async ({ hashes }) => ({ held: await swept().findHeld(checkedHashes(hashes)) }),

@@ -16,8 +16,8 @@ import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
 import { authorize } from '../../auth/principal.js';
 import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
-import { findMissing, type MissingDigestsDeps } from '../blobs/missing-digests.js';
-import { principalKey } from '../call/call-state.js';
+import { findMissing, type KeptUntil, LeaseEnd, type MissingDigestsDeps } from '../blobs/missing-digests.js';
+import { principalKey, protectionOf } from '../call/call-state.js';
 import { untilDone } from '../call/until-done.js';
 import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
 import { pinCalls } from './pin-calls.js';
@@ -38,7 +38,7 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'> {
 
 export interface RetentionServiceDeps extends RetentionDeps, HoldBlobsDeps, TreeCheckDeps, MissingDigestsDeps {
   /** See `BlobDeps`. */
-  readonly keptUntil?: (() => number) | undefined;
+  readonly keptUntil?: KeptUntil | undefined;
 }
 
 export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof RetentionService> {
@@ -49,7 +49,8 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       if (all) authorize(values.get(principalKey), 'admin');
       yield* holdBlobs(deps, signal, all);
     },
-    extendLease: (request, { signal }) => findMissing(deps, request, signal),
+    extendLease: (request, context) =>
+      findMissing(deps, { ...request, protection: protectionOf(context) }, context.signal),
     async *collectParts({ trustMetadata, evictUnclassified, saveSpace, forgetPaths }, { signal }) {
       if (evictUnclassified) await deps.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
@@ -62,13 +63,20 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       const { space, ...collected } = await collecting;
       yield { ...counts(collected), done: true, ...(space && { space: spaceMessage(space) }) };
     },
-    async explainBlob(request) {
+    async explainBlob(request, context) {
       const hash = toHash(request.hash);
-      const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
-      const [[kept], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
+      const end = new LeaseEnd(deps.keptUntil);
+      const finding = store.stat([hash], { intent: 'keep', protection: protectionOf(context) });
+      const [[kept], handle] = await Promise.all([finding, store.open(hash)]);
       await handle?.close();
+      if (kept?.isUnleased) end.onUnleased();
       const neededBy = handle && (await deps.referrersOf(hash));
-      return { present: handle !== undefined, kept: kept !== undefined, neededBy: neededBy ?? '', keptUntilMs };
+      return {
+        present: handle !== undefined,
+        kept: kept !== undefined,
+        neededBy: neededBy ?? '',
+        keptUntilMs: end.milliseconds,
+      };
     },
     async *measureNames(_request, { signal }) {
       const measuring = usage.measure(signal);

@@ -20,6 +20,7 @@ import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { respondsInJson } from '../blobs/batch-call.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
+import { protectionOf } from '../call/call-state.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
@@ -29,7 +30,7 @@ export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeServi
     statTree: (request, { signal }) => statTree(deps, request, signal),
     listTree: (request, context) => listTree(deps, request, context),
     diffTrees: (request, context) => listChanges(deps, request, context),
-    checkTree: (request, { signal }) => checkTree(deps, request, signal),
+    checkTree: (request, context) => checkTree(deps, request, context),
     ...namedTreeCalls(deps),
   };
 }
@@ -80,13 +81,14 @@ async function listChanges({ store }: TreeServiceDeps, request: DiffTreesRequest
 async function checkTree(
   { store, completeTrees }: TreeServiceDeps,
   { tree, asParts }: CheckTreeRequest,
-  signal: AbortSignal,
+  context: HandlerContext,
 ) {
+  const [{ signal }, protection] = [context, protectionOf(context)];
   const root = toHash(tree);
   const intent = asParts ? undefined : 'keep';
   const missing = new Map<string, Digest>();
   const verify = async () => {
-    for await (const digest of missingTreeBlobs(store, root, { signal, intent })) {
+    for await (const digest of missingTreeBlobs(store, root, { signal, intent, protection })) {
       missing.set(digestKey(digest), digest);
       if (missing.size === limits.treeMissingCountMax) break;
     }

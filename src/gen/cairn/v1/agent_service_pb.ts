@@ -298,7 +298,8 @@ export type CondemnPartsRequest = Message<"cairn.v1.CondemnPartsRequest"> & {
   ordered: boolean;
 
   /**
-   * Set for cache eviction, which retains collectable blobs, leased blobs, and blobs used within this many seconds.
+   * Set for cache eviction, which retains collectable blobs, leased blobs, and blobs used within one lease period plus
+   * this many seconds. A value of 2^31 or more stands for a negative number, in two's complement.
    *
    * @generated from field: optional uint32 unused_seconds = 4;
    */

@@ -122,6 +122,6 @@ function sameKind(queue: readonly Deletion[]): Deletion[] {
 }
 
 function termsOf(cause: DeletionCause): DeleteTerms {
-  if (typeof cause === 'object') return { kind: 'unused', unusedSeconds: Math.max(0, cause.unusedSeconds) };
+  if (typeof cause === 'object') return { kind: 'unused', unusedSeconds: cause.unusedSeconds };
   return { kind: cause === 'ordered' ? 'ordered' : 'parts', unusedSeconds: 0 };
 }

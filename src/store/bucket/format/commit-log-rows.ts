@@ -172,7 +172,7 @@ const deleteKinds: readonly DeleteKind[] = ['all', 'parts', 'ordered', 'unused']
 
 export interface DeleteTerms {
   readonly kind: DeleteKind;
-  /** 0 unless the kind is `unused`. */
+  /** As in `DeletionCause`. 0 unless the kind is `unused`. */
   readonly unusedSeconds: number;
 }
 
@@ -181,7 +181,7 @@ const deleteTermsBytes = 5;
 export function encodePendingDelete({ kind, unusedSeconds }: DeleteTerms, hashes: readonly BlobHash[]): Uint8Array {
   const value = Buffer.alloc(deleteTermsBytes + hashLength * hashes.length);
   value[0] = deleteKinds.indexOf(kind);
-  value.writeUInt32BE(unusedSeconds, 1);
+  value.writeInt32BE(unusedSeconds, 1);
   for (const [i, hash] of hashes.entries()) value.set(hash, deleteTermsBytes + hashLength * i);
   return value;
 }
@@ -189,7 +189,7 @@ export function encodePendingDelete({ kind, unusedSeconds }: DeleteTerms, hashes
 export function decodePendingDelete(value: Uint8Array): { readonly terms: DeleteTerms; readonly hashes: BlobHash[] } {
   const kind = deleteKinds[value[0] ?? deleteKinds.length];
   if (kind === undefined || value.length % hashLength !== deleteTermsBytes) throw damaged('pending delete');
-  const unusedSeconds = Buffer.from(value.buffer, value.byteOffset, value.byteLength).readUInt32BE(1);
+  const unusedSeconds = Buffer.from(value.buffer, value.byteOffset, value.byteLength).readInt32BE(1);
   const count = (value.length - deleteTermsBytes) / hashLength;
   const hashAt = (i: number) => {
     const at = deleteTermsBytes + hashLength * i;

@@ -104,7 +104,9 @@ export class BatchWriter implements AppendObserver {
     const existed =
       digest.size === 0 || (collectable ? catalog.hasIntact(digest.hash) : catalog.hasStandalone(digest.hash));
     // A collectable write that repairs a damaged blob may have to leave it standalone; `writeOne` decides that.
-    if (!existed && ((collectable && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
+    const isRepair = !existed && collectable && catalog.has(digest.hash);
+    // `writeOne` also waits for eviction.
+    if (!existed && (isRepair || quota?.hasSpace(digest.size) === false || !commits.tryBegin(digest.hash))) {
       this.#writeOther(index, blob);
       return;
     }

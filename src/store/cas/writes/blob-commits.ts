@@ -6,6 +6,7 @@ import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-
 import { type BlobHash, type Digest, emptyDigest } from '../../../base/digest.js';
 import { assert, errorCode } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
+import { limits } from '../../../base/limits.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -69,6 +70,12 @@ export class BlobCommits {
       if (digest.size === 0) return this.result(emptyDigest, true);
       if (collectable) await this.deps.allow(recordsFor(collectable));
       await this.deps.log.waitForSpace();
+      // Nothing may yield between the last check and the commit, which takes the space.
+      for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
+        const evicting = this.#makeSpace(digest, collectable);
+        if (evicting === undefined) break;
+        await evicting;
+      }
       const existed = await this.queue.run(
         digest.hash,
         () => (collectable ? catalog.hasIntact(digest.hash) : this.#hasStandalone(digest.hash)),
@@ -80,6 +87,12 @@ export class BlobCommits {
       await dropSpooled(files.temporary, spooled);
       throw error;
     }
+  }
+
+  #makeSpace({ hash, size }: Digest, collectable: Collectable | undefined): Promise<void> | undefined {
+    const { quota, catalog } = this.deps;
+    if (quota === undefined || quota.hasSpace(size)) return undefined;
+    return (collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash)) ? undefined : quota.makeSpace(size);
   }
 
   #hasStandalone(hash: BlobHash): boolean {

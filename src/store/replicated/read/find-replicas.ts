@@ -101,7 +101,8 @@ export async function findOnQuorum(
 ): Promise<(BlobStat | undefined)[]> {
   const { map } = deps;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
-  const call = (store: ReplicaStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
+  const reliedOn = options.protection === undefined || undefined;
+  const call = (store: ReplicaStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn });
   // A blob that a current local replica lacks was never acknowledged.
   const isKnownHere = (partition: number) =>
     map.placement.partitions[partition]!.replicas.includes(map.self) && !map.isStale(map.self, partition);

@@ -54,8 +54,20 @@ export interface LocalReplicaDeps {
 
 export interface StoredLeases {
   grant(hashes: readonly BlobHash[]): void;
-  /** Negative while the lease is active. */
-  secondsSinceExpiry(hash: BlobHash): number;
+  /** Records a use without a lease. */
+  touch(hash: BlobHash): void;
+  /** This node's vote on an eviction: see `DeletionCause`. */
+  retains(hash: BlobHash, unusedSeconds: number): boolean;
+}
+
+/** Must precede the lookup: then either the evictor sees the lease, or the caller misses the blob. */
+export function protectBlobs(
+  leases: StoredLeases | undefined,
+  hashes: readonly BlobHash[],
+  { reliedOn, protection }: ReplicaStatOptions = {},
+): void {
+  if (reliedOn) leases?.grant(hashes);
+  else if (protection === 'use') for (const hash of hashes) leases?.touch(hash);
 }
 
 export interface BegunWrite {
@@ -169,7 +181,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
       if (written.has(hashKey(blob)) || this.#pendingDeletes.has(blob)) return true;
       if (cause === 'unneeded') return standalone[at] !== undefined;
       const isCollectable = stats[at] !== undefined && standalone[at] === undefined;
-      return isCollectable || this.#leases === undefined || this.#leases.secondsSinceExpiry(blob) < cause.unusedSeconds;
+      return isCollectable || this.#leases === undefined || this.#leases.retains(blob, cause.unusedSeconds);
     });
     const deletable = blobs.filter((blob) => !staying.includes(blob));
     if (deletable.length > 0) this.#pendingDeletes.prepare(transaction, deletable);
@@ -201,8 +213,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   }
 
   override async stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
-    // Grant the lease before the lookup: then either the evictor sees the lease, or this caller misses the blob.
-    if (options?.reliedOn) this.#leases?.grant(hashes);
+    protectBlobs(this.#leases, hashes, options);
     if (options?.intent !== 'hold' && !options?.reliedOn) return super.stat(hashes, options);
     await this.#pendingDeletes.decided(hashes);
     const stats = await super.stat(hashes, options);

@@ -8,10 +8,14 @@ it('hands leases over to the other nodes, except from a node without clients', a
     const events: string[] = [];
     const use: BlobUse = {
       ...noUse,
-      begin: (isKnown) => void events.push(isKnown ? 'known' : 'unknown'),
+      begin: async (_, others) => void events.push(others.length > 0 ? 'known' : 'unknown'),
       onNodeGone() {
         events.push('gone');
-        return (left) => void events.push(Buffer.from(left).toString());
+        return {
+          isUnknown: () => true,
+          inherit: (left) => void events.push(Buffer.from(left).toString()),
+          onResumed() {},
+        };
       },
     };
     await nodes.start({ use });

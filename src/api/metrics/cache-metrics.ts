@@ -1,0 +1,50 @@
+// The metrics of a server that runs as a cache: its limit, its leases, and what it has evicted and refused.
+
+import type { MetricObject } from 'prom-client';
+import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
+import type { Evictor } from '../../store/gc/evictor.js';
+import { histogramValues, metric } from './counters.js';
+
+export type MeteredCache = Pick<Evictor, 'bytesMax' | 'counts' | 'leasedBytes'>;
+
+export async function cacheMetrics(cache: MeteredCache): Promise<MetricObject[]> {
+  // A store that cannot be listed must not cost the other metrics.
+  const leasedBytes = await cache.leasedBytes().catch(() => undefined);
+  const { blobs, bytes, leasedBlobs, refusedWrites, byIdleSeconds, idleSecondsSum } = cache.counts;
+  const only = (value: number | undefined) => (value === undefined ? [] : [{ labels: {}, value }]);
+  const idle = 'cairn_cache_evicted_idle_seconds';
+  return [
+    metric('gauge', 'cairn_cache_limit_bytes', 'The size limit of the cache (--max-size).', only(cache.bytesMax)),
+    metric(
+      'gauge',
+      'cairn_cache_leased_bytes',
+      'Stored bytes of the blobs that this server has leased. Estimated from a sample in a cache of over 1,000 blobs.',
+      only(leasedBytes),
+    ),
+    metric('counter', 'cairn_cache_evicted_blobs_total', 'Blobs that this server has evicted.', only(blobs)),
+    metric(
+      'counter',
+      'cairn_cache_evicted_bytes_total',
+      'Total size of the evicted blobs in bytes, as clients read them.',
+      only(bytes),
+    ),
+    metric(
+      'counter',
+      'cairn_cache_evicted_leased_blobs_total',
+      'Blobs that were evicted before their lease expired, which only --when-full evict allows.',
+      only(leasedBlobs),
+    ),
+    metric(
+      'histogram',
+      idle,
+      'Time from the last use of a blob to its eviction, in seconds.',
+      histogramValues(idle, {}, { bounds: idleSecondsBounds, counts: byIdleSeconds, sum: idleSecondsSum }),
+    ),
+    metric(
+      'counter',
+      'cairn_cache_refused_writes_total',
+      'Blobs that the cache has refused because it was full.',
+      only(refusedWrites),
+    ),
+  ];
+}

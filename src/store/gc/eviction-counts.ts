@@ -1,0 +1,26 @@
+// What a cache has evicted and refused since the server started, for its metrics.
+
+const [minute, hour, day] = [60, 3600, 86_400];
+
+/** The upper bounds of the histogram of idle times, in seconds. */
+export const idleSecondsBounds = [minute, 10 * minute, hour, 4 * hour, 12 * hour, day, 3 * day, 7 * day, 30 * day];
+
+export class EvictionCounts {
+  blobs = 0;
+  /** The size of the blobs as clients read them. */
+  bytes = 0;
+  /** Blobs that were evicted before their lease expired. */
+  leasedBlobs = 0;
+  refusedWrites = 0;
+  /** The evicted blobs by the time since their last use, for each bound. The last count is for longer times. */
+  readonly byIdleSeconds: number[] = new Array(idleSecondsBounds.length + 1).fill(0);
+  idleSecondsSum = 0;
+
+  add(size: number, idleSeconds: number, wasLeased: boolean): void {
+    this.blobs++;
+    this.bytes += size;
+    if (wasLeased) this.leasedBlobs++;
+    this.byIdleSeconds[idleSecondsBounds.filter((bound) => bound < idleSeconds).length]!++;
+    this.idleSecondsSum += idleSeconds;
+  }
+}

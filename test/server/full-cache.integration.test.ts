@@ -1,0 +1,198 @@
+// A server that is a full cache: what it evicts, and how it explains a refusal.
+
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { Digest } from '../../src/base/digest.js';
+import { formatHash } from '../../src/base/digest.js';
+import type { CairnClient } from '../../src/client/cairn-client.js';
+import { connect } from '../../src/client/connect.js';
+import type { ServerConfig } from '../../src/server/config/config.js';
+import { password } from '../support/accounts.js';
+import { runCairn } from '../support/cairn-process.js';
+import { withDirectory } from '../support/local-store.js';
+import { MemoryObjectStore } from '../support/memory-object-store.js';
+import { seededRandom } from '../support/random.js';
+import { serve } from '../support/served.js';
+import { textBytes } from '../support/text-bytes.js';
+
+const bytesMax = 8 * 2 ** 20;
+const blobBytes = 200_000;
+
+class TestCache {
+  readonly #random = seededRandom(1);
+
+  constructor(
+    readonly url: string,
+    public client: CairnClient,
+    readonly directory: string,
+  ) {}
+
+  async store(count: number, size = blobBytes): Promise<Digest[]> {
+    const digests: Digest[] = [];
+    while (digests.length < count) digests.push((await this.client.put(this.#random.bytes(size))).digest);
+    return digests;
+  }
+
+  /** Uses a listing, because a lookup would withdraw a blob from an eviction in a bucket. */
+  async present(digests: readonly Digest[]): Promise<Digest[]> {
+    const listed = new Set<string>();
+    for await (const { hash } of this.client.list()) listed.add(formatHash(hash));
+    return digests.filter(({ hash }) => listed.has(formatHash(hash)));
+  }
+
+  async metric(name: string): Promise<number> {
+    const text = await (await fetch(`${this.url}/metrics`)).text();
+    return Number(new RegExp(`^cairn_cache_${name} (\\S+)$`, 'm').exec(text)?.[1]);
+  }
+
+  untilLeasesExpire(): Promise<void> {
+    return expect.poll(() => this.metric('leased_bytes')).toBe(0);
+  }
+
+  async conditions(): Promise<unknown> {
+    return ((await (await fetch(`${this.url}/api/v1/health`)).json()) as { data: { conditions: unknown } }).data
+      .conditions;
+  }
+
+  async cairn(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await runCairn(args, { server: this.url });
+    expect(code, stderr).toBe(0);
+    return stdout;
+  }
+}
+
+type Settings = Partial<ServerConfig>;
+
+async function inCache(
+  directory: string,
+  settings: Settings,
+  body: (cache: TestCache) => Promise<void>,
+): Promise<void> {
+  const { server, url } = await serve(undefined, { data: join(directory, 'data'), ...settings });
+  const cache = new TestCache(url, connect(url), directory);
+  try {
+    await body(cache);
+  } finally {
+    cache.client.close();
+    await server.close();
+  }
+}
+
+const withCache = (settings: Settings, body: (cache: TestCache) => Promise<void>) =>
+  withDirectory((directory) => inCache(directory, settings, body));
+
+describe.each([
+  { name: 'a disk', backend: (): Settings => ({}) },
+  {
+    name: 'a bucket',
+    backend: (): Settings => ({
+      bucket: { url: 's3://test', cacheBytesMax: 2 ** 20, objects: new MemoryObjectStore() },
+    }),
+  },
+])('on $name', ({ backend }) => {
+  it('evicts the oldest blobs down to 75 %, counts them, and stays healthy, whatever a backup has read', () =>
+    withCache({ ...backend(), cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
+      const oldest = await cache.store(12);
+      await cache.untilLeasesExpire();
+      const newer = await cache.store(20);
+      await cache.untilLeasesExpire();
+      await cache.cairn('backup', join(cache.directory, 'backup'));
+      expect(await cache.metric('leased_bytes')).toBe(0);
+      await cache.store(4);
+      await expect.poll(() => cache.metric('evicted_blobs_total')).toBe(5);
+      expect([(await cache.present(oldest)).length, await cache.present(newer)]).toEqual([7, newer]);
+      expect(await cache.metric('evicted_bytes_total')).toBe(5 * blobBytes);
+      expect(await cache.metric('evicted_idle_seconds_count')).toBe(5);
+      expect(await cache.metric('evicted_idle_seconds_sum')).toBeGreaterThanOrEqual(5 * 4);
+      expect(await cache.conditions()).toEqual([]);
+    }));
+
+  it('evicts leased blobs with --when-full evict, and counts them', () =>
+    withCache({ ...backend(), cache: { bytesMax, keepSeconds: 3600, whenFull: 'evict' } }, async (cache) => {
+      const all = await cache.store(60);
+      await expect.poll(async () => (await cache.present(all)).length * blobBytes).toBeLessThan(0.94 * bytesMax);
+      const accounted = async () =>
+        (await cache.metric('evicted_leased_blobs_total')) + (await cache.present(all)).length;
+      await expect.poll(accounted).toBe(60);
+      expect((await cache.present(all)).length * blobBytes).toBeGreaterThan(0.8 * bytesMax);
+      expect(await cache.metric('refused_writes_total')).toBe(0);
+    }));
+
+  it('frees the chunks of the blobs that it evicts', () =>
+    withCache(
+      { ...backend(), cache: { bytesMax, keepSeconds: 1 }, chunking: { kind: 'fastcdc', averageBytes: 2 ** 17 } },
+      async (cache) => {
+        const chunked = [(await cache.client.put(textBytes(seededRandom(2), 2_500_000))).digest];
+        await cache.cairn('gc');
+        expect((await cache.client.usage()).blobs).toBeGreaterThan(5);
+        await cache.untilLeasesExpire();
+        const newer = await cache.store(36);
+        await expect.poll(() => cache.present(chunked)).toEqual([]);
+        await expect.poll(async () => (await cache.client.usage()).blobs - (await cache.present(newer)).length).toBe(0);
+        expect((await cache.present(newer)).length).toBeGreaterThanOrEqual(30);
+      },
+    ));
+});
+
+it('reports a bucket that is above its limit without claiming that it refuses blobs', () => {
+  const bucket = { url: 's3://test', cacheBytesMax: 2 ** 20, objects: new MemoryObjectStore() };
+  return withCache({ bucket, cache: { bytesMax, keepSeconds: 3600 } }, async (cache) => {
+    await cache.store(1, bytesMax);
+    await expect.poll(() => cache.conditions()).toMatchObject([{ code: 'cache_overfull', state: 'degraded' }]);
+  });
+});
+
+it('lets a reader lease some blobs but not the whole cache, and reports which', () =>
+  withDirectory(async (directory) => {
+    let old: Digest[] = [];
+    await inCache(directory, { cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
+      old = await cache.store(32);
+      await cache.untilLeasesExpire();
+    });
+    await inCache(directory, { cache: { bytesMax, keepSeconds: 3600 } }, async (cache) => {
+      await (await cache.client.accounts()).addAccount({ name: 'root', password, roles: ['admin'] });
+      cache.client.close();
+      cache.client = connect(cache.url, { user: 'root', password });
+      const { token } = await (await cache.client.accounts()).createToken({ operations: ['read'] });
+      const reader = connect(cache.url, { token });
+      const retention = await reader.retention();
+      const isLeased = async (digests: Digest[]) => {
+        const { missing, keptUntil } = await retention.extendLease(digests);
+        expect(missing).toEqual([]);
+        return keptUntil! > Date.now() + 1_800_000;
+      };
+      const leased = old.slice(0, 3);
+      expect([await isLeased(leased), await isLeased(old), await isLeased(leased)]).toEqual([true, false, true]);
+      expect(await reader.missing(old)).toEqual([]);
+      for (const digest of old) await reader.readBatch([digest]);
+      reader.close();
+      await cache.store(35);
+      expect(await cache.present(leased)).toEqual(leased);
+    });
+  }));
+
+it('names a damaged tree that stops eviction, in the refusal and in its health', () =>
+  withCache({ cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
+    const source = join(cache.directory, 'source');
+    await mkdir(source);
+    await writeFile(join(source, 'file'), 'text');
+    const [root] = /blake3:[0-9a-f]{64}/.exec(await cache.cairn('sync', source, '--name', 'docs'))!;
+    await cache.cairn('rm', '--force', root);
+    await expect(cache.store(50)).rejects.toThrow(/eviction is failing: .*docs/);
+    const message = expect.stringContaining('docs');
+    expect(await cache.conditions()).toContainEqual(
+      expect.objectContaining({ code: 'eviction_fails', state: 'failing', message }),
+    );
+  }));
+
+it('says so if names fill the cache', () =>
+  withCache({ cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
+    const [pinned] = await cache.store(1, 7_000_000);
+    await cache.cairn('pin', 'add', 'kept', formatHash(pinned!.hash));
+    await expect(cache.store(1, 1_000_000)).rejects.toThrow(/6\.7 MiB cannot be evicted/);
+    expect(await cache.conditions()).toMatchObject([
+      { code: 'cache_full', advice: expect.stringContaining('cairn du') },
+    ]);
+    expect(await cache.metric('refused_writes_total')).toBe(1);
+  }));
