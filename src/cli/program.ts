@@ -47,6 +47,7 @@ const commandGroups: Readonly<Record<string, Readonly<Record<string, Loader>>>> 
     du: async () => (await import('./admin/du.js')).addDuCommand,
     why: async () => (await import('./why.js')).addWhyCommand,
     pin: async () => (await import('./pin.js')).addPinCommand,
+    cache: async () => (await import('./admin/cache.js')).addCacheCommand,
     gc: async () => (await import('./admin/gc.js')).addGcCommand,
   },
   'Manage access:': {

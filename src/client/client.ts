@@ -21,7 +21,14 @@ export type { ClusterClient, ServerNode } from './services/cluster-client.js';
 export type { EventClient, ServerEvent } from './services/event-client.js';
 export type { NamedTree, NamedTreeClient } from './services/named-tree-client.js';
 export type { PublishedRecord } from './services/publication.js';
-export type { NameUsage, Pin, RetentionClient } from './services/retention-client.js';
+export type {
+  CacheKey,
+  CacheNamespace,
+  CacheUsage,
+  NameUsage,
+  Pin,
+  RetentionClient,
+} from './services/retention-client.js';
 export type { FollowedRecord, StreamClient, StreamStatus } from './services/stream-client.js';
 export type { CompressionMode, ConnectOptions, Traffic } from './transport/connect-options.js';
 export type { BaseInput } from './transport/delta-calls.js';

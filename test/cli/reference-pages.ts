@@ -121,6 +121,7 @@ async function renderAllMetrics(): Promise<string> {
     upstream: () => ({ isConnected: true, hits: 0, misses: 0, fetchedBytes: 0 }),
     health: async () => healthReport(['server'], [condition]),
     cache: { bytesMax: 0, counts: new EvictionCounts(), leasedBytes: async () => 0 },
+    namespaces: () => ({ namespaces: [{ namespace: 'namespace', keys: 0, bytes: 0, aloneBytes: 0 }], totalBytes: 0 }),
     isReadOnly: () => false,
     freeBytes: async () => 0,
     ignoredTokens: () => 0,

@@ -5,10 +5,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Code, type ConnectError, createClient } from '@connectrpc/connect';
+import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
+import { ActionCache } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { startCairnServer } from '../support/cairn-process.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
@@ -74,6 +77,69 @@ it('converts a cluster to a cache once all its servers have been stopped', async
     await Promise.all(group.names.map((name) => group.start(name, flags)));
     await group.kill('master-3');
     await expect(group.start('master-3')).rejects.toThrow('start all servers of a cluster with --max-size');
+  } finally {
+    await group.stop();
+    rmSync(work, { recursive: true });
+  }
+});
+
+const bazelFlags = ['--max-size', '16MiB', '--workers', '2', '--gateway', 'bazel'];
+
+/** Calls the action cache over gRPC, as Bazel does. Each call has a new connection, for another worker. */
+function actionCache(url: string, index: number) {
+  const sessionManager = new Http2SessionManager(url);
+  const client = createClient(ActionCache, createGrpcTransport({ baseUrl: url, sessionManager }));
+  const action = { instanceName: 'main', actionDigest: { hash: String(index).padStart(64, '0'), sizeBytes: 1n } };
+  const end = () => sessionManager.abort();
+  return {
+    store: () =>
+      client.updateActionResult({ ...action, actionResult: { stdoutRaw: Buffer.from(`${index}`) } }).finally(end),
+    find: () =>
+      client
+        .getActionResult(action)
+        .then(
+          () => 'hit',
+          ({ code }: ConnectError) => Code[code],
+        )
+        .finally(end),
+  };
+}
+
+const indexes = Array.from({ length: 10 }, (_, index) => index);
+const findAll = async (url: string) =>
+  new Set(await Promise.all(indexes.map((index) => actionCache(url, index).find())));
+
+it('clears a namespace for all workers, and sums their lookups', async () => {
+  const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
+  const { url, stop } = await startCairnServer(['--data', work, ...bazelFlags]);
+  try {
+    for (const index of indexes) await actionCache(url, index).store();
+    expect(await findAll(url)).toEqual(new Set(['hit']));
+    expect(JSON.parse((await runCairn(['cache', '--json'], { server: url })).stdout)).toMatchObject({
+      keys: 10,
+      hits: 10,
+    });
+    expect(await runCairn(['cache', 'clear', 'bazel/main', '--yes'], { server: url })).toMatchObject({ code: 0 });
+    expect(await findAll(url)).toEqual(new Set(['NotFound']));
+  } finally {
+    await stop();
+    rmSync(work, { recursive: true });
+  }
+});
+
+it('clears a namespace on all nodes, including one that was away', async () => {
+  const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
+  const group = await RaftProcesses.start(work, 3, { flags: ['--max-size', '16MiB', '--gateway', 'bazel'] });
+  try {
+    for (const index of indexes) await actionCache(group.urls[index % 3]!, index).store();
+    for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['hit']));
+    await group.kill('master-3');
+    // It fails while the survivors have no leader.
+    const clear = () => runCairn(['cache', 'clear', 'bazel/main', '--yes'], { server: group.urls[0] });
+    await expect.poll(async () => (await clear()).stderr, { interval: 500 }).toMatch(/^$|has no keys/);
+    for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['NotFound']));
+    await group.start('master-3');
+    for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['NotFound']));
   } finally {
     await group.stop();
     rmSync(work, { recursive: true });

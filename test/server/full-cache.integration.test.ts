@@ -2,11 +2,18 @@
 
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { type Client, createClient, type Interceptor } from '@connectrpc/connect';
+import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { describe, expect, it } from 'vitest';
 import type { Digest } from '../../src/base/digest.js';
-import { formatHash } from '../../src/base/digest.js';
+import { formatHash, hashHex } from '../../src/base/digest.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/connect.js';
+import {
+  ActionCache,
+  ContentAddressableStorage,
+  DigestFunction_Value,
+} from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
@@ -143,6 +150,28 @@ it('reports a bucket that is above its limit without claiming that it refuses bl
   });
 });
 
+const remoteDigest = ({ hash, size }: Digest) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) });
+const action = { digestFunction: DigestFunction_Value.BLAKE3, actionDigest: { hash: '1'.repeat(64), sizeBytes: 1n } };
+
+interface BazelClients {
+  readonly blobs: Client<typeof ContentAddressableStorage>;
+  readonly results: Client<typeof ActionCache>;
+}
+
+async function withBazel(url: string, authorization: string, body: (clients: BazelClients) => Promise<unknown>) {
+  const sessionManager = new Http2SessionManager(url);
+  const authorize: Interceptor = (next) => (request) => {
+    request.header.set('authorization', authorization);
+    return next(request);
+  };
+  const transport = createGrpcTransport({ baseUrl: url, sessionManager, interceptors: [authorize] });
+  const clients = {
+    blobs: createClient(ContentAddressableStorage, transport),
+    results: createClient(ActionCache, transport),
+  };
+  await body(clients).finally(() => sessionManager.abort());
+}
+
 it('lets a reader lease some blobs but not the whole cache, and reports which', () =>
   withDirectory(async (directory) => {
     let old: Digest[] = [];
@@ -150,11 +179,15 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       old = await cache.store(32);
       await cache.untilLeasesExpire();
     });
-    await inCache(directory, { cache: { bytesMax, keepSeconds: 3600 } }, async (cache) => {
+    await inCache(directory, { cache: { bytesMax, keepSeconds: 3600 }, gateways: ['bazel'] }, async (cache) => {
       await (await cache.client.accounts()).addAccount({ name: 'root', password, roles: ['admin'] });
       cache.client.close();
       cache.client = connect(cache.url, { user: 'root', password });
       const { token } = await (await cache.client.accounts()).createToken({ operations: ['read'] });
+      await withBazel(cache.url, `Basic ${btoa(`root:${password}`)}`, ({ results }) => {
+        const outputFiles = old.map((digest, index) => ({ path: `${index}`, digest: remoteDigest(digest) }));
+        return results.updateActionResult({ ...action, actionResult: { outputFiles } });
+      });
       const reader = connect(cache.url, { token });
       const retention = await reader.retention();
       const isLeased = async (digests: Digest[]) => {
@@ -165,6 +198,11 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       const leased = old.slice(0, 3);
       expect([await isLeased(leased), await isLeased(old), await isLeased(leased)]).toEqual([true, false, true]);
       expect(await reader.missing(old)).toEqual([]);
+      await withBazel(cache.url, `Bearer ${token}`, async ({ blobs, results }) => {
+        const found = await blobs.findMissingBlobs({ ...action, blobDigests: old.map(remoteDigest) });
+        expect(found.missingBlobDigests).toEqual([]);
+        expect((await results.getActionResult(action)).outputFiles).toHaveLength(old.length);
+      });
       for (const digest of old) await reader.readBatch([digest]);
       reader.close();
       await cache.store(35);

@@ -12,12 +12,13 @@ import {
 } from 'prom-client';
 import type { StoreUsage } from '../../base/blob-store.js';
 import { type HealthReport, healthStates } from '../../base/health.js';
-import { limits } from '../../base/limits.js';
+import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
 import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, OperationTallies } from './counters.js';
+import { type Lookups, LookupTallies, lookupsIn, namespaceMetrics } from './namespace-metrics.js';
 import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
 
 export interface MetricsDeps {
@@ -35,6 +36,8 @@ export interface MetricsDeps {
     readonly upstream?: (() => UpstreamCounts) | undefined;
     /** Undefined unless the server is a cache. */
     readonly cache?: MeteredCache | undefined;
+    /** The last measurement of the namespaces, if this server has one to report. */
+    namespaces?(): NamespacesUsage | undefined;
     health(): Promise<HealthReport>;
     isReadOnly(): boolean;
     /** Undefined without a data directory. */
@@ -70,6 +73,8 @@ export interface KeyLookup {
 
 export interface Metrics {
   observeLookup(lookup: KeyLookup): void;
+  /** The lookups of all threads, by namespace. */
+  lookups(): Promise<ReadonlyMap<string, Lookups>>;
   observeCall(call: Call): void;
   observeStore(operation: StoreOperation): void;
   readonly contentType: string;
@@ -88,13 +93,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
 
   const calls = new CallTallies();
   const operations = new OperationTallies();
-  const keyLookups = new Counter({
-    name: 'cairn_key_lookups_total',
-    help: 'Cache key lookups by build tools, by namespace and outcome (hit or miss).',
-    labelNames: ['namespace', 'outcome'],
-    registers,
-  });
-  const namespaces = new Set<string>();
+  const lookups = new LookupTallies();
   /** A gauge that is read on every scrape. */
   const gauge = (name: string, help: string, read: () => number | Promise<number>) =>
     new Gauge({
@@ -170,6 +169,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const snapshot = async (): Promise<Snapshot> => [
     ...calls.metrics(),
     ...operations.metrics(),
+    lookups.metric(),
     ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache)),
     ...(await registry.getMetricsAsJSON()),
   ];
@@ -177,18 +177,17 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   return {
     observeCall: (call) => calls.observe(call),
     observeStore: (operation) => operations.observe(operation),
-    observeLookup({ namespace, isHit }) {
-      // Clients choose namespaces, so cap the label's cardinality.
-      const hasSpace =
-        namespaces.size < limits.namespacesCountedMax && namespace.length <= limits.countedNamespaceCharactersMax;
-      const isNamed = namespaces.has(namespace) || hasSpace;
-      if (isNamed) namespaces.add(namespace);
-      keyLookups.inc({ namespace: isNamed ? namespace : 'others', outcome: isHit ? 'hit' : 'miss' });
-    },
+    observeLookup: ({ namespace, isHit }) => lookups.observe(namespace, isHit),
+    lookups: async () => lookupsIn([lookups.metric(), ...((await once?.others?.()) ?? []).flat()]),
     contentType: registry.contentType,
     snapshot,
     async render() {
-      const all = [await snapshot(), ...((await once?.others?.()) ?? [])] as MetricObject[][];
+      const usage = once?.namespaces?.();
+      const all = [
+        await snapshot(),
+        usage === undefined ? [] : namespaceMetrics(usage),
+        ...((await once?.others?.()) ?? []),
+      ] as MetricObject[][];
       return (await ofProcess.metrics()) + (await AggregatorRegistry.aggregate(all).metrics());
     },
   };

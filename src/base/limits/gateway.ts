@@ -6,6 +6,15 @@ const mib = 1024 * kib;
 export const gatewayLimits = {
   /** Namespaces that get their own lookup counters. */
   namespacesCountedMax: 256,
+  /** Namespaces that get their own counter of misses before they have had a hit. */
+  missedNamespacesCountedMax: 64,
+  /** Namespaces that a measurement reports one by one. */
+  namespacesMeasuredCountMax: 10_000,
+  /** Key records per step of a scan of the namespaces, and the values that it reads concurrently. */
+  namespacePageCountMax: 512,
+  namespaceReadsCountMax: 16,
+  /** The pause between two measurements of the namespaces for the metrics. */
+  namespaceMeasureMilliseconds: 3_600_000,
   /** Longest namespace that gets its own counters. Longer ones share a counter. */
   countedNamespaceCharactersMax: 256,
   /** Longest cache key, and longest namespace. */

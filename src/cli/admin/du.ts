@@ -1,16 +1,17 @@
-// cairn du: reports the space used by each GC root.
+// cairn du: reports the space used by each GC root, and by each namespace of cache keys.
 
 import type { Command } from 'commander';
+import { errorCode } from '../../base/errors.js';
 import type { NameUsage } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { formatBytes, formatPath } from '../terminal/format.js';
 
 export function addDuCommand(program: Command): void {
   addClientCommand(program, 'du', {
-    summary: 'show the space used by each file, named tree and pin',
+    summary: 'show the space used by each file, named tree, pin and cache namespace',
     details: [
-      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, numbered file, stream and git-lfs repository, largest first, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references.',
-      'These sizes are before compression. Once the server has compressed or shared blobs, a last line gives the size of all its blobs, and the space that they take.',
+      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, numbered file, stream and git-lfs repository, largest first, then for each namespace of cache keys, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references. Names and cache keys are counted apart, so a blob that both reference counts twice.',
+      'These sizes are before compression. On a cache, or once the server has compressed or shared blobs, a last line gives the size of all its blobs, and the space that they take.',
     ],
     examples: ['cairn du'],
   }).action(withContext(du));
@@ -18,7 +19,8 @@ export function addDuCommand(program: Command): void {
 
 async function du(context: CommandContext): Promise<void> {
   const { client, signal, output, json } = context;
-  const names = (await client.retention()).usage({ signal });
+  const retention = await client.retention();
+  const names = retention.usage({ signal });
   let aloneBytes = 0;
   let next = await names.next();
   for (; !next.done; next = await names.next()) {
@@ -26,8 +28,17 @@ async function du(context: CommandContext): Promise<void> {
     aloneBytes += next.value.aloneBytes;
     await output.ready();
   }
-  show(context, { kind: 'total', name: '', bytes: next.value, aloneBytes });
-  const { bytes = 0, storedBytes } = await client.usage({ signal });
+  const cache = await retention.namespaces({ signal }).catch((error: unknown) => {
+    // A server before 0.3.0 cannot measure them.
+    if (errorCode(error) !== 'unimplemented') throw error;
+  });
+  for (const namespace of cache?.namespaces ?? []) {
+    show(context, { ...namespace, kind: 'cache' });
+    aloneBytes += namespace.aloneBytes;
+    await output.ready();
+  }
+  show(context, { kind: 'total', name: '', bytes: next.value + (cache?.totalBytes ?? 0), aloneBytes });
+  const { bytes = 0, storedBytes = cache?.limitBytes && bytes } = await client.usage({ signal });
   if (storedBytes === undefined) return;
   const text = `${formatBytes(bytes)}\t${formatBytes(storedBytes)}\tstore\tall blobs, and the space that they take`;
   output.line(json ? JSON.stringify({ kind: 'store', bytes, storedBytes }) : text);

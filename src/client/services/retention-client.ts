@@ -1,4 +1,4 @@
-// The client for RetentionService: pins, holds, leases and garbage collection.
+// The client for RetentionService: pins, holds, leases, cache keys and garbage collection.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
@@ -92,6 +92,36 @@ export interface NameUsage {
   readonly aloneBytes: number;
 }
 
+/** The cache keys of one build tool and project, such as `bazel/main`. */
+export interface CacheNamespace {
+  readonly name: string;
+  /** The keys whose values exist. */
+  readonly keys: number;
+  /** The total size of the distinct values, and of the existing outputs that Bazel's results name. */
+  readonly bytes: number;
+  /** The share of `bytes` that no other namespace has. */
+  readonly aloneBytes: number;
+  /** The lookups on the responding server since it started. */
+  readonly hits: number;
+  readonly misses: number;
+}
+
+export interface CacheUsage {
+  /** Largest first. */
+  readonly namespaces: readonly CacheNamespace[];
+  /** The total size of the distinct blobs of all namespaces. */
+  readonly totalBytes: number;
+  /** The server's size limit. Undefined unless it is a cache. */
+  readonly limitBytes: number | undefined;
+}
+
+export interface CacheKey {
+  readonly key: string;
+  readonly value: Digest;
+  /** In Unix milliseconds. */
+  readonly writtenAt: number;
+}
+
 export class RetentionClient {
   readonly #service: Client<typeof RetentionService>;
 
@@ -171,6 +201,45 @@ export class RetentionClient {
       total = Number(totalBytes);
     }
     return total;
+  }
+
+  /** Measures the namespaces of cache keys, for which the server scans all keys. */
+  async namespaces({ signal }: CallOptions = {}): Promise<CacheUsage> {
+    const namespaces: CacheNamespace[] = [];
+    let [totalBytes, limitBytes] = [0, 0];
+    for await (const response of streamed((options) => this.#service.measureNamespaces({}, options), signal)) {
+      for (const { name, keyCount, blobBytes, aloneBytes, hitCount, missCount } of response.namespaces) {
+        const sizes = { bytes: Number(blobBytes), aloneBytes: Number(aloneBytes) };
+        namespaces.push({ name, keys: Number(keyCount), ...sizes, hits: Number(hitCount), misses: Number(missCount) });
+      }
+      [totalBytes, limitBytes] = [Number(response.totalBytes), Number(response.limitBytes)];
+    }
+    return { namespaces, totalBytes, limitBytes: limitBytes || undefined };
+  }
+
+  /** Lists the keys of a namespace whose values exist, unsorted. */
+  async *cacheKeys(namespace: string, { signal }: CallOptions = {}): AsyncGenerator<CacheKey> {
+    const request = { namespace: stringArgument(namespace, 'namespace') };
+    for await (const { keys } of streamed((options) => this.#service.listCacheKeys(request, options), signal)) {
+      for (const { key, value, writtenAtMs } of keys)
+        yield { key, value: decodeDigest(value!), writtenAt: Number(writtenAtMs) };
+    }
+  }
+
+  /** Deletes all keys of a namespace on all servers, and returns how many had a value. After a failure, call it again. */
+  async clearNamespace(namespace: string, { signal }: CallOptions = {}): Promise<number> {
+    const request = { namespace: stringArgument(namespace, 'namespace') };
+    let count = 0;
+    for await (const { keyCount } of streamed((options) => this.#service.clearNamespace(request, options), signal)) {
+      count = Number(keyCount);
+    }
+    return count;
+  }
+
+  /** Deletes a cache key, and returns whether it existed. */
+  async deleteCacheKey(namespace: string, key: string, { signal }: CallOptions = {}): Promise<boolean> {
+    const request = { namespace: stringArgument(namespace, 'namespace'), key: stringArgument(key, 'key') };
+    return (await called(this.#service.deleteCacheKey(request, signal && { signal }))).deleted;
   }
 
   /**

@@ -21,6 +21,7 @@ import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
+import { type CacheKeysComposition, composeCacheKeys } from './cache-keys.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
@@ -127,6 +128,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       usage: () => backend.nodeStore.usage(),
       scrub: scrub && (() => scrub.scrubber.state),
       cache: cache?.evictor,
+      namespaces: () => cacheKeys?.usage(),
       health: () => health.localReport(),
       isReadOnly: () => serving.reason !== undefined,
       ignoredTokens: () => tokens.ignoredCount,
@@ -149,7 +151,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const { cluster, streams } = files;
   clusterClosers.add(() => cluster.cluster.close());
-  const retentionCalls = retention.startCollector(() => !backend.hasPeers() || cluster.member.term !== undefined);
+  const scansAll = () => !backend.hasPeers() || cluster.member.term !== undefined;
+  const collectorCalls = retention.startCollector(scansAll);
 
   // The protocol handlers.
   const { keyRecords } = backend;
@@ -160,6 +163,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });
+  const cacheKeys: CacheKeysComposition | undefined =
+    keyRecords &&
+    composeCacheKeys({ ...base, keyRecords, references: gateways!.keys.references, background, metrics, scansAll });
+  const retentionCalls = { ...collectorCalls, cacheKeys };
   keyRecords?.cleaner?.start();
   closers.add(() => keyRecords?.cleaner?.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({

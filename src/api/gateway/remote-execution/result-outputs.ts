@@ -31,10 +31,10 @@ export async function hasOutputs(store: NamedBlobs, result: NamedDigests, call?:
 }
 
 /** Lists the files, and all blobs of the output directories. Reads each message once. Undefined if one is missing. */
-async function withDirectories(
+export async function withDirectories(
   store: NamedBlobs,
   result: NamedDigests,
-  call: Cancelable | undefined,
+  call?: Cancelable,
 ): Promise<Digest[] | undefined> {
   const digests: Digest[] = [];
   const pending: { readonly message: 'Tree' | 'Directory'; readonly digest: Digest }[] = [];

@@ -1,4 +1,4 @@
-// cairn.v1.RetentionService: holds, leases, pins, garbage collection and usage.
+// cairn.v1.RetentionService: holds, leases, pins, cache keys, garbage collection and usage.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
@@ -20,9 +20,10 @@ import { findMissing, type KeptUntil, LeaseEnd, type MissingDigestsDeps } from '
 import { principalKey, protectionOf } from '../call/call-state.js';
 import { untilDone } from '../call/until-done.js';
 import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
+import { type NamespaceCallsDeps, namespaceCalls } from './namespace-calls.js';
 import { pinCalls } from './pin-calls.js';
 
-export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'> {
+export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<NamespaceCallsDeps, 'cacheKeys'> {
   readonly pins: Pins;
   /** Lists key records in key order, starting after `after`. An empty result marks the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
@@ -88,6 +89,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       yield { totalBytes: BigInt(totalBytes) };
     },
     ...pinCalls(deps),
+    ...namespaceCalls(deps),
     async writeNotes({ notes: keyRecords }) {
       if (keyRecords.length > limits.keyRecordsInResponseCountMax) {
         throw new CairnError(

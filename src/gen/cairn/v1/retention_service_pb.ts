@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/retention_service.proto.
  */
 export const file_cairn_v1_retention_service: GenFile = /*@__PURE__*/
-  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiPQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QiVQoTRXh0ZW5kTGVhc2VSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMicwoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgSEgoKc2F2ZV9zcGFjZRgDIAEoCBIUCgxmb3JnZXRfcGF0aHMYBCABKAgijQIKFENvbGxlY3RQYXJ0c1Jlc3BvbnNlEhIKCmJsb2JfY291bnQYASABKAQSEgoKYmxvYl9ieXRlcxgCIAEoBBIMCgRkb25lGAMgASgIEjMKBXNwYWNlGAQgASgLMiQuY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVzcG9uc2UuU3BhY2UaiQEKBVNwYWNlEhMKC3NhdmVkX2J5dGVzGAEgASgEEhUKDWxvZ2ljYWxfYnl0ZXMYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEEhcKD2tlcHRfcGF0aF9ieXRlcxgEIAEoBBIRCglvYnN0YWNsZXMYBSADKAkSEgoKbm9kZV9jb3VudBgGIAEoDSIiChJFeHBsYWluQmxvYlJlcXVlc3QSDAoEaGFzaBgBIAEoDCJeChNFeHBsYWluQmxvYlJlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSDAoEa2VwdBgCIAEoCBIRCgluZWVkZWRfYnkYAyABKAkSFQoNa2VwdF91bnRpbF9tcxgEIAEoAyJaCgNQaW4SDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMEiIKBGtpbmQYAyABKA4yFC5jYWlybi52MS5QaW5uZWRLaW5kEhMKC2FkZGVkX2F0X21zGAQgASgDIisKDUFkZFBpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMIiwKDkFkZFBpblJlc3BvbnNlEhoKA3BpbhgBIAEoCzINLmNhaXJuLnYxLlBpbiJGCg9MaXN0UGluc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJdChBMaXN0UGluc1Jlc3BvbnNlEhsKBHBpbnMYASADKAsyDS5jYWlybi52MS5QaW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIi8KEVJlbW92ZVBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIUChJSZW1vdmVQaW5zUmVzcG9uc2UiIQoQTGlzdE5vdGVzUmVxdWVzdBINCgVhZnRlchgBIAEoDCJoChFMaXN0Tm90ZXNSZXNwb25zZRIvCgVub3RlcxgBIAMoCzIgLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlLk5vdGUaIgoETm90ZRILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwiRAoRV3JpdGVOb3Rlc1JlcXVlc3QSLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlIhQKEldyaXRlTm90ZXNSZXNwb25zZSIWChRDaGVja01ldGFkYXRhUmVxdWVzdCIXChVDaGVja01ldGFkYXRhUmVzcG9uc2UiFQoTTWVhc3VyZU5hbWVzUmVxdWVzdCLRAgoUTWVhc3VyZU5hbWVzUmVzcG9uc2USMgoFbmFtZXMYASADKAsyIy5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lEhMKC3RvdGFsX2J5dGVzGAIgASgEGu8BCgROYW1lEjYKBGtpbmQYASABKA4yKC5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lLktpbmQSDAoEbmFtZRgCIAEoCRISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEIngKBEtpbmQSFAoQS0lORF9VTlNQRUNJRklFRBAAEg0KCUtJTkRfRklMRRABEg0KCUtJTkRfVFJFRRACEgwKCEtJTkRfUElOEAMSDwoLS0lORF9CTE9DS1MQBBIPCgtLSU5EX1NUUkVBTRAFEgwKCEtJTkRfTEZTEAYqawoKUGlubmVkS2luZBIbChdQSU5ORURfS0lORF9VTlNQRUNJRklFRBAAEhQKEFBJTk5FRF9LSU5EX0JMT0IQARIUChBQSU5ORURfS0lORF9UUkVFEAISFAoQUElOTkVEX0tJTkRfRklMRRADMr4GChBSZXRlbnRpb25TZXJ2aWNlEkYKCUhvbGRQYXJ0cxIaLmNhaXJuLnYxLkhvbGRQYXJ0c1JlcXVlc3QaGy5jYWlybi52MS5Ib2xkUGFydHNSZXNwb25zZTABEkoKC0V4dGVuZExlYXNlEhwuY2Fpcm4udjEuRXh0ZW5kTGVhc2VSZXF1ZXN0Gh0uY2Fpcm4udjEuRXh0ZW5kTGVhc2VSZXNwb25zZRJPCgxDb2xsZWN0UGFydHMSHS5jYWlybi52MS5Db2xsZWN0UGFydHNSZXF1ZXN0Gh4uY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVzcG9uc2UwARJKCgtFeHBsYWluQmxvYhIcLmNhaXJuLnYxLkV4cGxhaW5CbG9iUmVxdWVzdBodLmNhaXJuLnYxLkV4cGxhaW5CbG9iUmVzcG9uc2USTwoMTWVhc3VyZU5hbWVzEh0uY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVxdWVzdBoeLmNhaXJuLnYxLk1lYXN1cmVOYW1lc1Jlc3BvbnNlMAESOwoGQWRkUGluEhcuY2Fpcm4udjEuQWRkUGluUmVxdWVzdBoYLmNhaXJuLnYxLkFkZFBpblJlc3BvbnNlEkEKCExpc3RQaW5zEhkuY2Fpcm4udjEuTGlzdFBpbnNSZXF1ZXN0GhouY2Fpcm4udjEuTGlzdFBpbnNSZXNwb25zZRJHCgpSZW1vdmVQaW5zEhsuY2Fpcm4udjEuUmVtb3ZlUGluc1JlcXVlc3QaHC5jYWlybi52MS5SZW1vdmVQaW5zUmVzcG9uc2USRAoJTGlzdE5vdGVzEhouY2Fpcm4udjEuTGlzdE5vdGVzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlEkcKCldyaXRlTm90ZXMSGy5jYWlybi52MS5Xcml0ZU5vdGVzUmVxdWVzdBocLmNhaXJuLnYxLldyaXRlTm90ZXNSZXNwb25zZRJQCg1DaGVja01ldGFkYXRhEh4uY2Fpcm4udjEuQ2hlY2tNZXRhZGF0YVJlcXVlc3QaHy5jYWlybi52MS5DaGVja01ldGFkYXRhUmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_zako_v1_digest_digest]);
+  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiPQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QiVQoTRXh0ZW5kTGVhc2VSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMicwoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgSEgoKc2F2ZV9zcGFjZRgDIAEoCBIUCgxmb3JnZXRfcGF0aHMYBCABKAgijQIKFENvbGxlY3RQYXJ0c1Jlc3BvbnNlEhIKCmJsb2JfY291bnQYASABKAQSEgoKYmxvYl9ieXRlcxgCIAEoBBIMCgRkb25lGAMgASgIEjMKBXNwYWNlGAQgASgLMiQuY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVzcG9uc2UuU3BhY2UaiQEKBVNwYWNlEhMKC3NhdmVkX2J5dGVzGAEgASgEEhUKDWxvZ2ljYWxfYnl0ZXMYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEEhcKD2tlcHRfcGF0aF9ieXRlcxgEIAEoBBIRCglvYnN0YWNsZXMYBSADKAkSEgoKbm9kZV9jb3VudBgGIAEoDSIiChJFeHBsYWluQmxvYlJlcXVlc3QSDAoEaGFzaBgBIAEoDCJeChNFeHBsYWluQmxvYlJlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSDAoEa2VwdBgCIAEoCBIRCgluZWVkZWRfYnkYAyABKAkSFQoNa2VwdF91bnRpbF9tcxgEIAEoAyJaCgNQaW4SDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMEiIKBGtpbmQYAyABKA4yFC5jYWlybi52MS5QaW5uZWRLaW5kEhMKC2FkZGVkX2F0X21zGAQgASgDIisKDUFkZFBpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMIiwKDkFkZFBpblJlc3BvbnNlEhoKA3BpbhgBIAEoCzINLmNhaXJuLnYxLlBpbiJGCg9MaXN0UGluc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJdChBMaXN0UGluc1Jlc3BvbnNlEhsKBHBpbnMYASADKAsyDS5jYWlybi52MS5QaW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIi8KEVJlbW92ZVBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIUChJSZW1vdmVQaW5zUmVzcG9uc2UiIQoQTGlzdE5vdGVzUmVxdWVzdBINCgVhZnRlchgBIAEoDCJoChFMaXN0Tm90ZXNSZXNwb25zZRIvCgVub3RlcxgBIAMoCzIgLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlLk5vdGUaIgoETm90ZRILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwiRAoRV3JpdGVOb3Rlc1JlcXVlc3QSLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlIhQKEldyaXRlTm90ZXNSZXNwb25zZSIWChRDaGVja01ldGFkYXRhUmVxdWVzdCIXChVDaGVja01ldGFkYXRhUmVzcG9uc2UiFQoTTWVhc3VyZU5hbWVzUmVxdWVzdCLRAgoUTWVhc3VyZU5hbWVzUmVzcG9uc2USMgoFbmFtZXMYASADKAsyIy5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lEhMKC3RvdGFsX2J5dGVzGAIgASgEGu8BCgROYW1lEjYKBGtpbmQYASABKA4yKC5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lLktpbmQSDAoEbmFtZRgCIAEoCRISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEIngKBEtpbmQSFAoQS0lORF9VTlNQRUNJRklFRBAAEg0KCUtJTkRfRklMRRABEg0KCUtJTkRfVFJFRRACEgwKCEtJTkRfUElOEAMSDwoLS0lORF9CTE9DS1MQBBIPCgtLSU5EX1NUUkVBTRAFEgwKCEtJTkRfTEZTEAYiGgoYTWVhc3VyZU5hbWVzcGFjZXNSZXF1ZXN0IoYCChlNZWFzdXJlTmFtZXNwYWNlc1Jlc3BvbnNlEkEKCm5hbWVzcGFjZXMYASADKAsyLS5jYWlybi52MS5NZWFzdXJlTmFtZXNwYWNlc1Jlc3BvbnNlLk5hbWVzcGFjZRITCgt0b3RhbF9ieXRlcxgCIAEoBBITCgtsaW1pdF9ieXRlcxgDIAEoBBp8CglOYW1lc3BhY2USDAoEbmFtZRgBIAEoCRIRCglrZXlfY291bnQYAiABKAQSEgoKYmxvYl9ieXRlcxgDIAEoBBITCgthbG9uZV9ieXRlcxgEIAEoBBIRCgloaXRfY291bnQYBSABKAQSEgoKbWlzc19jb3VudBgGIAEoBCIpChRMaXN0Q2FjaGVLZXlzUmVxdWVzdBIRCgluYW1lc3BhY2UYASABKAkinAEKFUxpc3RDYWNoZUtleXNSZXNwb25zZRIxCgRrZXlzGAEgAygLMiMuY2Fpcm4udjEuTGlzdENhY2hlS2V5c1Jlc3BvbnNlLktleRpQCgNLZXkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDXdyaXR0ZW5fYXRfbXMYAyABKAMiKgoVQ2xlYXJOYW1lc3BhY2VSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCSI5ChZDbGVhck5hbWVzcGFjZVJlc3BvbnNlEhEKCWtleV9jb3VudBgBIAEoBBIMCgRkb25lGAIgASgIIjcKFURlbGV0ZUNhY2hlS2V5UmVxdWVzdBIRCgluYW1lc3BhY2UYASABKAkSCwoDa2V5GAIgASgJIikKFkRlbGV0ZUNhY2hlS2V5UmVzcG9uc2USDwoHZGVsZXRlZBgBIAEoCCprCgpQaW5uZWRLaW5kEhsKF1BJTk5FRF9LSU5EX1VOU1BFQ0lGSUVEEAASFAoQUElOTkVEX0tJTkRfQkxPQhABEhQKEFBJTk5FRF9LSU5EX1RSRUUQAhIUChBQSU5ORURfS0lORF9GSUxFEAMyngkKEFJldGVudGlvblNlcnZpY2USRgoJSG9sZFBhcnRzEhouY2Fpcm4udjEuSG9sZFBhcnRzUmVxdWVzdBobLmNhaXJuLnYxLkhvbGRQYXJ0c1Jlc3BvbnNlMAESSgoLRXh0ZW5kTGVhc2USHC5jYWlybi52MS5FeHRlbmRMZWFzZVJlcXVlc3QaHS5jYWlybi52MS5FeHRlbmRMZWFzZVJlc3BvbnNlEk8KDENvbGxlY3RQYXJ0cxIdLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1JlcXVlc3QaHi5jYWlybi52MS5Db2xsZWN0UGFydHNSZXNwb25zZTABEkoKC0V4cGxhaW5CbG9iEhwuY2Fpcm4udjEuRXhwbGFpbkJsb2JSZXF1ZXN0Gh0uY2Fpcm4udjEuRXhwbGFpbkJsb2JSZXNwb25zZRJPCgxNZWFzdXJlTmFtZXMSHS5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXF1ZXN0Gh4uY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UwARI7CgZBZGRQaW4SFy5jYWlybi52MS5BZGRQaW5SZXF1ZXN0GhguY2Fpcm4udjEuQWRkUGluUmVzcG9uc2USQQoITGlzdFBpbnMSGS5jYWlybi52MS5MaXN0UGluc1JlcXVlc3QaGi5jYWlybi52MS5MaXN0UGluc1Jlc3BvbnNlEkcKClJlbW92ZVBpbnMSGy5jYWlybi52MS5SZW1vdmVQaW5zUmVxdWVzdBocLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXNwb25zZRJeChFNZWFzdXJlTmFtZXNwYWNlcxIiLmNhaXJuLnYxLk1lYXN1cmVOYW1lc3BhY2VzUmVxdWVzdBojLmNhaXJuLnYxLk1lYXN1cmVOYW1lc3BhY2VzUmVzcG9uc2UwARJSCg1MaXN0Q2FjaGVLZXlzEh4uY2Fpcm4udjEuTGlzdENhY2hlS2V5c1JlcXVlc3QaHy5jYWlybi52MS5MaXN0Q2FjaGVLZXlzUmVzcG9uc2UwARJVCg5DbGVhck5hbWVzcGFjZRIfLmNhaXJuLnYxLkNsZWFyTmFtZXNwYWNlUmVxdWVzdBogLmNhaXJuLnYxLkNsZWFyTmFtZXNwYWNlUmVzcG9uc2UwARJTCg5EZWxldGVDYWNoZUtleRIfLmNhaXJuLnYxLkRlbGV0ZUNhY2hlS2V5UmVxdWVzdBogLmNhaXJuLnYxLkRlbGV0ZUNhY2hlS2V5UmVzcG9uc2USRAoJTGlzdE5vdGVzEhouY2Fpcm4udjEuTGlzdE5vdGVzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlEkcKCldyaXRlTm90ZXMSGy5jYWlybi52MS5Xcml0ZU5vdGVzUmVxdWVzdBocLmNhaXJuLnYxLldyaXRlTm90ZXNSZXNwb25zZRJQCg1DaGVja01ldGFkYXRhEh4uY2Fpcm4udjEuQ2hlY2tNZXRhZGF0YVJlcXVlc3QaHy5jYWlybi52MS5DaGVja01ldGFkYXRhUmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_zako_v1_digest_digest]);
 
 /**
  * @generated from message cairn.v1.HoldPartsRequest
@@ -713,6 +713,251 @@ export const MeasureNamesResponse_Name_KindSchema: GenEnum<MeasureNamesResponse_
   enumDesc(file_cairn_v1_retention_service, 22, 0, 0);
 
 /**
+ * @generated from message cairn.v1.MeasureNamespacesRequest
+ */
+export type MeasureNamespacesRequest = Message<"cairn.v1.MeasureNamespacesRequest"> & {
+};
+
+/**
+ * Describes the message cairn.v1.MeasureNamespacesRequest.
+ * Use `create(MeasureNamespacesRequestSchema)` to create a new message.
+ */
+export const MeasureNamespacesRequestSchema: GenMessage<MeasureNamespacesRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 23);
+
+/**
+ * Namespaces are sorted by `blob_bytes`, largest first.
+ *
+ * @generated from message cairn.v1.MeasureNamespacesResponse
+ */
+export type MeasureNamespacesResponse = Message<"cairn.v1.MeasureNamespacesResponse"> & {
+  /**
+   * @generated from field: repeated cairn.v1.MeasureNamespacesResponse.Namespace namespaces = 1;
+   */
+  namespaces: MeasureNamespacesResponse_Namespace[];
+
+  /**
+   * The total size of the distinct blobs of all namespaces. Only in the last message.
+   *
+   * @generated from field: uint64 total_bytes = 2;
+   */
+  totalBytes: bigint;
+
+  /**
+   * The server's size limit; 0 unless it is a cache. Only in the last message.
+   *
+   * @generated from field: uint64 limit_bytes = 3;
+   */
+  limitBytes: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.MeasureNamespacesResponse.
+ * Use `create(MeasureNamespacesResponseSchema)` to create a new message.
+ */
+export const MeasureNamespacesResponseSchema: GenMessage<MeasureNamespacesResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 24);
+
+/**
+ * @generated from message cairn.v1.MeasureNamespacesResponse.Namespace
+ */
+export type MeasureNamespacesResponse_Namespace = Message<"cairn.v1.MeasureNamespacesResponse.Namespace"> & {
+  /**
+   * Beyond 10,000 namespaces, the rest are summed as `others`.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The keys whose values exist.
+   *
+   * @generated from field: uint64 key_count = 2;
+   */
+  keyCount: bigint;
+
+  /**
+   * The total size of the distinct values, and of the existing outputs that Bazel's results name.
+   *
+   * @generated from field: uint64 blob_bytes = 3;
+   */
+  blobBytes: bigint;
+
+  /**
+   * The share of `blob_bytes` that no other namespace has.
+   *
+   * @generated from field: uint64 alone_bytes = 4;
+   */
+  aloneBytes: bigint;
+
+  /**
+   * The lookups on this server since it started.
+   *
+   * @generated from field: uint64 hit_count = 5;
+   */
+  hitCount: bigint;
+
+  /**
+   * @generated from field: uint64 miss_count = 6;
+   */
+  missCount: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.MeasureNamespacesResponse.Namespace.
+ * Use `create(MeasureNamespacesResponse_NamespaceSchema)` to create a new message.
+ */
+export const MeasureNamespacesResponse_NamespaceSchema: GenMessage<MeasureNamespacesResponse_Namespace> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 24, 0);
+
+/**
+ * @generated from message cairn.v1.ListCacheKeysRequest
+ */
+export type ListCacheKeysRequest = Message<"cairn.v1.ListCacheKeysRequest"> & {
+  /**
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+};
+
+/**
+ * Describes the message cairn.v1.ListCacheKeysRequest.
+ * Use `create(ListCacheKeysRequestSchema)` to create a new message.
+ */
+export const ListCacheKeysRequestSchema: GenMessage<ListCacheKeysRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 25);
+
+/**
+ * @generated from message cairn.v1.ListCacheKeysResponse
+ */
+export type ListCacheKeysResponse = Message<"cairn.v1.ListCacheKeysResponse"> & {
+  /**
+   * @generated from field: repeated cairn.v1.ListCacheKeysResponse.Key keys = 1;
+   */
+  keys: ListCacheKeysResponse_Key[];
+};
+
+/**
+ * Describes the message cairn.v1.ListCacheKeysResponse.
+ * Use `create(ListCacheKeysResponseSchema)` to create a new message.
+ */
+export const ListCacheKeysResponseSchema: GenMessage<ListCacheKeysResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 26);
+
+/**
+ * @generated from message cairn.v1.ListCacheKeysResponse.Key
+ */
+export type ListCacheKeysResponse_Key = Message<"cairn.v1.ListCacheKeysResponse.Key"> & {
+  /**
+   * @generated from field: string key = 1;
+   */
+  key: string;
+
+  /**
+   * @generated from field: zako.v1.digest.Digest value = 2;
+   */
+  value?: Digest | undefined;
+
+  /**
+   * In Unix milliseconds.
+   *
+   * @generated from field: int64 written_at_ms = 3;
+   */
+  writtenAtMs: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.ListCacheKeysResponse.Key.
+ * Use `create(ListCacheKeysResponse_KeySchema)` to create a new message.
+ */
+export const ListCacheKeysResponse_KeySchema: GenMessage<ListCacheKeysResponse_Key> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 26, 0);
+
+/**
+ * @generated from message cairn.v1.ClearNamespaceRequest
+ */
+export type ClearNamespaceRequest = Message<"cairn.v1.ClearNamespaceRequest"> & {
+  /**
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+};
+
+/**
+ * Describes the message cairn.v1.ClearNamespaceRequest.
+ * Use `create(ClearNamespaceRequestSchema)` to create a new message.
+ */
+export const ClearNamespaceRequestSchema: GenMessage<ClearNamespaceRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 27);
+
+/**
+ * @generated from message cairn.v1.ClearNamespaceResponse
+ */
+export type ClearNamespaceResponse = Message<"cairn.v1.ClearNamespaceResponse"> & {
+  /**
+   * The keys deleted so far, without those whose values were gone.
+   *
+   * @generated from field: uint64 key_count = 1;
+   */
+  keyCount: bigint;
+
+  /**
+   * Only in the last message.
+   *
+   * @generated from field: bool done = 2;
+   */
+  done: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.ClearNamespaceResponse.
+ * Use `create(ClearNamespaceResponseSchema)` to create a new message.
+ */
+export const ClearNamespaceResponseSchema: GenMessage<ClearNamespaceResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 28);
+
+/**
+ * @generated from message cairn.v1.DeleteCacheKeyRequest
+ */
+export type DeleteCacheKeyRequest = Message<"cairn.v1.DeleteCacheKeyRequest"> & {
+  /**
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+
+  /**
+   * @generated from field: string key = 2;
+   */
+  key: string;
+};
+
+/**
+ * Describes the message cairn.v1.DeleteCacheKeyRequest.
+ * Use `create(DeleteCacheKeyRequestSchema)` to create a new message.
+ */
+export const DeleteCacheKeyRequestSchema: GenMessage<DeleteCacheKeyRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 29);
+
+/**
+ * @generated from message cairn.v1.DeleteCacheKeyResponse
+ */
+export type DeleteCacheKeyResponse = Message<"cairn.v1.DeleteCacheKeyResponse"> & {
+  /**
+   * False if the key did not exist.
+   *
+   * @generated from field: bool deleted = 1;
+   */
+  deleted: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.DeleteCacheKeyResponse.
+ * Use `create(DeleteCacheKeyResponseSchema)` to create a new message.
+ */
+export const DeleteCacheKeyResponseSchema: GenMessage<DeleteCacheKeyResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 30);
+
+/**
  * @generated from enum cairn.v1.PinnedKind
  */
 export enum PinnedKind {
@@ -748,7 +993,7 @@ export const PinnedKindSchema: GenEnum<PinnedKind> = /*@__PURE__*/
   enumDesc(file_cairn_v1_retention_service, 0);
 
 /**
- * Garbage collection, holds, leases and pins.
+ * Garbage collection, holds, leases, pins and cache keys.
  *
  * In the names below, a "part" is a collectable blob, which is garbage-collected once nothing references it. File
  * chunks and manifests are collectable, and so are blobs that clients store for a tree or pin. Other blobs are
@@ -840,6 +1085,48 @@ export const RetentionService: GenService<{
     methodKind: "unary";
     input: typeof RemovePinsRequestSchema;
     output: typeof RemovePinsResponseSchema;
+  },
+  /**
+   * Returns the cache keys, bytes and lookups of each namespace, such as `bazel/main`. Sends an empty keepalive every
+   * second while it scans all keys.
+   *
+   * @generated from rpc cairn.v1.RetentionService.MeasureNamespaces
+   */
+  measureNamespaces: {
+    methodKind: "server_streaming";
+    input: typeof MeasureNamespacesRequestSchema;
+    output: typeof MeasureNamespacesResponseSchema;
+  },
+  /**
+   * Lists the keys of a namespace whose values exist, unsorted. A message may be empty.
+   *
+   * @generated from rpc cairn.v1.RetentionService.ListCacheKeys
+   */
+  listCacheKeys: {
+    methodKind: "server_streaming";
+    input: typeof ListCacheKeysRequestSchema;
+    output: typeof ListCacheKeysResponseSchema;
+  },
+  /**
+   * Deletes all keys of a namespace, on all servers. Keys that are written during the call may stay. The blobs stay until
+   * they are evicted or collected. After a failure, call it again.
+   *
+   * @generated from rpc cairn.v1.RetentionService.ClearNamespace
+   */
+  clearNamespace: {
+    methodKind: "server_streaming";
+    input: typeof ClearNamespaceRequestSchema;
+    output: typeof ClearNamespaceResponseSchema;
+  },
+  /**
+   * Deletes one cache key.
+   *
+   * @generated from rpc cairn.v1.RetentionService.DeleteCacheKey
+   */
+  deleteCacheKey: {
+    methodKind: "unary";
+    input: typeof DeleteCacheKeyRequestSchema;
+    output: typeof DeleteCacheKeyResponseSchema;
   },
   /**
    * Lists the key records (aliases and cache keys of blobs), for backups.

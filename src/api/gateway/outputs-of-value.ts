@@ -1,0 +1,40 @@
+// Finds the blobs that the value of a cache key names. Only Bazel's action results name any, over gRPC or HTTP.
+
+import type { NamedBlobs } from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
+import type { LiveReference } from '../../names/cache-key/reference.js';
+import { findAliased } from '../../names/cache-key/sha256-store.js';
+import { namedDigests } from './remote-execution/named-digests.js';
+import { readEncoded } from './remote-execution/read-message.js';
+import { withDirectories } from './remote-execution/result-outputs.js';
+
+export interface OutputsDeps {
+  readonly blobs: NamedBlobs;
+  readonly sha256: NamedBlobs;
+  readonly keyRecords: KeyRecordStore;
+}
+
+const httpResultKey = /(^|\/)ac\/[0-9a-f]{64}$/;
+
+/** Returns BLAKE3 hashes, some of which may not exist. A value that is malformed or damaged names nothing. */
+export async function outputsOfValue(
+  { blobs, sha256, keyRecords }: OutputsDeps,
+  { namespace, key, blob }: LiveReference,
+): Promise<BlobHash[]> {
+  if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && httpResultKey.test(key))) return [];
+  try {
+    const result = await readEncoded(blobs, 'ActionResult', blob);
+    if (result === undefined) return [];
+    const named = namedDigests('ActionResult', result);
+    // A hash is looked up as both functions, because the HTTP protocol does not name one.
+    const all = (await withDirectories(sha256, named)) ?? (await withDirectories(blobs, named)) ?? named.files;
+    const hashes = all.map(({ hash }) => hash);
+    const aliased = await findAliased(keyRecords, hashes);
+    return hashes.map((hash, index) => aliased[index]?.hash ?? hash);
+  } catch (error) {
+    if (['invalid_argument', 'too_large', 'corrupt'].includes(errorCode(error))) return [];
+    throw error;
+  }
+}

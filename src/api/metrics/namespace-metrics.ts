@@ -1,0 +1,86 @@
+// The metrics of the namespaces of cache keys. Clients choose namespaces, so the number of labels is limited.
+
+import type { MetricObject, MetricObjectWithValues, MetricValue } from 'prom-client';
+import { limits } from '../../base/limits.js';
+import { type NamespacesUsage, otherNamespaces } from '../../names/cache-key/namespace-tally.js';
+import { metric } from './counters.js';
+
+export interface Lookups {
+  hits: number;
+  misses: number;
+}
+
+const lookupsName = 'cairn_key_lookups_total';
+
+/**
+ * One thread's lookups. Any reader can cause misses in namespaces that do not exist, so namespaces without a hit have
+ * their own, smaller limit.
+ */
+export class LookupTallies {
+  readonly #byNamespace = new Map<string, Lookups>();
+  readonly #others: Lookups = { hits: 0, misses: 0 };
+  #withHitsCount = 0;
+
+  observe(namespace: string, isHit: boolean): void {
+    const lookups = this.#byNamespace.get(namespace) ?? this.#add(namespace, isHit);
+    if (!isHit) lookups.misses++;
+    else if (lookups.hits++ === 0 && lookups !== this.#others) this.#withHitsCount++;
+  }
+
+  #add(namespace: string, isHit: boolean): Lookups {
+    const withoutHitsCount = this.#byNamespace.size - this.#withHitsCount;
+    const hasLabel =
+      namespace.length <= limits.countedNamespaceCharactersMax &&
+      this.#withHitsCount < limits.namespacesCountedMax &&
+      (isHit || withoutHitsCount < limits.missedNamespacesCountedMax);
+    if (!hasLabel) return this.#others;
+    const lookups = { hits: 0, misses: 0 };
+    this.#byNamespace.set(namespace, lookups);
+    return lookups;
+  }
+
+  metric(): MetricObject {
+    const values = [...this.#byNamespace, [otherNamespaces, this.#others] as const].flatMap(([namespace, lookups]) => [
+      { labels: { namespace, outcome: 'hit' }, value: lookups.hits },
+      { labels: { namespace, outcome: 'miss' }, value: lookups.misses },
+    ]);
+    const help = 'Cache key lookups by build tools, by namespace and outcome (hit or miss).';
+    const counted = values.filter(({ value }) => value > 0);
+    return metric('counter', lookupsName, help, counted);
+  }
+}
+
+/** Sums the lookups in the metrics of several threads, by namespace. */
+export function lookupsIn(metrics: readonly MetricObject[]): Map<string, Lookups> {
+  const sums = new Map<string, Lookups>();
+  for (const found of metrics.filter(({ name }) => name === lookupsName)) {
+    for (const { labels, value } of (found as MetricObjectWithValues<MetricValue<string>>).values) {
+      const sum = sums.get(String(labels.namespace)) ?? { hits: 0, misses: 0 };
+      sum[labels.outcome === 'hit' ? 'hits' : 'misses'] += value;
+      sums.set(String(labels.namespace), sum);
+    }
+  }
+  return sums;
+}
+
+/** The largest namespaces get labels. */
+export function namespaceMetrics({ namespaces }: NamespacesUsage): MetricObject[] {
+  const gauge = (name: string, help: string, field: 'keys' | 'bytes') => {
+    const sums = new Map<string, number>();
+    for (const [rank, { namespace, [field]: value }] of namespaces.entries()) {
+      const hasLabel = rank < limits.namespacesCountedMax && namespace.length <= limits.countedNamespaceCharactersMax;
+      const label = hasLabel ? namespace : otherNamespaces;
+      sums.set(label, (sums.get(label) ?? 0) + value);
+    }
+    const values = [...sums].map(([namespace, value]) => ({ labels: { namespace }, value }));
+    return metric('gauge', name, help, values);
+  };
+  return [
+    gauge('cairn_namespace_keys', 'Cache keys that have a value, by namespace, as last measured.', 'keys'),
+    gauge(
+      'cairn_namespace_bytes',
+      'Size of the values of cache keys and of the outputs that they name, by namespace, as last measured.',
+      'bytes',
+    ),
+  ];
+}

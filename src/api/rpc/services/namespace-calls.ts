@@ -1,0 +1,91 @@
+// The methods of cairn.v1.RetentionService that measure and delete cache keys.
+
+import type { ServiceImpl } from '@connectrpc/connect';
+import type { Clock } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
+import type { NamespaceMeter } from '../../../names/cache-key/namespace-meter.js';
+import type { Namespaces } from '../../../names/cache-key/namespaces.js';
+import type { References } from '../../../names/cache-key/references.js';
+import { toDigestMessage } from '../blobs/digest-message.js';
+import { untilDone } from '../call/until-done.js';
+
+export interface CacheKeys {
+  readonly namespaces: Pick<Namespaces, 'keys' | 'clear'>;
+  readonly meter: Pick<NamespaceMeter, 'measure' | 'expire'>;
+  readonly references: Pick<References, 'delete'>;
+  /** This server's lookups since it started, by namespace. */
+  lookups(): Promise<ReadonlyMap<string, { readonly hits: number; readonly misses: number }>>;
+  /** Throws during maintenance. */
+  refuseWrites(): void;
+  /** Undefined unless the server is a cache. */
+  readonly bytesMax: number | undefined;
+}
+
+export interface NamespaceCallsDeps {
+  /** Undefined if the store has no key records. */
+  readonly cacheKeys?: CacheKeys | undefined;
+  readonly clock: Pick<Clock, 'after'>;
+}
+
+type Methods = 'measureNamespaces' | 'listCacheKeys' | 'clearNamespace' | 'deleteCacheKey';
+
+export function namespaceCalls({
+  cacheKeys,
+  clock,
+}: NamespaceCallsDeps): Pick<ServiceImpl<typeof RetentionService>, Methods> {
+  const keysOf = (namespace: string): CacheKeys => {
+    if (namespace === '' || namespace.length > limits.keyRecordBytesMax) {
+      throw new CairnError('invalid_argument', `namespace must have 1 to ${limits.keyRecordBytesMax} characters`);
+    }
+    if (cacheKeys === undefined) throw new CairnError('failed_precondition', 'this store has no key records');
+    return cacheKeys;
+  };
+  return {
+    async *measureNamespaces(_request, { signal }) {
+      if (cacheKeys === undefined) return;
+      const measuring = cacheKeys.meter.measure(signal);
+      for await (const isDone of untilDone(measuring, clock)) if (!isDone) yield {};
+      const [{ namespaces, totalBytes }, lookups] = await Promise.all([measuring, cacheKeys.lookups()]);
+      const messages = namespaces.map(({ namespace: name, keys, bytes, aloneBytes }) => {
+        const { hits = 0, misses = 0 } = lookups.get(name) ?? {};
+        return {
+          ...{ name, keyCount: BigInt(keys), blobBytes: BigInt(bytes), aloneBytes: BigInt(aloneBytes) },
+          ...{ hitCount: BigInt(hits), missCount: BigInt(misses) },
+        };
+      });
+      for (let at = 0; at < messages.length; at += limits.listPageCountDefault) {
+        yield { namespaces: messages.slice(at, at + limits.listPageCountDefault) };
+      }
+      yield { totalBytes: BigInt(totalBytes), limitBytes: BigInt(cacheKeys.bytesMax ?? 0) };
+    },
+    async *listCacheKeys({ namespace }, { signal }) {
+      for await (const page of keysOf(namespace).namespaces.keys(namespace, { signal })) {
+        yield {
+          keys: page.map(({ key, blob, writtenAt }) => ({
+            key,
+            value: toDigestMessage(blob),
+            writtenAtMs: BigInt(writtenAt),
+          })),
+        };
+      }
+    },
+    async *clearNamespace({ namespace }, { signal }) {
+      const { namespaces, meter, refuseWrites } = keysOf(namespace);
+      refuseWrites();
+      let keyCount = 0;
+      for await (keyCount of namespaces.clear(namespace, { signal })) yield { keyCount: BigInt(keyCount) };
+      // A move that has begun meanwhile may have copied some of the keys.
+      refuseWrites();
+      meter.expire();
+      yield { keyCount: BigInt(keyCount), done: true };
+    },
+    async deleteCacheKey({ namespace, key }) {
+      const { references, refuseWrites } = keysOf(namespace);
+      if (key === '') throw new CairnError('invalid_argument', 'key must not be empty');
+      refuseWrites();
+      return { deleted: await references.delete({ namespace, key }) };
+    },
+  };
+}

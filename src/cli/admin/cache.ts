@@ -1,0 +1,109 @@
+// cairn cache: shows and deletes the cache keys of build tools.
+
+import type { Command } from 'commander';
+import { formatTime } from '../../base/clock.js';
+import { formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { RetentionClient } from '../../client/services/retention-client.js';
+import { addClientCommand, type CommandContext } from '../command/command-context.js';
+import { addCommand } from '../command/help.js';
+import { withService } from '../command/with-service.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
+
+const withRetention = withService(({ client }) => client.retention());
+const namespaceHelp = 'namespace as "cache ls" prints it, such as bazel/main or http/gradle';
+
+export function addCacheCommand(program: Command): void {
+  const cache = addCommand(program, 'cache', {
+    summary: 'show and delete the cache keys of build tools',
+    examples: ['cairn cache', 'cairn cache clear bazel/main --yes'],
+  });
+  addClientCommand(
+    cache,
+    'ls',
+    {
+      summary: 'list the namespaces, or the keys of one (default)',
+      details: [
+        'Prints "keys<tab>bytes<tab>hit rate<tab>namespace" for each namespace, largest first. The bytes are those of the values, and of the outputs that Bazel\'s results name. The hit rate covers the lookups on this server since it started.',
+        'With a namespace, prints "time<tab>size<tab>key" for each of its keys, unsorted. That needs the admin role.',
+      ],
+      examples: ['cairn cache ls', 'cairn cache ls turbo/web'],
+    },
+    { isDefault: true },
+  )
+    .argument('[namespace]', namespaceHelp)
+    .action(
+      withRetention((retention, context, namespace: string | undefined) =>
+        namespace === undefined ? listNamespaces(retention, context) : listKeys(retention, context, namespace),
+      ),
+    );
+  addClientCommand(cache, 'clear', {
+    summary: 'delete all keys of a namespace',
+    details: [
+      'When the command succeeds, the keys are gone on all servers. Their blobs stay until they are evicted or garbage-collected. Without --yes, it only counts the keys. Needs the admin role.',
+    ],
+    examples: ['cairn cache clear bazel/main --yes'],
+  })
+    .argument('<namespace>', namespaceHelp)
+    .option('--yes', 'confirm the deletion')
+    .action(withRetention(clear));
+  addClientCommand(cache, 'rm', {
+    summary: 'delete keys',
+    examples: ['cairn cache rm http/gradle 5d41402abc4b2a76b9719d911017c592'],
+  })
+    .argument('<namespace>', namespaceHelp)
+    .argument('<key...>', 'key as "cache ls NAMESPACE" prints it')
+    .action(
+      withRetention(async (retention, { signal, fail }, namespace: string, keys: string[]) => {
+        for (const key of keys) {
+          if (await retention.deleteCacheKey(namespace, key, { signal })) continue;
+          fail(new CairnError('not_found', `${JSON.stringify(namespace)} has no key ${JSON.stringify(key)}`), { key });
+        }
+      }),
+    );
+}
+
+async function listNamespaces(retention: RetentionClient, { signal, output, json }: CommandContext): Promise<void> {
+  for (const { name, keys, bytes, hits, misses } of (await retention.namespaces({ signal })).namespaces) {
+    const rate = hits + misses === 0 ? '-' : `${Math.floor((100 * hits) / (hits + misses))}%`;
+    if (json) output.line(JSON.stringify({ namespace: name, keys, bytes, hits, misses }));
+    else output.line([keys, formatBytes(bytes), rate, formatPath(name)].join('\t'));
+    await output.ready();
+  }
+}
+
+async function listKeys(retention: RetentionClient, context: CommandContext, namespace: string): Promise<void> {
+  const { signal, output, json } = context;
+  let isEmpty = true;
+  for await (const { key, value, writtenAt } of retention.cacheKeys(namespace, { signal })) {
+    isEmpty = false;
+    const time = formatTime(writtenAt);
+    if (json) output.line(JSON.stringify({ key, writtenAt: time, size: value.size, digest: formatHash(value.hash) }));
+    else output.line([time, value.size, formatPath(key)].join('\t'));
+    await output.ready();
+  }
+  if (isEmpty) throw noKeys(namespace);
+}
+
+async function clear(
+  retention: RetentionClient,
+  { signal, output, json }: CommandContext,
+  namespace: string,
+  { yes }: { readonly yes?: boolean },
+): Promise<void> {
+  if (!yes) {
+    let keys = 0;
+    for await (const _ of retention.cacheKeys(namespace, { signal })) keys++;
+    if (keys === 0) throw noKeys(namespace);
+    const message = `this would delete ${count(keys, 'key', 'keys')} of ${JSON.stringify(namespace)}: confirm with --yes`;
+    throw new CairnError('failed_precondition', message);
+  }
+  const keys = await retention.clearNamespace(namespace, { signal });
+  // A misspelled namespace must not look cleared.
+  if (keys === 0) throw noKeys(namespace);
+  output.line(json ? JSON.stringify({ namespace, keys }) : `deleted ${count(keys, 'key', 'keys')}`);
+}
+
+function noKeys(namespace: string): CairnError {
+  return new CairnError('not_found', `${JSON.stringify(namespace)} has no keys: "cache ls" lists the namespaces`);
+}

@@ -1,0 +1,74 @@
+// Remembers the last measurement of the namespaces for the metrics, and renews it in the background. One measurement runs
+// at a time, since each takes memory for every blob.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Semaphore } from '../../base/async/semaphore.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import type { NamespacesUsage } from './namespace-tally.js';
+import type { Namespaces } from './namespaces.js';
+
+export interface NamespaceMeterDeps {
+  readonly namespaces: Pick<Namespaces, 'measure'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  /** Returns the pause for one background measurement. */
+  throttle(): () => Promise<void>;
+  readonly onFailed: (error: unknown) => void;
+}
+
+export class NamespaceMeter {
+  readonly #lock = new Semaphore(1);
+  readonly #closing = new AbortController();
+  #latest: NamespacesUsage | undefined;
+  /** In monotonic time. */
+  #dueAt = Number.NEGATIVE_INFINITY;
+  /** While callers wait, a background measurement does not pause. */
+  #callersCount = 0;
+
+  constructor(private readonly deps: NamespaceMeterDeps) {}
+
+  /** Undefined before the first measurement. */
+  get latest(): NamespacesUsage | undefined {
+    return this.#latest;
+  }
+
+  async measure(signal: AbortSignal): Promise<NamespacesUsage> {
+    this.#callersCount++;
+    try {
+      return await this.#measure(signal, () => nextTurn());
+    } finally {
+      this.#callersCount--;
+    }
+  }
+
+  /** Starts a background measurement if one is due. */
+  refresh(): void {
+    const { clock, throttle, onFailed } = this.deps;
+    const { signal } = this.#closing;
+    if (clock.monotonic() < this.#dueAt || signal.aborted) return;
+    this.#dueAt = Number.POSITIVE_INFINITY;
+    const pause = throttle();
+    this.#measure(signal, () => (this.#callersCount > 0 ? nextTurn() : pause()))
+      .catch((error: unknown) => signal.aborted || onFailed(error))
+      .finally(() => {
+        this.#dueAt = clock.monotonic() + limits.namespaceMeasureMilliseconds;
+      });
+  }
+
+  /** Makes the next `refresh` measure again, unless one is running. */
+  expire(): void {
+    if (this.#dueAt < Number.POSITIVE_INFINITY) this.#dueAt = Number.NEGATIVE_INFINITY;
+  }
+
+  #measure(signal: AbortSignal, pause: () => Promise<void>): Promise<NamespacesUsage> {
+    return this.#lock.run(async () => {
+      this.#latest = await this.deps.namespaces.measure({ signal, pause });
+      return this.#latest;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#lock.run(async () => {});
+  }
+}

@@ -1,0 +1,60 @@
+// Builds what operators use to see and delete cache keys: the calls of `cairn cache`, and the metrics by namespace.
+
+import { forReading } from '../../api/auth/blob-protection.js';
+import { outputsOfValue } from '../../api/gateway/outputs-of-value.js';
+import type { Metrics } from '../../api/metrics/metrics.js';
+import type { CacheKeys } from '../../api/rpc/services/namespace-calls.js';
+import type { BackgroundTime } from '../../base/async/background-time.js';
+import { limits } from '../../base/limits.js';
+import { NamespaceMeter } from '../../names/cache-key/namespace-meter.js';
+import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
+import { Namespaces } from '../../names/cache-key/namespaces.js';
+import { Sha256Store } from '../../names/cache-key/sha256-store.js';
+import { Throttle } from '../../store/gc/throttle.js';
+import type { BackendKeyRecords } from '../backend/backend.js';
+import type { Foundation } from './foundation.js';
+
+export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'references'> {
+  readonly keyRecords: BackendKeyRecords;
+  readonly background: BackgroundTime;
+  readonly metrics: Pick<Metrics, 'lookups'>;
+  /** Whether this server does the work that one does for all. */
+  scansAll(): boolean;
+}
+
+export interface CacheKeysComposition extends CacheKeys {
+  /** For a scrape of the metrics. Undefined if another server reports them, or nothing is measured yet. */
+  usage(): NamespacesUsage | undefined;
+}
+
+export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
+  const { config, logger, clock, keyRecords, references, refuseWrites, metrics, background, scansAll } = deps;
+  const { store } = forReading({ store: deps.backend.blobs }, 'none');
+  const reading = {
+    blobs: store,
+    sha256: new Sha256Store({ store, keyRecords, durability: config.durability }),
+    keyRecords,
+  };
+  const namespaces = new Namespaces({ keyRecords, store, clock, outputsOf: (value) => outputsOfValue(reading, value) });
+  const meter = new NamespaceMeter({
+    ...{ namespaces, clock },
+    throttle() {
+      const throttle = new Throttle(clock, background);
+      return () => throttle.pause(limits.backgroundPauseMillisecondsMax);
+    },
+    onFailed: (err) => logger.warn({ err }, 'measuring the namespaces failed'),
+  });
+  deps.closers.add(() => meter.close());
+  // On a bucket, each measurement pays for a request for every action result.
+  const measuresUnasked = config.gateways.length > 0 && config.bucket === undefined && config.upstream === undefined;
+  return {
+    ...{ namespaces, meter, references, refuseWrites, bytesMax: config.cache?.bytesMax },
+    lookups: () => metrics.lookups(),
+    usage() {
+      if (!measuresUnasked) return meter.latest;
+      if (!scansAll()) return undefined;
+      meter.refresh();
+      return meter.latest;
+    },
+  };
+}

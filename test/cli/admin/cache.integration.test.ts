@@ -1,0 +1,168 @@
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { create, toBinary } from '@bufbuild/protobuf';
+import { describe, expect, it } from 'vitest';
+import { connect } from '../../../src/client/connect.js';
+import { ActionResultSchema } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import type { ServerConfig } from '../../../src/server/config/config.js';
+import { password } from '../../support/accounts.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { withDirectory } from '../../support/local-store.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { serve } from '../../support/served.js';
+
+const sha256 = (bytes: string) => createHash('sha256').update(bytes).digest('hex');
+
+function clientOf(url: string) {
+  const run = (...args: string[]) => runCairn(args, { server: url });
+  return {
+    ...{ url, run },
+    async ok(...args: string[]) {
+      const { code, stdout, stderr } = await run(...args);
+      expect(code, stderr).toBe(0);
+      return stdout;
+    },
+    async put(path: string, body: string | Uint8Array) {
+      expect((await fetch(`${url}/${path}`, { method: 'PUT', body })).ok).toBe(true);
+    },
+    get: async (path: string) => (await fetch(`${url}/${path}`)).status,
+    metrics: async () => (await fetch(`${url}/metrics`)).text(),
+  };
+}
+
+type Settings = Partial<ServerConfig>;
+type Objects = Map<string, Uint8Array>;
+
+async function withServer(settings: Settings, body: (cache: ReturnType<typeof clientOf>) => Promise<void>) {
+  const cache = { bytesMax: 2 ** 30, keepSeconds: 60 };
+  const { server, url } = await serve(undefined, { gateways: ['http', 'bazel', 'lfs'], cache, ...settings });
+  await body(clientOf(url)).finally(() => server.close());
+}
+
+describe.each([
+  { name: 'a disk', backend: (_: Objects): Settings => ({}) },
+  {
+    name: 'a bucket',
+    backend: (objects: Objects): Settings => ({
+      bucket: { url: 's3://test', cacheBytesMax: 2 ** 20, objects: new MemoryObjectStore(objects) },
+    }),
+  },
+])('on $name', ({ backend }) => {
+  it('shows the keys, bytes and hit rate of each namespace, with the outputs of actions', () =>
+    withDirectory((data) =>
+      withServer({ ...backend(new Map()), data }, async ({ url, ok, put, get, metrics }) => {
+        const output = 'o'.repeat(5000);
+        const digest = { hash: sha256(output), sizeBytes: 5000 };
+        const outputFiles = ['a', 'b'].map((path) => ({ path, digest: { ...digest, sizeBytes: 5000n } }));
+        const result = toBinary(ActionResultSchema, create(ActionResultSchema, { outputFiles }));
+        await put(`cache/web/cas/${digest.hash}`, output);
+        await put(`cache/web/ac/${sha256('action')}`, result);
+        const actionResult = { outputFiles: ['a', 'b'].map((path) => ({ path, digest })) };
+        const updated = await fetch(`${url}/build.bazel.remote.execution.v2.ActionCache/UpdateActionResult`, {
+          ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
+          body: JSON.stringify({ instanceName: 'main', actionDigest: digest, actionResult }),
+        });
+        expect(updated.status).toBe(200);
+        for (const key of ['a', 'b']) await put(`cache/gradle/${key}`, 'x'.repeat(100));
+        for (const key of ['a', 'a', 'b', 'none']) await get(`cache/gradle/${key}`);
+
+        const bytes = 5000 + result.length;
+        expect(await ok('cache')).toBe(
+          '1\t5.0 KiB\t-\tbazel/main\n1\t5.0 KiB\t-\thttp/web\n2\t100 B\t75%\thttp/gradle\n',
+        );
+        const lines = async (...args: string[]) =>
+          (await ok(...args, '--json'))
+            .trim()
+            .split('\n')
+            .map((line) => JSON.parse(line));
+        expect(await lines('cache', 'ls')).toContainEqual({
+          namespace: 'http/gradle',
+          keys: 2,
+          bytes: 100,
+          hits: 3,
+          misses: 1,
+        });
+        expect((await lines('cache', 'ls', 'http/gradle')).map(({ key }) => key).sort()).toEqual(['a', 'b']);
+        expect(await lines('du')).toEqual([
+          { kind: 'cache', name: 'bazel/main', bytes, aloneBytes: 0 },
+          { kind: 'cache', name: 'http/web', bytes, aloneBytes: 0 },
+          { kind: 'cache', name: 'http/gradle', bytes: 100, aloneBytes: 100 },
+          { kind: 'total', bytes: bytes + 100, aloneBytes: 100 },
+          { kind: 'store', bytes: bytes + 100, storedBytes: bytes + 100 },
+        ]);
+        expect(await metrics()).toContain(`cairn_namespace_bytes{namespace="bazel/main"} ${bytes}\n`);
+      }),
+    ));
+
+  it('clears one namespace only with --yes, for good, and deletes single keys', () =>
+    withDirectory(async (directory) => {
+      const objects: Objects = new Map();
+      const settings = () => ({ ...backend(objects), data: join(directory, 'data') });
+      const [object, backup] = [`lfs/bad/objects/${sha256('object')}`, join(directory, 'backup')];
+      const keys = Array.from({ length: 600 }, (_, index) => `cache/bad/${index}`);
+      await withServer(settings(), async ({ run, ok, put, get }) => {
+        for (let at = 0; at < keys.length; at += 50)
+          await Promise.all(keys.slice(at, at + 50).map((key) => put(key, 'poison')));
+        for (const path of ['cache/bad2/0', 'cache/bad2/1']) await put(path, 'poison');
+        await put(object, 'object');
+        expect(await run('cache', 'clear', 'http/bad')).toMatchObject({
+          stderr: expect.stringMatching(/600 keys.*--yes/),
+        });
+        expect((await run('cache', 'clear', 'http/typo', '--yes')).code).not.toBe(0);
+        expect(await get(keys[0]!)).toBe(200);
+        expect(await ok('cache', 'clear', 'http/bad', '--yes')).toBe('deleted 600 keys\n');
+        expect(await get(keys[0]!)).toBe(404);
+        await put(keys[1]!, 'good');
+        await ok('cache', 'rm', 'http/bad2', '1');
+        expect((await run('cache', 'rm', 'http/bad2', '1')).code).not.toBe(0);
+        await ok('backup', backup);
+      });
+      const check = async ({ ok, get }: ReturnType<typeof clientOf>) => {
+        const paths = [keys[0]!, keys[1]!, 'cache/bad2/0', 'cache/bad2/1', object];
+        expect(await Promise.all(paths.map(get))).toEqual([404, 200, 200, 404, 200]);
+        expect(await ok('cache', 'ls', 'http/bad')).toMatch(/^[^\n]*\t4\t1\n$/);
+      };
+      await withServer(settings(), check);
+      const data = join(directory, 'restored');
+      expect(await runCairn(['restore', backup, '--data', data])).toMatchObject({ code: 0 });
+      await withServer({ data }, check);
+    }));
+});
+
+it('measures the namespaces for the metrics unasked, and keeps labels for those with hits', () =>
+  withDirectory((data) =>
+    withServer({ data }, async ({ put, get, metrics }) => {
+      for (let index = 0; index < 300; index++) await get(`cache/unknown${index}/key`);
+      await put('cache/real/key', 'value');
+      await get('cache/real/key');
+      await get('cache/real/other');
+      await expect.poll(metrics).toContain('cairn_namespace_keys{namespace="http/real"} 1\n');
+      expect(await metrics()).toContain('cairn_key_lookups_total{namespace="http/real",outcome="hit"} 1\n');
+      expect(await metrics()).toContain('cairn_key_lookups_total{namespace="http/real",outcome="miss"} 1\n');
+      expect(await metrics()).toContain('cairn_key_lookups_total{namespace="others",outcome="miss"} 236\n');
+    }),
+  ));
+
+it('lets readers measure, writers delete a key, and only admins list or clear keys', () =>
+  withDirectory((data) =>
+    withServer({ data }, async ({ url, put }) => {
+      for (const key of ['a', 'b']) await put(`cache/n/${key}`, key);
+      const open = connect(url);
+      await (await open.accounts()).addAccount({ name: 'root', roles: ['admin'], password });
+      open.close();
+      const root = connect(url, { user: 'root', password });
+      const accounts = await root.accounts();
+      const commands = [['ls'], ['rm', 'http/n', 'a'], ['ls', 'http/n'], ['clear', 'http/n', '--yes']];
+      const allowed = async (operations: ('read' | 'delete')[]) => {
+        const { token } = await accounts.createToken({ operations });
+        const runs = commands.map((args) => runCairn(['cache', ...args, '--token', token], { server: url }));
+        return (await Promise.all(runs)).map(({ stderr }) => !stderr.includes('permission'));
+      };
+      expect(await allowed(['read'])).toEqual([true, false, false, false]);
+      expect(await allowed(['read', 'delete'])).toEqual([true, true, false, false]);
+      const retention = await root.retention();
+      await expect(retention.clearNamespace('')).rejects.toMatchObject({ code: 'invalid_argument' });
+      expect(await retention.clearNamespace('http/n')).toBe(1);
+      root.close();
+    }),
+  ));
