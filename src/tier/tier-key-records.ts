@@ -1,15 +1,15 @@
 // The key records of a tier. A cache key can change, so every read asks the upstream, and the local copy serves only
-// while the upstream is away. Each response updates or removes that copy. An alias cannot change, so a local one is
-// used as it is.
+// while the upstream is away. Each response updates or removes that copy. An alias cannot change, but the
+// upstream can lose it, so its copy serves only for a few seconds after a response.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
-import { type Clock, nextTurn } from '../base/clock.js';
-import { type BlobHash, hashKey } from '../base/digest.js';
+import { nextTurn } from '../base/clock.js';
+import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import type { KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { decodeTarget, isAlias } from '../names/cache-key/target.js';
-import { Recent } from './recent.js';
+import type { Recent } from './recent.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
 import type { TierStore } from './tier-store.js';
 import type { UnverifiedAliases } from './unverified-aliases.js';
@@ -21,10 +21,17 @@ export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure'
   readonly reads: Pick<TierReads, 'confirm'>;
   readonly store: Pick<TierStore, 'settled'>;
   readonly aliases: Pick<UnverifiedAliases, 'add'>;
-  readonly clock: Pick<Clock, 'monotonic'>;
+  /** By blob, the `hashKey` of the alias that the upstream has just reported or acknowledged. */
+  readonly confirmedAliases: Recent<string>;
 }
 
 type Value = Uint8Array | undefined;
+
+/** What the upstream has under a key. */
+interface Stored {
+  readonly key: BlobHash;
+  readonly value: Value;
+}
 
 export class TierKeyRecords implements KeyRecordStore {
   /** The lookups of one event loop turn share a call. None joins a call in flight, whose response could be stale. */
@@ -33,16 +40,19 @@ export class TierKeyRecords implements KeyRecordStore {
     schedule: nextTurn,
     run: async (batch) => this.#lookUpAll(batch),
   });
-  /** The aliases that the upstream has just acknowledged. */
-  readonly #sent: Recent<true>;
 
-  constructor(private readonly deps: TierKeyRecordsDeps) {
-    this.#sent = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
-  }
+  constructor(private readonly deps: TierKeyRecordsDeps) {}
 
   async read(keys: readonly BlobHash[]): Promise<Value[]> {
     const copies = await this.deps.local.read(keys);
-    return Promise.all(copies.map((copy, index) => (copy && isAlias(copy) ? copy : this.#lookups.add(keys[index]!))));
+    const read = (key: BlobHash, bytes: Value) =>
+      bytes && this.#isConfirmed({ key, bytes }) ? bytes : this.#lookups.add(key);
+    return Promise.all(keys.map((key, index) => read(key, copies[index])));
+  }
+
+  #isConfirmed({ key, bytes }: KeyRecord): boolean {
+    const confirmed = isAlias(bytes) ? this.deps.confirmedAliases.get(decodeTarget(bytes).hash) : undefined;
+    return confirmed === hashKey(key);
   }
 
   #lookUpAll(batch: readonly Queued<BlobHash, Value>[]): void {
@@ -66,7 +76,7 @@ export class TierKeyRecords implements KeyRecordStore {
   }
 
   async #lookUp(keys: readonly BlobHash[]): Promise<Value[]> {
-    const { upstream, local, reads, aliases } = this.deps;
+    const { upstream, local, reads, aliases, confirmedAliases } = this.deps;
     let values: Value[];
     try {
       values = await upstream.call(({ tier }) => tier.readKeys(keys));
@@ -74,33 +84,48 @@ export class TierKeyRecords implements KeyRecordStore {
       if (error instanceof UpstreamAway) return local.read(keys);
       throw error;
     }
-    for (const [index, value] of values.entries()) {
-      if (value === undefined) continue;
-      reads.confirm(decodeTarget(value));
-      if (isAlias(value)) aliases.add(keys[index]!, decodeTarget(value).hash);
-    }
-    const cacheKeys = keys.map((key, index) => ({ key, value: values[index] }));
-    await this.#copy(cacheKeys.filter(({ value }) => value === undefined || !isAlias(value)));
+    const copies = await local.read(keys);
+    const trusted = keys.flatMap((key, index): Stored[] => {
+      const [value, copy] = [values[index], copies[index]];
+      if (value === undefined) return [{ key, value }];
+      const blob = decodeTarget(value);
+      reads.confirm(blob);
+      if (!isAlias(value)) return [{ key, value }];
+      confirmedAliases.set(blob.hash, hashKey(key));
+      if (copy === undefined || !hashesEqual(decodeTarget(copy).hash, blob.hash)) aliases.add(key, blob.hash);
+      return [];
+    });
+    await this.#copy(trusted);
     return values;
   }
 
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    const { upstream, store } = this.deps;
-    // The upstream verifies an alias against its blob, which the caller may be writing concurrently.
-    await Promise.resolve();
-    await store.settled(keyRecords.map(({ bytes }) => decodeTarget(bytes).hash));
-    const send = async (run: readonly KeyRecord[]) => {
-      const values = await upstream.call(({ tier }) => tier.writeKeys(run));
-      const stored = run.map(({ key }, index) => ({ key, value: values[index] }));
-      for (const { key, value } of stored) if (value && isAlias(value)) this.#sent.set(key, true);
-      await this.#copy(stored);
-    };
-    for (const run of inRunsOf(keyRecords, limits.keyRecordsInResponseCountMax)) await send(run);
+    await this.#awaitBlobs(keyRecords);
+    await this.#send(keyRecords);
   }
 
-  /** A local copy does not show that the upstream still has the record. */
-  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
-    return this.write(keyRecords.filter(({ key }) => this.#sent.get(key) === undefined));
+  /** A local copy alone does not show that the upstream still has the record. */
+  async keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    await this.#awaitBlobs(keyRecords);
+    await this.#send(keyRecords.filter((record) => !this.#isConfirmed(record)));
+  }
+
+  /** The upstream checks a record against its blob, whose write the caller may start in the same turn. */
+  async #awaitBlobs(keyRecords: readonly KeyRecord[]): Promise<void> {
+    await Promise.resolve();
+    await this.deps.store.settled(keyRecords.map(({ bytes }) => decodeTarget(bytes).hash));
+  }
+
+  async #send(keyRecords: readonly KeyRecord[]): Promise<void> {
+    const { upstream, confirmedAliases } = this.deps;
+    for (const run of inRunsOf(keyRecords, limits.keyRecordsInResponseCountMax)) {
+      const values = await upstream.call(({ tier }) => tier.writeKeys(run));
+      const stored = run.map(({ key }, index) => ({ key, value: values[index] }));
+      for (const { key, value } of stored) {
+        if (value && isAlias(value)) confirmedAliases.set(decodeTarget(value).hash, hashKey(key));
+      }
+      await this.#copy(stored);
+    }
   }
 
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
@@ -108,7 +133,7 @@ export class TierKeyRecords implements KeyRecordStore {
   }
 
   /** Makes the local records equal to the upstream's. */
-  async #copy(records: readonly { readonly key: BlobHash; readonly value: Value }[]): Promise<void> {
+  async #copy(records: readonly Stored[]): Promise<void> {
     const { local, onLocalFailure } = this.deps;
     const copies = await local.read(records.map(({ key }) => key));
     const changed = records.filter(({ value }, index) => !isSame(value, copies[index]));

@@ -31,6 +31,8 @@ export interface TierStoreDeps extends Pick<TierReadsDeps, 'local' | 'copyBytesM
   readonly upstream: Pick<Upstream, 'call' | 'contact'>;
   readonly reads: TierReads;
   readonly temporary: TemporaryFiles;
+  /** Called when the upstream has acknowledged a blob. */
+  onWritten(digest: Digest): void;
 }
 
 export class TierStore implements BlobStore {
@@ -68,7 +70,7 @@ export class TierStore implements BlobStore {
   }
 
   async #commit(spooled: Spooled, { expect, copiesMin, signal }: WriteOptions): Promise<WriteResult> {
-    const { local, reads, temporary, copyBytesMax, onLocalFailure } = this.deps;
+    const { local, onWritten, temporary, copyBytesMax, onLocalFailure } = this.deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
@@ -76,7 +78,7 @@ export class TierStore implements BlobStore {
         (store, linked) => store.write(contentOf(spooled), { expect: digest, copiesMin, signal: linked }),
         signal,
       );
-      reads.confirm(digest);
+      onWritten(digest);
       if (digest.size <= copyBytesMax) await local.write(contentOf(spooled), { expect: digest }).catch(onLocalFailure);
       return result;
     } finally {
@@ -88,12 +90,12 @@ export class TierStore implements BlobStore {
     blobs: readonly NamedBlob[],
     { copiesMin, signal }: WriteManyOptions = {},
   ): Promise<(WriteResult | CairnError)[]> {
-    const { local, reads, copyBytesMax, onLocalFailure } = this.deps;
+    const { local, onWritten, copyBytesMax, onLocalFailure } = this.deps;
     const hashes = blobs.map(({ digest }) => digest.hash);
     return this.#tracked(hashes, async () => {
       const results = await this.#remote((store) => store.writeMany(blobs, { copiesMin, signal }));
       const stored = blobs.filter((_, index) => !(results[index] instanceof CairnError));
-      for (const { digest } of stored) reads.confirm(digest);
+      for (const { digest } of stored) onWritten(digest);
       await local.writeMany(stored.filter(({ digest }) => digest.size <= copyBytesMax)).catch(onLocalFailure);
       return results;
     });

@@ -5,6 +5,7 @@ import type { Clock } from '../base/clock.js';
 import type { LocalKeyRecordStore } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
+import { Recent } from './recent.js';
 import { TierKeyRecords } from './tier-key-records.js';
 import { TierReads } from './tier-reads.js';
 import { TierStore } from './tier-store.js';
@@ -33,7 +34,22 @@ export function tierStores(deps: TierStoresDeps): TierStores {
   const copyBytesMax = deps.bytesMax / limits.tierSizeFactorMin;
   const aliases = new UnverifiedAliases(clock, (alias) => local.keyRecords.keep([alias]).catch(onLocalFailure));
   const reads = new TierReads({ ...deps, aliases, copyBytesMax });
-  const blobs = new TierStore({ ...deps, reads, copyBytesMax });
-  const keyRecords = new TierKeyRecords({ ...deps, local: local.keyRecords, store: blobs, reads, aliases });
+  const confirmedAliases = new Recent<string>(clock, limits.upstreamPresenceMilliseconds);
+  const blobs = new TierStore({
+    ...{ ...deps, reads, copyBytesMax },
+    onWritten(digest) {
+      reads.confirm(digest);
+      // An upstream that had lost the blob may have lost its alias too.
+      confirmedAliases.delete(digest.hash);
+    },
+  });
+  const keyRecords = new TierKeyRecords({
+    ...deps,
+    local: local.keyRecords,
+    store: blobs,
+    reads,
+    aliases,
+    confirmedAliases,
+  });
   return { blobs, keyRecords, counts: reads.counts };
 }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Capabilities } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import {
   type BazelAction,
@@ -180,13 +180,17 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
       }
     });
 
-    it('hits after the loss of the node that took the writes', async () => {
+    it('hits after the loss of the node that took the writes, also through a tier', async () => {
       const cluster = await RaftProcesses.start(join(directory, 'cluster'), 3, { flags: ['--gateway', 'bazel'] });
       try {
         const [first, second] = cluster.names as [string, string];
-        const expectHits = await store('cluster', grpcCache(cluster.urlOf(first)!));
+        const urls = [cluster.urlOf(first)!, cluster.urlOf(second)!] as const;
+        const tier = await startCairnServer(['--data', join(directory, 'near'), '--upstream', urls.join(',')]);
+        onTestFinished(async () => void (await tier.stop()));
+        const expectHits = await store('cluster', grpcCache(urls[0]));
         await cluster.kill(first);
-        await expectHits(grpcCache(cluster.urlOf(second)!));
+        await expectHits(grpcCache(urls[1]));
+        await expectHits(grpcCache(tier.url));
       } finally {
         await cluster.stop();
       }

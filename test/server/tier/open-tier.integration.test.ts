@@ -8,6 +8,8 @@ import { hashHex } from '../../../src/base/digest.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { useAuthority } from '../../support/certificates.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { freePorts } from '../../support/free-ports.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { directoryWithAccounts, startTestServer, startTier, startTiers, testDirectory } from '../../support/tiers.js';
 
 const key = '/cache/team/key';
@@ -30,6 +32,15 @@ describe('while the upstream is reachable', () => {
         expect((await to.get(casPath(blob))) === blob).toBe(true);
       }
     }
+  });
+
+  it('stands in front of a server that is backed by a bucket', async () => {
+    const bucket = { url: 's3://bucket', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore() };
+    const { central, tier } = await startTiers({ central: { bucket } });
+    const value = text(300_000);
+    await tier.put(casPath(value), value);
+    await central.put(key, value);
+    expect([(await central.get(casPath(value))) === value, (await tier.get(key)) === value]).toEqual([true, true]);
   });
 
   it('keeps the attributes of a key', async () => {
@@ -192,6 +203,22 @@ describe('while the upstream is away', () => {
     restore();
     await expectConnected(true);
     expect((await tier.get(key)) === value).toBe(true);
+  });
+
+  it('follows an upstream that returns empty, and fills it again', async () => {
+    const [port] = await freePorts(1);
+    const settings = { gateways: ['http'], listen: [{ protocol: 'all', host: '127.0.0.1', port: port! }] } as const;
+    const lost = await startTestServer(settings);
+    const tier = await startTier({ urls: [lost.url] });
+    const value = text(100_000);
+    await tier.put(key, 'value');
+    await tier.put(casPath(value), value);
+    await lost.server.close();
+    const central = await startTestServer(settings);
+    await poll(() => tier.get(key)).toBe(404);
+    expect(await tier.status(casPath(value), { method: 'HEAD' })).toBe(404);
+    await tier.put(casPath(value), value);
+    expect((await central.get(casPath(value))) === value).toBe(true);
   });
 
   it('fails over to another address', async () => {
