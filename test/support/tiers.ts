@@ -5,6 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.js';
+import { transportOver } from '../../src/client/grpc/connect-transport.js';
+import { openNodeTransport } from '../../src/client/node-transport.js';
+import { TierClient } from '../../src/client/services/tier-client.js';
 import type { ServerConfig, UpstreamConfig } from '../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
 import { startCuttingProxy } from './cutting-proxy.js';
@@ -28,6 +31,7 @@ export interface TestServer extends Served {
   put(path: string, body: string | Uint8Array<ArrayBuffer>, token?: string): Promise<void>;
   metric(name: string, token?: string): Promise<number>;
   client(token?: string): ReturnType<typeof connect>;
+  tierClient(token: string): TierClient;
 }
 
 export async function testDirectory(): Promise<string> {
@@ -58,6 +62,11 @@ export async function startTestServer(settings: Partial<ServerConfig>): Promise<
     async metric(name, token) {
       const lines = String(await get('/metrics', token)).split('\n');
       return Number(lines.find((line) => line.startsWith(`${name} `))?.slice(name.length));
+    },
+    tierClient(token) {
+      const transport = openNodeTransport(served.url, { token });
+      onTestFinished(() => transport.close());
+      return new TierClient(transportOver(transport));
     },
     client(token) {
       const client = connect(served.url, { token, retryCount: 0 });

@@ -10,7 +10,14 @@ import { useAuthority } from '../../support/certificates.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { freePorts } from '../../support/free-ports.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { directoryWithAccounts, startTestServer, startTier, startTiers, testDirectory } from '../../support/tiers.js';
+import {
+  directoryWithAccounts,
+  startTestServer,
+  startTier,
+  startTiers,
+  type TestServer,
+  testDirectory,
+} from '../../support/tiers.js';
 
 const key = '/cache/team/key';
 const casPath = (bytes: string | Uint8Array) => `/cache/team/cas/${createHash('sha256').update(bytes).digest('hex')}`;
@@ -256,12 +263,14 @@ describe('with accounts', () => {
   });
 
   it('follows a revocation, and keeps it in an outage and over a restart', async () => {
-    const { tier, upstream, reader, writer, root, admin, cut, expectConnected } = await startWithAccounts();
+    const { central, tier, upstream, reader, writer, root, admin, cut, expectConnected } = await startWithAccounts();
     const [used, idle] = [await admin.createToken({ account: 'ci' }), await admin.createToken({ account: 'ci' })];
     for (const token of [used.token, idle.token, reader]) expect(await tier.get(key, token)).toBe('value');
     await admin.revokeToken('ci', idle.id);
     await admin.revokeToken('ci', used.id);
-    await poll(() => tier.get(key, used.token)).toBe(401);
+    const versionAt = async (server: TestServer) => (await server.tierClient(writer).info()).credentialsVersion;
+    await poll(async () => (await versionAt(tier)) === (await versionAt(central))).toBe(true);
+    expect(await tier.get(key, used.token)).toBe(401);
     for (const token of [reader, writer]) expect(await tier.get(key, token)).toBe('value');
     cut();
     await expectConnected(false, reader);

@@ -67,6 +67,14 @@ it('confirms idle callers after accounts have changed, so that they outlast an o
   expect(await authenticate()).toMatchObject({ name: 'ci' });
 });
 
+it('admits no caller that was not confirmed after accounts changed', async () => {
+  const { upstream, authenticate, goAway } = setUp();
+  await authenticate();
+  upstream.contact = { ...upstream.contact, info: { ...upstream.contact.info, credentialsVersion: '2' } };
+  goAway();
+  await expect(authenticate()).rejects.toMatchObject({ code: 'unavailable' });
+});
+
 it('does not save callers that presented a password', async () => {
   const { callers, authenticate } = setUp({ session: undefined });
   await authenticate();

@@ -1,10 +1,7 @@
 // TierService grants a caller nothing that the gateways would not.
 
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { type Digest, toDigest } from '../../../../src/base/digest.js';
-import { transportOver } from '../../../../src/client/grpc/connect-transport.js';
-import { openNodeTransport } from '../../../../src/client/node-transport.js';
-import { TierClient } from '../../../../src/client/services/tier-client.js';
 import { encodeReference, referenceKey, timeOf } from '../../../../src/names/cache-key/reference.js';
 import { sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../../src/names/cache-key/target.js';
@@ -13,13 +10,8 @@ import { directoryWithAccounts, startTestServer } from '../../../support/tiers.j
 async function setUp() {
   const accounts = await directoryWithAccounts();
   const server = await startTestServer({ data: accounts.data, gateways: ['http'] });
-  const as = (token: string) => {
-    const transport = openNodeTransport(server.url, { token });
-    onTestFinished(() => transport.close());
-    return new TierClient(transportOver(transport));
-  };
   const { digest } = await server.client(accounts.writer).put('value');
-  return { ...accounts, server, as, digest, admin: await server.client(accounts.root).accounts() };
+  return { ...accounts, as: server.tierClient, digest, admin: await server.client(accounts.root).accounts() };
 }
 
 function keyRecord(blob: Digest | undefined, namespace = 'http/team') {
