@@ -58,6 +58,8 @@ export interface StatOptions extends CallOptions {
   readonly withoutChunks?: boolean | undefined;
   /** For calls between nodes: a cache records a use of the blobs, but grants no lease. */
   readonly asUse?: boolean | undefined;
+  /** For a tier's calls: a cache grants leases only within the budget of read-only callers. */
+  readonly asReader?: boolean | undefined;
 }
 
 export interface ListAfterOptions extends CallOptions {
@@ -421,17 +423,32 @@ export class BlobClient {
       reliedOn = false,
       withoutChunks = false,
       asUse = false,
+      asReader = false,
     }: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
     const blobs = await this.#blobs();
-    const request = { hashes: [...hashes], withLocalPath, withoutParts, asParts, reliedOn, withoutChunks, asUse };
+    const request = {
+      hashes: [...hashes],
+      withLocalPath,
+      withoutParts,
+      asParts,
+      reliedOn,
+      withoutChunks,
+      asUse,
+      asReader,
+    };
     const { items } = await called(blobs.stat(request, signal && { signal }), signal);
     return hashes.map((_, i) => {
       const item = items[i];
       if (item?.sizeBytes === undefined) return undefined;
       const { sizeBytes, localPath, checkedSinceMs } = item;
       const checkedSince = checkedSinceMs === undefined ? undefined : Number(checkedSinceMs);
-      return { size: Number(sizeBytes), localPath, checkedSince };
+      return {
+        size: Number(sizeBytes),
+        localPath,
+        checkedSince,
+        ...(item.isUnleased && { isUnleased: true as const }),
+      };
     });
   }
 

@@ -28,7 +28,7 @@ export interface TierReadsDeps {
 export class TierReads {
   /** Reads of existing blobs that found a local copy, that found none, and the bytes fetched for the latter. */
   readonly counts = { hits: 0, misses: 0, fetchedBytes: 0 };
-  /** The sizes of the blobs that the upstream has just reported and leased. */
+  /** The sizes of the blobs that the upstream has just reported. */
   readonly #present: Recent<number>;
   readonly #lookups = new SingleFlight<(BlobStat | undefined)[]>();
   readonly #fetches = new SingleFlight<void>();
@@ -38,7 +38,7 @@ export class TierReads {
     this.#present = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
   }
 
-  /** Records that the upstream has just leased this blob. */
+  /** Records that the upstream has just reported or stored this blob. */
   confirm({ hash, size }: Digest): void {
     this.#present.set(hash, size);
   }
@@ -62,7 +62,7 @@ export class TierReads {
     } catch (error) {
       // A write that began before the outage would take a local copy as proof that the upstream has the blob.
       if (!(error instanceof UpstreamAway) || (options.intent === 'keep' && !wasAway)) throw error;
-      return local.stat(hashes);
+      return (await local.stat(hashes)).map((stat) => stat && { ...stat, ...(options.intent && { isUnleased: true }) });
     }
     for (const [index, hash] of hashes.entries()) {
       const stat = stats[index];
@@ -87,7 +87,7 @@ export class TierReads {
     const claims = aliases.of(hash);
     const size =
       this.#present.get(hash) ??
-      (await this.#lookups.run(hashKey(hash), () => this.stat([hash], { intent: 'hold' })))[0]?.size;
+      (await this.#lookups.run(hashKey(hash), () => this.stat([hash], { intent: 'hold', protection: 'use' })))[0]?.size;
     if (size === undefined) return undefined;
     let handle: BlobHandle | undefined;
     try {
@@ -183,11 +183,20 @@ export class TierReads {
 async function statOver(
   { blobs }: UpstreamLink,
   hashes: readonly BlobHash[],
-  { intent, copiesMin }: StatOptions,
+  { intent, protection, copiesMin }: StatOptions,
 ): Promise<(BlobStat | undefined)[]> {
-  const stats = await blobs.stat(hashes, { withoutParts: intent === 'keep', asParts: intent === 'hold' });
+  const stats = await blobs.stat(hashes, {
+    withoutParts: intent === 'keep',
+    asParts: intent === 'hold',
+    asReader: protection === 'reader',
+    asUse: protection === 'use' || protection === 'none',
+  });
   const digests = hashes.flatMap((hash, index) => (stats[index] ? [toDigest(hash, stats[index].size)] : []));
   const scarce = copiesMin === undefined ? [] : await blobs.missing(digests, { copiesMin, asParts: intent !== 'keep' });
   const hidden = new Set(scarce.map(({ hash }) => hashKey(hash)));
-  return stats.map((stat, index) => (stat && !hidden.has(hashKey(hashes[index]!)) ? { size: stat.size } : undefined));
+  return stats.map((stat, index) =>
+    stat && !hidden.has(hashKey(hashes[index]!))
+      ? { size: stat.size, ...(stat.isUnleased && { isUnleased: true }) }
+      : undefined,
+  );
 }

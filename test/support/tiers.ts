@@ -77,7 +77,7 @@ export async function startTestServer(settings: Partial<ServerConfig>): Promise<
 }
 
 export function startTier(upstream: UpstreamConfig, settings: Partial<ServerConfig> = {}): Promise<TestServer> {
-  return startTestServer({ upstream, cache: { bytesMax: 2 ** 30, keepSeconds: 1 }, ...settings });
+  return startTestServer({ upstream, cache: { bytesMax: 2 ** 30, keepSeconds: 1, whenFull: 'evict' }, ...settings });
 }
 
 /** Creates the accounts `root`, `office`, `ci` and `developer` in a new data directory, and a token for each. */

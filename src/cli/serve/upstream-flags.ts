@@ -14,6 +14,7 @@ export interface UpstreamFlags {
 interface OtherFlags extends Partial<Pick<ServerConfig, 'meta' | 'workers'>> {
   readonly store?: unknown;
   readonly keep?: unknown;
+  readonly whenFull?: unknown;
   readonly allowRegistration?: unknown;
   readonly maxSize?: number;
   readonly gateway?: ServerConfig['gateways'];
@@ -43,6 +44,7 @@ export function upstreamSettings(flags: UpstreamFlags & OtherFlags, env: NodeJS.
     [flags.store !== undefined, '--store', 'a tier stores its blobs upstream'],
     [(flags.meta ?? 'level') !== 'level', '--meta', 'a tier is not a node of a cluster'],
     [flags.keep !== undefined, '--keep', 'the upstream grants the leases'],
+    [flags.whenFull !== undefined, '--when-full', 'a tier can always evict its copies'],
     [flags.allowRegistration !== undefined, '--allow-registration', 'the upstream has the accounts'],
     [(flags.workers ?? 0) > 0, '--workers', 'a tier runs on one thread'],
     [!isAll && gateway.includes('lfs'), '--gateway lfs', 'a tier serves only caches, so point git-lfs at the upstream'],
@@ -52,8 +54,8 @@ export function upstreamSettings(flags: UpstreamFlags & OtherFlags, env: NodeJS.
   }
   return {
     upstream: { urls, tokenFile, caFile, token: env.CAIRN_UPSTREAM_TOKEN || undefined },
-    // A local lease only orders the copies for eviction.
-    cache: { bytesMax: flags.maxSize ?? defaultBytesMax, keepSeconds: 1 },
+    // The upstream grants the leases, so no copy needs one.
+    cache: { bytesMax: flags.maxSize ?? defaultBytesMax, keepSeconds: 1, whenFull: 'evict' },
     gateways: isAll ? [] : gateway,
     workers: 0,
   };

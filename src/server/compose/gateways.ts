@@ -84,7 +84,11 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
     ...{ keyRecords, countLookup, references, uploads, wholeBlobs },
     putValue: (name, value) => references.put(name, value),
-    blobBytesMax: Math.min(limits.blobBytesMax, config.cache?.bytesMax ?? limits.blobBytesMax),
+    // A tier also passes on the blobs that it cannot copy.
+    blobBytesMax: Math.min(
+      limits.blobBytesMax,
+      (deps.tier ? undefined : config.cache?.bytesMax) ?? limits.blobBytesMax,
+    ),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
     lfsLocks: new LfsLocks({ kv: deps.kv, clock, random }),
     chunks: gatewayChunks(deps),

@@ -84,7 +84,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const forced = new Listeners();
   const holds = new Holds(numbers.holds, onReleased);
   const { store, guard: retaining } = storeStack({
-    ...{ ...deps, backend: blobs, leases: cache?.leases },
+    ...{ ...deps, backend: blobs, leases: cache?.leases, isRemote: deps.tier !== undefined },
     guardDeletes: (store) =>
       new RetainingStore({
         ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, distrust },

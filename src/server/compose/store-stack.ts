@@ -36,6 +36,8 @@ export interface StoreStackDeps<Guard extends BlobStore> {
   readonly numbers: Pick<SharedNumbers, 'holds'>;
   /** Undefined unless the server is a cache. */
   readonly leases: Leases | undefined;
+  /** Whether the backend is an upstream server. */
+  readonly isRemote?: boolean | undefined;
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'observeStore'>;
   guardDeletes(store: BlobStore): Guard;
@@ -45,7 +47,7 @@ export interface StoreStackDeps<Guard extends BlobStore> {
 
 export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>): { store: BlobStore; guard: Guard } {
   const { backend, numbers, leases, clock, metrics, refuseWrites } = deps;
-  const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds });
+  const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds, isRemote: deps.isRemote });
   const guard = deps.guardDeletes(leasing);
   const metered = new MeteredStore({ store: guard, clock, observe: metrics.observeStore });
   return { store: refuseWrites ? new MaintenanceStore(metered, { refuseWrites }) : metered, guard };

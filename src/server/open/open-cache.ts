@@ -75,7 +75,8 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
     use: onSharedBucket ?? soleServerUse(leases),
     async start(stores) {
       if (isAlone) await restore();
-      idle.start(stores.store);
+      // A tier has no leases that a crash could make it forget.
+      if (config.upstream === undefined) idle.start(stores.store);
       evictor.start(stores);
     },
     async close() {

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { type Authorizer, createAuthorizer } from '../../api/auth/authorizer.js';
 import { gatewayNames } from '../../api/gateway/gateway-deps.js';
+import type { KeptUntil } from '../../api/rpc/blobs/missing-digests.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { uniqueName } from '../../base/random.js';
@@ -25,7 +26,7 @@ export interface Tier {
   readonly authorizer: Authorizer;
   readonly guard: TierGuard;
   /** Returns when the upstream's leases expire. Undefined unless the upstream is a cache. */
-  readonly keptUntil: (() => number) | undefined;
+  readonly keptUntil: KeptUntil | undefined;
   /** Starts to save the tier's state. The store must be open, so that this process has the directory's lock. */
   startSaving(): Promise<void>;
   /** Saves the state for the last time. The store must still be open. */
@@ -83,7 +84,8 @@ export async function openTier(given: ServerConfig, settings: UpstreamConfig, ru
   const gateways = gatewayNames.filter((name) => name === 'lfs' || offered.includes(name));
   return {
     ...{ id, upstream, guard: new TierGuard(upstream), authorizer: authorizerOf(upstream, callers, runtime) },
-    keptUntil: leaseSeconds() > 0 ? () => clock.now() + 1000 * leaseSeconds() : undefined,
+    keptUntil:
+      leaseSeconds() > 0 ? (isLeased = true) => clock.now() + (isLeased ? 1000 * leaseSeconds() : 0) : undefined,
     config: { ...given, data, gateways, ui: false },
     startSaving() {
       isSaving = true;

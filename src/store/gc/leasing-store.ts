@@ -24,6 +24,8 @@ export interface LeasingStoreDeps {
   /** Undefined unless the store is a cache. */
   readonly leases: Leases | undefined;
   readonly holds: SharedHolds;
+  /** Whether `store` is another server, which grants the leases. `leases` then records only the use of local copies. */
+  readonly isRemote?: boolean | undefined;
 }
 
 /** A caller without an intent does not rely on the result. */
@@ -32,11 +34,13 @@ const isLeasing = ({ intent, protection }: StatOptions) => intent !== undefined 
 export class LeasingStore extends ForwardingStore {
   readonly #leases: Leases | undefined;
   readonly #holds: SharedHolds;
+  readonly #isRemote: boolean;
 
-  constructor({ store, leases, holds }: LeasingStoreDeps) {
-    super(leases === undefined ? store : new DurableLeaseStore(store, leases, isLeasing));
+  constructor({ store, leases, holds, isRemote = false }: LeasingStoreDeps) {
+    super(leases === undefined || isRemote ? store : new DurableLeaseStore(store, leases, isLeasing));
     this.#leases = leases;
     this.#holds = holds;
+    this.#isRemote = isRemote;
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
@@ -44,6 +48,10 @@ export class LeasingStore extends ForwardingStore {
     const leases = this.#leases;
     if (options?.intent === undefined) return super.stat(hashes, options);
     if (leases === undefined) return super.stat(hashes, options.protection ? withLease(options) : options);
+    if (this.#isRemote) {
+      if (options.protection !== 'none') for (const hash of hashes) leases.touch(hash);
+      return super.stat(hashes, options);
+    }
     if (options.protection !== undefined) return this.#statForLimitedCaller(leases, hashes, options);
     leases.grant(hashes);
     return super.stat(hashes, options);

@@ -23,6 +23,7 @@ it.each([
   ['--store', 's3://bucket'],
   ['--meta', 'raft'],
   ['--keep', '1h'],
+  ['--when-full', 'refuse'],
   ['--workers', '2'],
   ['--gateway', 'lfs'],
   ['--allow-registration', 'reader'],

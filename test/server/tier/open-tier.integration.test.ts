@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { hashHex } from '../../../src/base/digest.js';
+import { type Digest, hashHex } from '../../../src/base/digest.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { useAuthority } from '../../support/certificates.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
@@ -115,7 +115,7 @@ describe('while the upstream is reachable', () => {
 
   it('stays within its size limit, and evicts nothing upstream', async () => {
     const bytesMax = 4 * 2 ** 20;
-    const { central, tier } = await startTiers({ tier: { cache: { bytesMax, keepSeconds: 1 } } });
+    const { central, tier } = await startTiers({ tier: { cache: { bytesMax, keepSeconds: 1, whenFull: 'evict' } } });
     const values = [...Array.from({ length: 24 }, () => text(500_000)), text(2 * bytesMax)];
     for (const [index, value] of values.entries()) await tier.put(`${key}${index}`, value);
     for (const server of [tier, central]) {
@@ -282,6 +282,21 @@ describe('with accounts', () => {
     expect(await readFile(join(tier.data, 'copies-of-upstream/upstream.json'), 'utf8')).not.toContain(reader);
     const again = await startTier(upstream, { data: tier.data });
     expect(await Promise.all(callers.map((token) => again.get(key, token)))).toEqual(['value', 503, 503, 503, 401]);
+  });
+
+  it("leases for a reader only within the upstream's budget for readers", async () => {
+    const { data, office, reader, writer } = await directoryWithAccounts();
+    const { tier } = await startTiers({
+      central: { data, cache: { bytesMax: 2 ** 23, keepSeconds: 1 } },
+      token: office,
+    });
+    const digests: Digest[] = [];
+    for (let count = 0; count < 6; count++) digests.push((await tier.client(writer).put(randomBytes(2 ** 20))).digest);
+    const unleasedFor = async (token: string) =>
+      (await tier.client(token).stat(digests, { withoutParts: true })).map((stat) => stat!.isUnleased);
+    // Extending the writer's leases costs the reader nothing until the lease clock has advanced.
+    await poll(() => unleasedFor(reader)).toContain(true);
+    expect(await unleasedFor(writer)).not.toContain(true);
   });
 
   it('passes on no more than its own token allows', async () => {

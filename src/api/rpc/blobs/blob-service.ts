@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import type { Protection } from '../../../base/blob-store.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { ReplicaStatOptions } from '../../../base/replica-store.js';
@@ -74,7 +75,7 @@ async function statBlobs(
   const hashes = hashesOf(request);
   const options: ReplicaStatOptions = {
     intent: request.withoutParts ? 'keep' : request.asParts ? 'hold' : undefined,
-    protection: protectionOf(context) ?? (request.asUse ? 'use' : undefined),
+    protection: protectionIn(request, protectionOf(context)),
     reliedOn: request.reliedOn || undefined,
     withoutChunks: request.withoutChunks || undefined,
   };
@@ -87,11 +88,18 @@ async function statBlobs(
     return {
       hash,
       sizeBytes: BigInt(stat.size),
+      isUnleased: stat.isUnleased === true,
       ...(localPath !== undefined && { localPath: resolve(localPath) }),
       ...(checked !== undefined && { checkedSinceMs: BigInt(checked) }),
     };
   });
   return { items };
+}
+
+/** A request can ask for less protection than its caller is entitled to. */
+function protectionIn({ asUse, asReader }: StatRequest, ofCaller: Protection | undefined): Protection | undefined {
+  if (asUse && ofCaller !== 'none') return 'use';
+  return ofCaller ?? (asReader ? 'reader' : undefined);
 }
 
 async function localPathOf(store: BlobServiceDeps['store'], hash: BlobHash): Promise<string | undefined> {

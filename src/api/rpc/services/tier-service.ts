@@ -17,7 +17,7 @@ import { decodeTarget, encodeAlias } from '../../../names/cache-key/target.js';
 import type { Authorizer } from '../../auth/authorizer.js';
 import { authorize, type Principal } from '../../auth/principal.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
-import { callerKey, principalKey, protectionOf } from '../call/call-state.js';
+import { callerKey, principalKey } from '../call/call-state.js';
 import { concurrently } from '../call/concurrently.js';
 
 export interface TierServiceDeps {
@@ -64,12 +64,12 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
         return { refusalCode: error.code, refusalMessage: error.message };
       }
     },
-    async readKeys({ keys }, context) {
+    async readKeys({ keys }) {
       refuseTooMany(keys.length, limits.keyRecordsInResponseCountMax, 'keys');
       const found = await keyRecords.read(keys.map(toHash));
       const live = found.map((record) => (record && deletedAt(record) === undefined ? record : undefined));
       const targets = live.flatMap((record) => (record ? [decodeTarget(record).hash] : []));
-      const stats = (await blobs.stat(targets, { intent: 'hold', protection: protectionOf(context) })).values();
+      const stats = (await blobs.stat(targets, { intent: 'hold', protection: 'use' })).values();
       return { values: live.map((record) => (record && stats.next().value ? record : none)) };
     },
     async writeKeys(request, { values, signal }) {

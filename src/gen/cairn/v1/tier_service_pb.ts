@@ -337,7 +337,7 @@ export const TierService: GenService<{
     output: typeof GetCallerResponseSchema;
   },
   /**
-   * Reads cache keys and SHA-256 aliases, and leases their blobs.
+   * Reads cache keys and SHA-256 aliases, which counts as a use of their blobs.
    *
    * @generated from rpc cairn.v1.TierService.ReadKeys
    */
