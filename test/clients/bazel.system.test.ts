@@ -71,7 +71,7 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
     await rm(directory, { recursive: true, force: true });
   });
 
-  it('tells only a writer that it may update results', async () => {
+  it('reports only to a writer that it may update results', async () => {
     const client = createClient(Capabilities, createGrpcTransport({ baseUrl: server.url }));
     const mayUpdate = async (token: string) => {
       const { cacheCapabilities } = await client.getCapabilities({}, { headers: { authorization: `Bearer ${token}` } });

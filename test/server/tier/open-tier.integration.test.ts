@@ -84,6 +84,16 @@ describe('while the upstream is reachable', () => {
     expect(await values()).toEqual(['new', 404]);
   });
 
+  it('serves no key of a namespace that was cleared upstream, and leaves clearing to the upstream', async () => {
+    const { central, tier } = await startTiers();
+    await tier.put(key, 'poison');
+    const clearAt = ({ url }: TestServer) => runCairn(['cache', 'clear', 'http/team', '--yes'], { server: url });
+    expect(await clearAt(tier)).toMatchObject({ code: 1, stderr: expect.stringContaining('is a tier') });
+    expect(await tier.get(key)).toBe('poison');
+    expect(await clearAt(central)).toMatchObject({ code: 0 });
+    expect(await tier.get(key)).toBe(404);
+  });
+
   it('deletes keys and blobs upstream', async () => {
     const { central, tier } = await startTiers();
     await tier.put(key, 'value');
