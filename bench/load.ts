@@ -80,8 +80,12 @@ export async function curlForm(url: string, file: string): Promise<string> {
 }
 
 /** PUTs from this process. */
-export async function put(url: string, body: Uint8Array): Promise<void> {
-  const response = await fetch(url, { method: 'PUT', body: new Uint8Array(body) });
+export async function put(
+  url: string,
+  body: Uint8Array,
+  headers: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  const response = await fetch(url, { method: 'PUT', body: new Uint8Array(body), headers });
   await response.arrayBuffer();
   if (!response.ok) throw new Error(`PUT ${url}: ${response.status}`);
 }
@@ -93,6 +97,7 @@ export interface Wrk {
   readonly seconds: number;
   /** Path of a Lua script that builds each request. */
   readonly script?: string | undefined;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface WrkResult {
@@ -106,12 +111,13 @@ export function wrkSubject(name: string, load: Wrk): Subject {
 }
 
 /** Throws if a request fails. */
-export async function wrk({ url, connections, seconds, script }: Wrk): Promise<WrkResult> {
+export async function wrk({ url, connections, seconds, script, headers = {} }: Wrk): Promise<WrkResult> {
   const how = [
     '-t1',
     `-c${connections}`,
     `-d${Math.ceil(seconds)}s`,
     '--latency',
+    ...Object.entries(headers).flatMap(([name, value]) => ['-H', `${name}: ${value}`]),
     ...(script === undefined ? [] : ['-s', script]),
   ];
   const running = run(findProgram('wrk')!, [...how, url]);

@@ -2,12 +2,13 @@
 // a bare Node file server and, if installed, single-worker nginx. Also measures read latency during six durable
 // uploads.
 
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { makeBigBlob } from '../big-blob.js';
+import { buildOutput } from '../build-outputs.js';
 import type { Effort, Subject } from '../harness.js';
 import { put, wrkSubject } from '../load.js';
 import { spawnBazelRemote } from '../peers/bazel-remote.js';
@@ -15,13 +16,15 @@ import { spawnNginx } from '../peers/nginx.js';
 import { closeAll, type ServerProcess, spawnBareFileServer } from '../processes.js';
 import { findProgram, missingPrograms, type Program } from '../programs.js';
 import { compare } from '../report.js';
-import { byDefault, defaultThreads, openCairn } from '../servers.js';
+import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { openCairn } from '../servers.js';
 import { readsBesideUploads } from './reads-beside-uploads.js';
 
 const mib = 1024 * 1024;
 const connections = 64;
 const rangeBytes = 64 * 1024;
-const theirName = 'bazel-remote';
+const theirName = 'bazel-remote, by default (zstd)';
+const nginxName = 'nginx, one worker';
 
 export interface HttpReadsSize {
   readonly mebibytes: number;
@@ -33,29 +36,37 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
   const hasWrk = findProgram('wrk') !== undefined;
   const web = join(directory, 'web');
   await mkdir(web);
-  const small = randomBytes(4096);
+  const small = buildOutput(4096).data;
   const large = makeBigBlob(size.mebibytes);
   await writeFile(join(web, 'small'), small);
   await writeFile(join(web, 'large'), large.pieces);
   const cairn = await openCairn(join(directory, 'served'));
-  const withWorkers = await openCairn(join(directory, 'served-by-default'), defaultThreads);
+  const withWorkers = await spawnSecuredCairn(join(directory, 'served-by-default'));
   const bareSmall = await spawnBareFileServer(join(web, 'small'));
   const bareLarge = await spawnBareFileServer(join(web, 'large'));
   const nginx = await spawnNginx(join(directory, 'nginx'), web);
-  const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
-  const servers = [cairn, withWorkers, bareSmall, bareLarge, nginx, bazelRemote];
+  const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'), { storage_mode: 'zstd' });
+  const uncompressed = await spawnBazelRemote(join(directory, 'bazel-remote-uncompressed'));
+  const servers = [cairn, withWorkers, bareSmall, bareLarge, nginx, bazelRemote, uncompressed];
+  const headersFor = (server: ServerProcess) => (server === withWorkers ? withWorkers.headers : {});
   try {
     const smallPath = `/blobs/${hashHex(digestBlob(small).hash)}`;
     const theirPath = `/cas/${createHash('sha256').update(small).digest('hex')}`;
-    for (const { url } of [cairn, withWorkers]) {
-      await put(url + smallPath, small);
-      await put(url + large.path, Buffer.concat(large.pieces));
+    for (const server of [cairn, withWorkers]) {
+      await put(server.url + smallPath, small, headersFor(server));
+      await put(server.url + large.path, Buffer.concat(large.pieces), headersFor(server));
     }
-    if (bazelRemote) await put(bazelRemote.url + theirPath, small);
+    for (const server of [bazelRemote, uncompressed]) if (server) await put(server.url + theirPath, small);
     const script = join(directory, 'ranges.lua');
     await writeFile(script, rangeScript(size.mebibytes));
     const load = (name: string, server: ServerProcess, path: string, script?: string): Subject => ({
-      ...wrkSubject(name, { url: server.url + path, connections, seconds: size.seconds, script }),
+      ...wrkSubject(name, {
+        url: server.url + path,
+        connections,
+        seconds: size.seconds,
+        script,
+        headers: headersFor(server),
+      }),
       // nginx spends its CPU time in a child process, which is not measured.
       server: server === nginx ? undefined : server,
     });
@@ -72,13 +83,14 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
         ['nginx', 'bazel-remote'],
         [
           load('bare node:http', bareSmall, '/'),
-          load('GET, one thread', cairn, smallPath),
+          load('GET, one thread, without accounts', cairn, smallPath),
           {
-            ...load(`GET, ${byDefault}`, withWorkers, smallPath),
-            ...(bazelRemote && { atLeast: { [theirName]: 1 } }),
+            ...load(`GET, ${withToken}`, withWorkers, smallPath),
+            ...(bazelRemote && { atLeast: { [theirName]: 1.3 } }),
           },
-          ...(nginx ? [load('nginx, one worker', nginx, '/small')] : []),
+          ...(nginx ? [load(nginxName, nginx, '/small')] : []),
           ...(bazelRemote ? [load(theirName, bazelRemote, theirPath)] : []),
+          ...(uncompressed ? [load('bazel-remote, uncompressed', uncompressed, theirPath)] : []),
         ],
       ),
       await section(
@@ -88,13 +100,16 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
         ['nginx'],
         [
           load('bare node:http', bareLarge, '/', script),
-          load('GET with Range, one thread', cairn, large.path, script),
-          { ...load(`GET with Range, ${byDefault}`, withWorkers, large.path, script), budget: 0.8 },
-          ...(nginx ? [load('nginx, one worker', nginx, '/large', script)] : []),
+          load('GET with Range, one thread, without accounts', cairn, large.path, script),
+          {
+            ...load(`GET with Range, ${withToken}`, withWorkers, large.path, script),
+            ...(nginx && { atLeast: { [nginxName]: 0.8 } }),
+          },
+          ...(nginx ? [load(nginxName, nginx, '/large', script)] : []),
         ],
       ),
       await readsBesideUploads(
-        withWorkers.url + smallPath,
+        { url: withWorkers.url + smallPath, headers: withWorkers.headers },
         bazelRemote && bazelRemote.url + theirPath,
         size.seconds,
         effort,
@@ -109,7 +124,8 @@ function rangeScript(mebibytes: number): string {
   return `math.randomseed(1)
 request = function()
   local start = math.random(0, ${mebibytes * mib - rangeBytes})
-  return wrk.format("GET", nil, { ["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1}) })
+  wrk.headers["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1})
+  return wrk.format()
 end
 `;
 }

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import type { Scenario, Subject } from '../harness.js';
-import { wrk } from '../load.js';
+import { type Wrk, wrk } from '../load.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
-import { closeAll } from '../processes.js';
+import { closeAll, type ServerProcess } from '../processes.js';
 import { findProgram, missingPrograms } from '../programs.js';
-import { byDefault, defaultThreads, openCairn } from '../servers.js';
+import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { openCairn } from '../servers.js';
 
 const blobBytes = 4096;
 const writers = 16;
@@ -27,7 +28,7 @@ export interface SmallPuts {
 /** A subject that PUTs each blob to `path` followed by `nameOf(blob)`. */
 function smallPuts(
   { directory, blobs, seconds }: SmallPuts,
-  { name, url, path }: { readonly name: string; readonly url: string; readonly path: string },
+  { name, url, path, headers }: Pick<Wrk, 'url' | 'headers'> & { readonly name: string; readonly path: string },
   nameOf: (blob: Uint8Array) => string,
 ): Subject {
   const records = join(directory, 'records');
@@ -44,28 +45,36 @@ function smallPuts(
       await writeFile(script, scriptOf(records, path));
     },
     async run() {
-      const { requests } = await wrk({ url, connections: writers, seconds, script });
+      const { requests } = await wrk({ url, connections: writers, seconds, script, headers });
       if (requests > blobs) throw new Error(`${requests} writes of ${blobs} blobs`);
       return requests;
     },
   };
 }
 
-export const smallPutsToCairn = (puts: SmallPuts, name: string, url: string): Subject =>
-  smallPuts(puts, { name, url, path: '/blobs/' }, (blob) => hashHex(hashBytes(blob)));
+export const smallPutsToCairn = (puts: SmallPuts, name: string, url: string, headers?: Wrk['headers']): Subject =>
+  smallPuts(puts, { name, url, headers, path: '/blobs/' }, (blob) => hashHex(hashBytes(blob)));
 
 export const smallPutsToBazelRemote = (puts: SmallPuts, name: string, url: string): Subject =>
   smallPuts(puts, { name, url, path: '/cas/' }, (blob) => createHash('sha256').update(blob).digest('hex'));
 
 export async function httpWrites(directory: string, blobs: number, seconds: number): Promise<Scenario> {
   const cairn = await openCairn(join(directory, 'cairn'));
-  const withWorkers = await openCairn(join(directory, 'cairn-by-default'), defaultThreads);
-  const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
+  const secured = await spawnSecuredCairn(join(directory, 'cairn-by-default'));
+  const uncompressed = await spawnBazelRemote(join(directory, 'bazel-remote-uncompressed'));
+  const compressing = await spawnBazelRemote(join(directory, 'bazel-remote'), { storage_mode: 'zstd' });
   const puts = { directory, blobs, seconds };
+  const theirs = (name: string, server: ServerProcess | undefined) =>
+    server ? [{ ...smallPutsToBazelRemote(puts, name, server.url), server }] : [];
   const subjects = [
-    ...(bazelRemote ? [smallPutsToBazelRemote(puts, 'bazel-remote', bazelRemote.url)] : []),
-    smallPutsToCairn(puts, 'PUT, one thread', cairn.url),
-    smallPutsToCairn(puts, `PUT, ${byDefault}`, withWorkers.url),
+    ...theirs('bazel-remote, uncompressed', uncompressed),
+    ...theirs('bazel-remote, by default (zstd)', compressing),
+    { ...smallPutsToCairn(puts, 'PUT, one thread, without accounts', cairn.url), server: cairn },
+    {
+      ...smallPutsToCairn(puts, `PUT, ${withToken}`, secured.url, secured.headers),
+      server: secured,
+      ...(uncompressed && { budget: 1.3 }),
+    },
   ];
   return {
     title: `Small writes over HTTP/1.1: durable PUTs of ${blobBytes} bytes, ${writers} connections`,
@@ -74,7 +83,7 @@ export async function httpWrites(directory: string, blobs: number, seconds: numb
     baselineCount: 1,
     subjects: findProgram('wrk') === undefined ? [] : subjects,
     missing: missingPrograms(['wrk', 'bazel-remote']),
-    close: () => closeAll([cairn, withWorkers, bazelRemote]),
+    close: () => closeAll([cairn, secured, uncompressed, compressing]),
   };
 }
 

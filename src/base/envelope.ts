@@ -3,6 +3,7 @@
 // field would cost more than handling the request.
 
 import { type Digest, hashLength } from './digest.js';
+import { smallBytes } from './small-bytes.js';
 
 export const envelopeHeadBytes = 5;
 /** The flag of a compressed message. */
@@ -57,7 +58,7 @@ export function writeEnvelopeHead(target: Uint8Array, length: number, flags = 0)
 }
 
 export function envelopeOf(message: Uint8Array, flags = 0): Uint8Array<ArrayBuffer> {
-  const envelope = new Uint8Array(envelopeHeadBytes + message.length);
+  const envelope = smallBytes(envelopeHeadBytes + message.length);
   writeEnvelopeHead(envelope, message.length, flags);
   envelope.set(message, envelopeHeadBytes);
   return envelope;

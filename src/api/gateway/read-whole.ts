@@ -4,6 +4,7 @@ import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { smallBytes } from '../../base/small-bytes.js';
 
 /** Undefined if the blob is missing or damaged. The store treats a damaged blob as missing from then on. */
 export async function readWhole(
@@ -11,7 +12,7 @@ export async function readWhole(
   { hash, size }: Digest,
 ): Promise<Uint8Array | undefined> {
   if (size <= limits.fastPathCopiedBytesMax) {
-    const bytes = new Uint8Array(size);
+    const bytes = smallBytes(size);
     if (store.readNow?.(hash, bytes) === size) return bytes;
   }
   const handle = await store.open(hash);

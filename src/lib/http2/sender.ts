@@ -3,6 +3,7 @@
 
 import { nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { TransientMap } from '../../base/transient-map.js';
 import type { FloodBudget } from './flood-budget.js';
 import type { FrameWriter } from './frame-writer.js';
 import type { HeaderBlock } from './header-block.js';
@@ -48,7 +49,7 @@ export class OutgoingBody {
 
 export class Sender {
   /** Bodies with output that their stream windows allow, in round-robin order. */
-  readonly #ready = new Set<OutgoingBody>();
+  readonly #ready = new TransientMap<OutgoingBody>();
   #isScheduled = false;
   /** The connection's send window, the largest frame, and the initial window of a stream. */
   #window = initialWindowBytes;
@@ -83,14 +84,14 @@ export class Sender {
   /** Call when the body has more to send, or its window has changed. */
   proceed(body: OutgoingBody): void {
     if (body.canSend) {
-      this.#ready.add(body);
+      this.#ready.set(body.streamId, body);
       this.schedule();
-    } else this.#ready.delete(body);
+    } else this.#ready.delete(body.streamId);
   }
 
   /** Discards the body and releases its pieces to their owner. */
   drop(body: OutgoingBody): void {
-    this.#ready.delete(body);
+    this.#ready.delete(body.streamId);
     for (const { sent } of body.pieces) if (sent !== undefined) nextTurn(sent);
     body.pieces.length = 0;
   }
@@ -107,14 +108,15 @@ export class Sender {
   #writeBodies(): boolean {
     let bytesLeft = limits.socketWriteBytesMax;
     // A body that is re-added during iteration is visited again, after the others.
-    for (const body of this.#ready) {
+    for (const streamId of this.#ready.ids()) {
+      const body = this.#ready.get(streamId)!;
       if (bytesLeft <= 0) return false;
       // Ending a stream needs no window.
       if (this.#window <= 0 && body.pieces.length > 0) continue;
-      this.#ready.delete(body);
+      this.#ready.delete(body.streamId);
       bytesLeft -= this.#writeFrame(body);
       if (body.pieces.length === 0 && body.end !== undefined) this.#finish(body);
-      else if (body.canSend) this.#ready.add(body);
+      else if (body.canSend) this.#ready.set(body.streamId, body);
     }
     return true;
   }

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { TransientMap } from '../../base/transient-map.js';
 import { FloodBudget } from './flood-budget.js';
 import { FrameReader } from './frame-reader.js';
 import { FrameWriter } from './frame-writer.js';
@@ -54,7 +55,7 @@ export class Session {
   readonly #writer: FrameWriter;
   readonly #sender: Sender;
   readonly #owner: StreamOwner;
-  readonly #streams = new Map<number, Stream>();
+  readonly #streams = new TransientMap<Stream>();
   readonly #window = new ReceiveWindow(limits.sessionWindowBytes);
   readonly #headerFrames = new HeaderFrames();
   readonly #headerDecoder = new HeaderDecoder();

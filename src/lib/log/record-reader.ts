@@ -74,7 +74,7 @@ export class RecordReader {
 
   /**
    * A synchronous `open` that takes its own reference to the segment. Undefined unless one synchronous read yields the
-   * whole record; the caller must then use `open`.
+   * record's head; the caller must then use `open`.
    */
   static openNow(segment: RecordSource, offset: number, lengthHint: number): RecordReader | undefined {
     const { saltChecksum, file } = segment;
@@ -83,7 +83,7 @@ export class RecordReader {
       return undefined;
     const lent = length <= limits.pooledRecordBytes ? pool.take(limits.pooledRecordBytes) : undefined;
     const bytes = lent?.subarray(0, length) ?? newBytes(length);
-    const header = file.readNow(bytes, offset) === length ? wholeRecord(bytes, saltChecksum, offset) : undefined;
+    const header = file.readNow(bytes, offset) === length ? validHead(bytes, segment, offset) : undefined;
     if (header === undefined) {
       if (lent !== undefined) pool.give(lent);
       return undefined;
@@ -113,7 +113,7 @@ export class RecordReader {
     const to = Math.min(Math.ceil(end / blockBytes) * blockBytes, this.payloadBytes);
     const kept = this.#payload;
     if (this.#lent === undefined && start === 0 && end === this.payloadBytes) this.#payload = undefined;
-    const blocks = kept?.subarray(from, to) ?? (await readUpTo(this.#segment, this.payloadOffset + from, to - from));
+    const blocks = kept?.subarray(from, to) ?? (await this.#readPayload(from, to, scratch));
     try {
       verifyBlocks(blocks, this.#table.subarray(4 * firstBlock), this.#name(), to - from);
     } catch (error) {
@@ -123,6 +123,15 @@ export class RecordReader {
     }
     const bytes = blocks.subarray(start - from, end - from);
     return this.#payload === undefined ? bytes : copyOf(bytes, scratch);
+  }
+
+  async #readPayload(from: number, to: number, scratch: Uint8Array | undefined): Promise<Uint8Array> {
+    const { file } = this.#segment;
+    const length = to - from;
+    const bytes = scratch !== undefined && scratch.length >= length ? scratch.subarray(0, length) : newBytes(length);
+    const position = this.payloadOffset + from;
+    const isRead = length <= limits.promptReadBytesMax && file.readNow?.(bytes, position) === length;
+    return isRead ? bytes : bytes.subarray(0, await file.read(bytes, position));
   }
 
   /** Copies the whole payload to the beginning of `target`, if it came with the head. Returns its length; fails like `read`. */
@@ -149,13 +158,13 @@ export class RecordReader {
   }
 }
 
-/** The header of the record that `bytes` begins with, if the record is whole and its head valid. */
-function wholeRecord(bytes: Uint8Array, saltChecksum: number, offset: number): RecordHeader | undefined {
+/** The header of the record that `bytes` begins with, if they have its whole head and that is valid. */
+function validHead(bytes: Uint8Array, { saltChecksum, end }: RecordSource, offset: number): RecordHeader | undefined {
   const header = decodeRecordHeader(bytes, 0);
   if (header === undefined) return undefined;
   const headBytes = recordHeadBytes(header.metaBytes, header.payloadBytes);
-  if (headBytes + header.payloadBytes > bytes.length) return undefined;
-  return headIsValid(bytes.subarray(0, headBytes), saltChecksum, offset) ? header : undefined;
+  if (headBytes > bytes.length || offset + headBytes + header.payloadBytes > end) return undefined;
+  return headIsValid(bytes.subarray(0, headBytes), saltChecksum!, offset) ? header : undefined;
 }
 
 function copyOf(bytes: Uint8Array, scratch: Uint8Array | undefined): Uint8Array {

@@ -2,11 +2,12 @@
 // record under a hash of both names; see docs/reference/formats.md. Replicas resolve conflicts by its timestamp (last
 // writer wins). Deleting a key writes a tombstone: a reference without a blob.
 
-import { createHash } from 'node:crypto';
-import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
+import { hash } from 'node:crypto';
+import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import { smallBytes } from '../../base/small-bytes.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
 
 export interface ReferenceName {
@@ -27,26 +28,27 @@ export interface LiveReference extends Reference {
   readonly blob: Digest;
 }
 
+const textDecoder = new TextDecoder();
 const headBytes = targetBytes + 8;
 const nowhere = toDigest(toHash(new Uint8Array(hashLength)), 0);
 
 /** Uses SHA-512/256, which names no blobs, so that no content hash can collide with the key. */
 export function referenceKey({ namespace, key }: ReferenceName): BlobHash {
-  return toHash(createHash('sha512-256').update(`${namespace}\0${key}`).digest());
+  return hashOfKey(hash('sha512-256', `${namespace}\0${key}`, 'binary'));
 }
 
 /** Throws `invalid_argument` if the record would exceed `keyRecordBytesMax`. */
 export function encodeReference({ blob = nowhere, writtenAt, namespace, key, details }: Reference): Uint8Array {
-  const text = new TextEncoder().encode(JSON.stringify({ namespace, key, details }));
+  const text = Buffer.from(JSON.stringify({ namespace, key, details }));
   if (headBytes + text.length > limits.keyRecordBytesMax) {
     throw new CairnError(
       'invalid_argument',
       `a key and its attributes must total at most ${limits.keyRecordBytesMax} bytes`,
     );
   }
-  const bytes = new Uint8Array(headBytes + text.length);
+  const bytes = smallBytes(headBytes + text.length);
   bytes.set(encodeTarget(blob));
-  new DataView(bytes.buffer).setBigUint64(targetBytes, BigInt(writtenAt), true);
+  new DataView(bytes.buffer, bytes.byteOffset).setBigUint64(targetBytes, BigInt(writtenAt), true);
   bytes.set(text, headBytes);
   return bytes;
 }
@@ -54,14 +56,14 @@ export function encodeReference({ blob = nowhere, writtenAt, namespace, key, det
 /** Returns undefined if the record is an alias. */
 export function decodeReference(bytes: Uint8Array): Reference | undefined {
   if (!isReference(bytes.length)) return undefined;
-  const { namespace, key, details } = JSON.parse(new TextDecoder().decode(bytes.subarray(headBytes))) as Reference;
+  const { namespace, key, details } = JSON.parse(textDecoder.decode(bytes.subarray(headBytes))) as Reference;
   const blob = deletedAt(bytes) === undefined ? decodeTarget(bytes) : undefined;
   return { blob, writtenAt: timeOf(bytes), namespace, key, details };
 }
 
 /** Returns a tombstone's timestamp, or undefined for any other record. */
 export function deletedAt(record: Uint8Array): number | undefined {
-  const isTombstone = isReference(record.length) && record.subarray(0, hashLength).every((byte) => byte === 0);
+  const isTombstone = isReference(record.length) && hashesEqual(record, nowhere.hash);
   return isTombstone ? timeOf(record) : undefined;
 }
 
@@ -95,5 +97,5 @@ export async function readReference(
   name: ReferenceName,
 ): Promise<LiveReference | undefined> {
   const reference = await findReference(keyRecords, name);
-  return reference?.blob && { ...reference, blob: reference.blob };
+  return reference?.blob && (reference as LiveReference);
 }

@@ -2,7 +2,7 @@
 // pass, stores the blob once, and records an alias from the SHA-256 to it. An alias is never wrong, but its blob may
 // have been deleted.
 
-import { createHash } from 'node:crypto';
+import { createHash, hash as hashOnce } from 'node:crypto';
 import { Interruptible } from '../../base/async/interruptible.js';
 import type {
   BlobHandle,
@@ -21,6 +21,7 @@ import {
   type Digest,
   emptyDigest,
   hashesEqual,
+  hashOfKey,
   parseHash,
   toDigest,
   toHash,
@@ -168,7 +169,7 @@ export async function findAliased(
 }
 
 export function sha256Digest(bytes: Uint8Array): Digest {
-  return toDigest(toHash(createHash('sha256').update(bytes).digest()), bytes.length);
+  return toDigest(hashOfKey(hashOnce('sha256', bytes, 'binary')), bytes.length);
 }
 
 function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {

@@ -10,6 +10,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorSubject, errorCode } from '../../base/errors.js';
+import { TransientMap } from '../../base/transient-map.js';
 
 /** A service as its caller sees it: every method is asynchronous. */
 export type Remote<Service> = {
@@ -55,7 +56,7 @@ interface Port extends Pick<MessagePort, 'postMessage'> {
 export class Channel<Local, Peer> {
   readonly #port: Port;
   readonly #services = new Map<string, Record<string, Method>>();
-  readonly #pending = new Map<number, Omit<Deferred<unknown>, 'promise'>>();
+  readonly #pending = new TransientMap<Deferred<unknown>>();
   /** The signals of incoming calls in flight. */
   readonly #aborts = new Map<number, AbortController>();
   #outbox: Message[] = [];
@@ -101,8 +102,9 @@ export class Channel<Local, Peer> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
     const signal = args.at(-1) instanceof AbortSignal ? (args.pop() as AbortSignal) : undefined;
     const id = this.#nextId++;
-    const { promise, ...settlers } = deferred<unknown>();
-    this.#pending.set(id, settlers);
+    const pending = deferred<unknown>();
+    const { promise } = pending;
+    this.#pending.set(id, pending);
     for (const arg of args) if (arg instanceof ArrayBuffer) this.#transfer.push(arg);
     this.#send({ kind: 'call', id, service, method, args: detached(args), hasSignal: signal !== undefined });
     if (signal === undefined) return promise;

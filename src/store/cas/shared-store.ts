@@ -97,7 +97,11 @@ export class SharedStore implements BlobStore {
       // The reader must get its error even if the report to the main thread fails.
       damaged: (hash, row, error) => mainThread.damaged(hash, row, String(error)).catch(() => {}),
     };
-    const keyRecordLocator = { ...this.#locator, find: (key: BlobHash) => this.#row(key) };
+    const keyRecordLocator = {
+      ...this.#locator,
+      find: (key: BlobHash) => this.#row(key),
+      prefetch: (keys: readonly BlobHash[]) => this.#view.prefetch(keys),
+    };
     const recent = new RecentKeyRecords(shared.recentKeyRecords);
     this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, recent, mainThread, beforeSend, clock });
     this.#committer = {

@@ -2,7 +2,7 @@
 
 import { toBinary } from '@bufbuild/protobuf';
 import type { NamedBlob } from '../../../base/blob-store.js';
-import { type Digest, hashHex } from '../../../base/digest.js';
+import type { Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import {
   type ActionResult,
@@ -21,8 +21,8 @@ import { type Cancelable, hasOutputs } from './result-outputs.js';
 type ActionKey = Pick<GetActionResultRequest, 'instanceName' | 'actionDigest' | 'digestFunction'>;
 
 function nameOf({ instanceName, actionDigest, digestFunction }: ActionKey): ReferenceName {
-  const { hash, size } = fromRemoteDigest(actionDigest);
-  return { namespace: `bazel/${instanceName}`, key: `${digestFunction || 1}/${hashHex(hash)}/${size}` };
+  const { size } = fromRemoteDigest(actionDigest);
+  return { namespace: `bazel/${instanceName}`, key: `${digestFunction || 1}/${actionDigest!.hash}/${size}` };
 }
 
 /** Returns the encoded result. Throws `not_found` also if an output is missing or malformed. */

@@ -108,13 +108,13 @@ export async function missingIndexes(
   const seen = new SeenDigests(requested);
   const missing: number[] = [];
   for (const slice of found) {
-    await lookups.take(slice.length);
-    for (const index of slice) if (seen.add(index)) missing.push(index);
+    await lookups.take(slice.indexes.length);
+    for (const [at, index] of slice.indexes.entries()) if (seen.add(index, slice.prefixes[at]!)) missing.push(index);
   }
   return missing;
 }
 
-/** Returns indexes, not digests, which V8's garbage collector would keep copying while other slices are looked up. */
+/** Returns numbers, not digests, which V8's garbage collector would keep copying while other slices are looked up. */
 async function missingInSlice(
   store: LookupDeps['store'],
   requested: RequestedDigests,
@@ -122,15 +122,24 @@ async function missingInSlice(
   end: number,
   statOptions: StatOptions,
   onUnleased: MissingOptions['onUnleased'],
-): Promise<number[]> {
+): Promise<{ indexes: number[]; prefixes: number[] }> {
   const digests: Digest[] = [];
   for (let index = start; index < end; index++) digests.push(requested.at(index));
   const hashes = digests.map(({ hash }) => hash);
   const stats = await store.stat(hashes, statOptions);
   if (statOptions.protection !== undefined && stats.some((stat) => stat?.isUnleased)) onUnleased?.();
-  const missing: number[] = [];
-  for (let i = 0; i < digests.length; i++) if (stats[i]?.size !== digests[i]!.size) missing.push(start + i);
+  const missing = { indexes: [] as number[], prefixes: [] as number[] };
+  for (let i = 0; i < digests.length; i++) {
+    if (stats[i]?.size === digests[i]!.size) continue;
+    missing.indexes.push(start + i);
+    missing.prefixes.push(prefixOf(digests[i]!));
+  }
   return missing;
+}
+
+/** 30 bits, which V8 stores without allocating. */
+function prefixOf({ hash }: Digest): number {
+  return hash[0]! | (hash[1]! << 8) | (hash[2]! << 16) | ((hash[3]! & 63) << 24);
 }
 
 /** A set of digests keyed by a numeric hash prefix, which is cheaper than a string. Collisions use strings. */
@@ -141,20 +150,14 @@ class SeenDigests {
   constructor(private readonly requested: RequestedDigests) {}
 
   /** Returns false if an equal digest was added before. */
-  add(index: number): boolean {
-    const digest = this.requested.at(index);
-    const { hash } = digest;
-    // 52 bits, which fit a number exactly.
-    const key =
-      (hash[0]! | (hash[1]! << 8) | (hash[2]! << 16)) * 2 ** 28 +
-      (hash[3]! | (hash[4]! << 8) | (hash[5]! << 16) | ((hash[6]! & 15) << 24));
-    const first = this.#first.get(key);
+  add(index: number, prefix: number): boolean {
+    const first = this.#first.get(prefix);
     if (first === undefined) {
-      this.#first.set(key, index);
+      this.#first.set(prefix, index);
       return true;
     }
-    const other = this.requested.at(first);
-    if (hashesEqual(other.hash, hash) && other.size === digest.size) return false;
+    const [digest, other] = [this.requested.at(index), this.requested.at(first)];
+    if (hashesEqual(other.hash, digest.hash) && other.size === digest.size) return false;
     const countBefore = this.#others.size;
     return this.#others.add(digestKey(digest)).size > countBefore;
   }

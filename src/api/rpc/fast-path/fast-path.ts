@@ -7,6 +7,7 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { compressionNegotiate } from '@connectrpc/connect/protocol';
 import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
+import { TransientMap } from '../../../base/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { permissionOfMethod } from '../../auth/method-permissions.js';
 import { isHost } from '../../common/authority.js';
@@ -49,7 +50,8 @@ function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, h
 export class FastPath {
   /** By path. */
   readonly #methods: ReadonlyMap<string, FastPathMethod>;
-  readonly #calls = new Map<FastPathCall, FastPathMethod>();
+  readonly #calls = new TransientMap<{ readonly call: FastPathCall; readonly method: FastPathMethod }>();
+  #lastId = 0;
   #isChecking = false;
   readonly #memory = new MessageMemory();
   readonly #pool = new BufferPool((messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax);
@@ -61,7 +63,7 @@ export class FastPath {
     this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
     // One listener for all calls: a signal with thousands of listeners is slow.
     deps.shutdown.addEventListener('abort', () => {
-      for (const call of this.#calls.keys()) call.abort(deps.shutdown.reason);
+      for (const { call } of this.#calls.values()) call.abort(deps.shutdown.reason);
     });
   }
 
@@ -85,12 +87,13 @@ export class FastPath {
   }
 
   #serve(method: FastPathMethod, protocol: StreamingProtocol, exchange: FastPathExchange): void {
+    const id = ++this.#lastId;
     let cancelDeadline: (() => void) | undefined;
     const call: FastPathCall = new FastPathCall(this.deps, this.#pool, exchange, protocol, method, () => {
-      this.#calls.delete(call);
+      this.#calls.delete(id);
       cancelDeadline?.();
     });
-    this.#calls.set(call, method);
+    this.#calls.set(id, { call, method });
     if (!this.#isChecking) this.#checkProgressLater();
     if (this.deps.shutdown.aborted) call.abort(this.deps.shutdown.reason);
     const deadline = boundedDeadline(protocol.timeoutHeader, header(exchange, protocol.timeoutHeader));
@@ -108,7 +111,7 @@ export class FastPath {
     this.#isChecking = true;
     this.deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
       // The methods that need HTTP/2 are those that stream in both directions.
-      for (const [call, { needsHttp2 }] of this.#calls) call.checkProgress(needsHttp2);
+      for (const { call, method } of this.#calls.values()) call.checkProgress(method.needsHttp2);
       this.#isChecking = false;
       if (this.#calls.size > 0) this.#checkProgressLater();
     });

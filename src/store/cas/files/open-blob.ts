@@ -26,6 +26,8 @@ import type { BlobFile, OpenLargeFiles } from './open-large-files.js';
 export interface BlobLocator {
   /** `unavailable` when the store is closed. */
   find(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined>;
+  /** Loads the rows into the processor's cache together, which is faster than waiting for each in `find`. */
+  prefetch?(hashes: readonly BlobHash[]): void;
   /** Opens a small record synchronously. Undefined if the caller must use `openRecord`. */
   openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined;
   openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader>;
@@ -82,7 +84,8 @@ export function readBlobNow(
   let record: RecordReader | undefined;
   try {
     const row = find();
-    if (row === undefined || row.large || row.encoding === 'chunked' || row.size > target.length) return undefined;
+    if (row === undefined || row.large || row.encoding === 'chunked') return undefined;
+    if (row.size > Math.min(target.length, limits.packedBlobBytesMax)) return undefined;
     record = openRecordNow(row, blobRecordBytes(row));
     const blob = record && decodeBlobRecord(record);
     if (blob?.kind !== 'packed' || !hashesEqual(blob.digest.hash, hash)) return undefined;
@@ -161,5 +164,7 @@ export async function recordAt(log: Pick<Log, 'openRecord'>, row: BlobRow): Prom
 /** The size of the first read: all of a short record, or only the head of a long one. */
 function firstReadBytes(row: BlobRow): number {
   const bytes = blobRecordBytes(row);
-  return bytes <= limits.recordFirstReadBytesMax ? bytes : limits.recordHeadReadBytes;
+  // A long blob is read into its caller's buffers instead.
+  const isShort = bytes <= (row.large ? limits.recordFirstReadBytesMax : limits.promptReadBytesMax);
+  return isShort ? bytes : limits.recordHeadReadBytes;
 }

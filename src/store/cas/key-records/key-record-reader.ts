@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { smallBytes } from '../../../base/small-bytes.js';
 import { type BlobLocator, isSameRow, openBlob, readBlobNow } from '../files/open-blob.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { RecentKeyRecords } from './recent-key-records.js';
@@ -18,11 +19,14 @@ export class KeyRecordReader {
   /** As `KeyRecordStore.read`. */
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const keyRecords: (Uint8Array | undefined)[] = [];
-    for (const [index, key] of keys.entries()) {
-      // Reads from the page cache are synchronous, so yield now and then.
-      if (index > 0 && index % limits.keyRecordsPerTurnCountMax === 0) await nextTurn();
+    for (let index = 0; index < keys.length; index++) {
+      if (index % limits.keyRecordsPerTurnCountMax === 0 && keys.length > 1) {
+        // Reads from the page cache are synchronous, so yield now and then.
+        if (index > 0) await nextTurn();
+        this.locator.prefetch?.(keys.slice(index, index + limits.keyRecordsPerTurnCountMax));
+      }
       // Most reads are synchronous, and an `await` would cost more than the read.
-      const keyRecord = this.#readOne(key);
+      const keyRecord = this.#readOne(keys[index]!);
       keyRecords.push(keyRecord instanceof Promise ? await keyRecord : keyRecord);
     }
     return keyRecords;
@@ -47,7 +51,7 @@ export class KeyRecordReader {
 
   /** Undefined if the record cannot be read synchronously. */
   #readNow(key: BlobHash, row: BlobRow): Uint8Array | undefined {
-    const bytes = new Uint8Array(row.size);
+    const bytes = smallBytes(row.size);
     if (readBlobNow(this.locator, key, () => row, bytes) !== row.size) return undefined;
     this.recent?.set(row, bytes);
     return bytes;

@@ -25,8 +25,10 @@ import {
   type BlobRow,
   findSlot,
   hasFlags,
+  hashWords,
   homeOf,
   mixHash,
+  nextSlot,
   readRow,
   readSize,
   shardOfMix,
@@ -73,23 +75,28 @@ export class TableView {
     return this.#read(this.#mix(hash), hash, findRow);
   }
 
-  /** Like `find`, for many sizes. A blob with a `hidden` flag counts as absent. Prefetches like `BlobTable.sizesOf`. */
+  /** Like `find`, for many sizes. A blob with a `hidden` flag counts as absent. */
   sizesOf(hashes: readonly BlobHash[], hidden: number): (number | undefined | 'unknown')[] {
-    const mixed = new Uint32Array(hashes.length);
-    let touched = 0;
-    for (let i = 0; i < hashes.length; i++) {
-      const mix = this.#mix(hashes[i]!);
-      mixed[i] = mix;
-      const words = this.#words[shardOfMix(mix)]!;
-      if (words.length > 0) touched |= words[homeOf(words, mix)]!;
-    }
-    // Stored, so that the compiler does not drop the loop above.
-    this.#touched ^= touched;
+    this.prefetch(hashes);
     const findSize = (words: Words, mixed: number, hash: BlobHash): number | undefined => {
       const at = findSlot(words, mixed, hash);
       return at < 0 || hasFlags(words, at, hidden) ? undefined : readSize(words, at);
     };
-    return hashes.map((hash, index) => this.#read(mixed[index]!, hash, findSize));
+    return hashes.map((hash) => this.#read(this.#mix(hash), hash, findSize));
+  }
+
+  /** Touches the first two slots of each search, like `BlobTable.sizesOf`, so that their cache misses overlap. */
+  prefetch(hashes: readonly BlobHash[]): void {
+    let touched = 0;
+    for (const hash of hashes) {
+      const mixed = this.#mix(hash);
+      const words = this.#words[shardOfMix(mixed)]!;
+      if (words.length === 0) continue;
+      const home = homeOf(words, mixed);
+      touched |= words[home + hashWords]! | words[nextSlot(words, home) + hashWords]!;
+    }
+    // Stored, so that the compiler does not drop the loop above.
+    this.#touched ^= touched;
   }
 
   #mix(hash: BlobHash): number {
