@@ -126,9 +126,10 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, pool, body 
   const bytesOut = body.end - body.start;
   // The id is taken here, not in the callback, because it names the current trace.
   const id = deps.nextCallId();
-  const head = encoder.encode(headOf(request, size, bytesOut, clock.now()));
+  // The head is ASCII, so each character is one byte.
+  const head = headOf(request, size, bytesOut, clock.now());
   const start = body.start - head.length;
-  memory.set(head, start);
+  encoder.encodeInto(head, memory.subarray(start, body.start));
   let failure: OtherCall['code'] = 'canceled';
   let stopWatching: (() => void) | undefined;
   socket.write(memory.subarray(start, body.end), (error) => {
