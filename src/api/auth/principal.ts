@@ -64,7 +64,8 @@ export function operationsOf(held: readonly Role[]): Operation[] {
 }
 
 /** Throws `permission_denied` unless the principal has the permission. */
-export function authorize({ name, operations: granted }: Principal, permission: Permission): void {
+export function authorize({ name, roles, operations: granted }: Principal, permission: Permission): void {
   if (permission === 'public' || permission === 'account' || granted.has(permission)) return;
-  throw new CairnError('permission_denied', `${JSON.stringify(name)} lacks the "${permission}" permission`);
+  const holder = operationsOf(roles).includes(permission) ? 'this token of ' : '';
+  throw new CairnError('permission_denied', `${holder}${JSON.stringify(name)} lacks the "${permission}" permission`);
 }

@@ -27,6 +27,9 @@ export const gatewayLimits = {
   resumableBlobBytesMin: 4 * mib,
   openUploadsCountMax: 128,
   openUploadIdleMilliseconds: 120_000,
+  /** Temporary space for the interrupted uploads of all threads, and its limit as a part of a cache's size. */
+  idleUploadsBytesMax: 16_384 * mib,
+  idleUploadsCacheFraction: 0.05,
   /** Batch size advertised to Remote Execution API clients. With framing, a response still fits `responseBytesMax`. */
   remoteBatchBytesMax: 2 * mib - 256 * kib,
   /** Largest HTTP cache value that is parsed for references to other blobs. */

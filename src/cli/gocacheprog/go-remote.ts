@@ -140,7 +140,8 @@ export class GoRemote {
 
   #reason(error: unknown): string {
     const code = errorCode(error);
-    if (code === 'not_found') return 'the server must run with --gateway http';
+    if (code === 'not_found')
+      return 'the server must run with --gateway http, and its URL must have no path but the prefix of a proxy';
     const advice = code === 'unauthenticated' ? this.deps.connection.credentialsAdvice : undefined;
     return `${(error as Error).message}${advice === undefined ? '' : `; ${advice}`}`;
   }

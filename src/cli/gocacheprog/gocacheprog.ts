@@ -43,6 +43,10 @@ async function gocacheprog(context: CommandContext, { namespace, dir, maxSize, u
   if (!/^\w[\w.-]*$/.test(namespace)) {
     throw new CairnError('invalid_argument', '--namespace must consist of letters, digits, "_", "." and "-"');
   }
+  const cacheUrl = connection.urls.find((url) => /[^/]\/cache\/[^/]/.test(url));
+  if (cacheUrl !== undefined) {
+    log(`cairn gocacheprog: ${cacheUrl} looks like the URL of a cache; give the server's URL, and use --namespace`);
+  }
   const bytesMax = parseBytes(maxSize);
   const root = resolve(dir ?? join(cacheDirectory(), 'go'));
   const directory = new GoDirectory(root, { clock, random });

@@ -9,6 +9,7 @@ import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
@@ -59,6 +60,12 @@ export function gatewayBlobs(deps: Sha256StoreDeps, wholeBlobs: WholeBlobs): Pic
   return { blobs: packingStore(deps.store, wholeBlobs), sha256: packingStore(new Sha256Store(deps), wholeBlobs) };
 }
 
+/** Each thread has an equal share of the space for interrupted uploads. */
+export function openUploads({ cache, workers }: Pick<ServerConfig, 'cache' | 'workers'>, clock: Clock): OpenUploads {
+  const ofCache = limits.idleUploadsCacheFraction * (cache?.bytesMax ?? Number.POSITIVE_INFINITY);
+  return new OpenUploads(clock, Math.min(limits.idleUploadsBytesMax, ofCache) / Math.max(1, workers));
+}
+
 export function composeGateways(deps: GatewaysDeps): Gateways {
   const { config, random, keyRecords, isShared, store, retention, clock, countLookup } = deps;
   const { nodes } = deps.nodeView;
@@ -77,7 +84,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     valuesAreCollectable,
     wholeBlobs,
   });
-  const uploads = { own: new OpenUploads(clock), all: new AllUploads() };
+  const uploads = { own: openUploads(config, clock), all: new AllUploads() };
   uploads.all.add(uploads.own);
   deps.closers.add(() => uploads.own.close());
   const gatewayDeps: GatewayDeps = {

@@ -15,7 +15,6 @@ import type { NodeRequest, RequestListeners } from '../../api/common/request-lis
 import { ServingState } from '../../api/common/serving-state.js';
 import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
-import { OpenUploads } from '../../api/gateway/remote-execution/open-uploads.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
@@ -54,7 +53,7 @@ import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import type { WorkerChannel } from '../threads/worker-services.js';
-import { gatewayBlobs } from './gateways.js';
+import { gatewayBlobs, openUploads } from './gateways.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
@@ -176,7 +175,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     }),
   );
   const { keyRecords } = deps.store;
-  const uploads = { own: new OpenUploads(clock), all: channel.proxy('uploads') };
+  const uploads = { own: openUploads(config, clock), all: channel.proxy('uploads') };
   channel.expose('uploads', uploads.own);
   shutdown.signal.addEventListener('abort', () => uploads.own.close());
   const reading: GatewayReading = {

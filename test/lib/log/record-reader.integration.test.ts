@@ -65,12 +65,24 @@ describe('a record opened synchronously', () => {
     await log.close();
   });
 
-  it('is undefined if it needs more than one read, or is damaged', async () => {
+  it('reads a payload that did not come with the head into the buffer of its caller', async () => {
+    const { log } = await open();
+    const record = numbered(1, 3 * limits.blockBytes);
+    const reader = log.openRecordNow(await append(log, record), limits.recordHeadReadBytes)!;
+    const scratch = new Uint8Array(record.payload.length);
+    expect(reader.copyNow(scratch)).toBeUndefined();
+    const bytes = await reader.read({ start: 70_000, end: 150_000 }, scratch);
+    expect(Buffer.compare(bytes, record.payload.subarray(70_000, 150_000))).toBe(0);
+    expect(bytes.buffer).toBe(scratch.buffer);
+    await reader.close();
+  });
+
+  it('is undefined if its head needs another read, or is damaged', async () => {
     const { log } = await open();
     const large = await append(log, numbered(1, limits.promptReadBytesMax));
     const place = await append(log, numbered(2, 5000));
     expect(log.openRecordNow(large, large.length)).toBeUndefined();
-    expect(log.openRecordNow(place, place.length - 16)).toBeUndefined();
+    expect(log.openRecordNow(place, 16)).toBeUndefined();
     expect(log.openRecordNow({ segment: 9, offset: place.offset }, place.length)).toBeUndefined();
     expect(log.openRecordNow({ ...place, offset: place.offset + 8 }, place.length)).toBeUndefined();
     const path = fs.readdirSync(directory).map((name) => join(directory, name))[0]!;

@@ -89,7 +89,11 @@ export class OpenUploads implements UploadHolder {
   readonly #entries = new Map<string, Entry>();
   #isClosed = false;
 
-  constructor(private readonly clock: Pick<Clock, 'after'>) {}
+  /** Interrupted uploads may take `idleBytesMax` of temporary space in total. */
+  constructor(
+    private readonly clock: Pick<Clock, 'after'>,
+    private readonly idleBytesMax: number,
+  ) {}
 
   /**
    * Begins an upload, and passes it to `feed`. It expires only after that call. An interrupted upload with this name is
@@ -114,7 +118,18 @@ export class OpenUploads implements UploadHolder {
     return feed(entry.upload).finally(() => {
       entry.isInFirstCall = false;
       this.#expireLater(name, entry);
+      this.#cancelExcess();
     });
+  }
+
+  /** Keeps the latest interrupted uploads that fit. */
+  #cancelExcess(): void {
+    let idleBytes = 0;
+    for (const { upload, isInFirstCall } of [...this.#entries.values()].reverse()) {
+      if (isInFirstCall) continue;
+      if (idleBytes + upload.receivedBytes > this.idleBytesMax) upload.cancel();
+      else idleBytes += upload.receivedBytes;
+    }
   }
 
   #expireLater(name: string, entry: Entry): void {

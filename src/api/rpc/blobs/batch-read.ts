@@ -2,7 +2,7 @@
 // selects the blobs that fit, in request order, and then reads them with bounded concurrency.
 
 import type { BlobStore } from '../../../base/blob-store.js';
-import { type Digest, formatHash } from '../../../base/digest.js';
+import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
@@ -148,5 +148,5 @@ async function readWhole(
 }
 
 function notFound({ hash, size }: Pick<Digest, 'hash' | 'size'>): CairnError {
-  return new CairnError('not_found', `no blob ${formatHash(hash)} of ${size} bytes`);
+  return new CairnError('not_found', `no blob ${hashHex(hash)} of ${size} bytes`);
 }

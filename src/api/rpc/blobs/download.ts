@@ -2,7 +2,7 @@
 
 import type { HandlerContext } from '@connectrpc/connect';
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
-import { type Digest, formatHash } from '../../../base/digest.js';
+import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
@@ -52,7 +52,7 @@ export async function openRange(
   const handle = await store.open(digest.hash);
   try {
     if (handle?.digest.size !== digest.size) {
-      throw new CairnError('not_found', `no blob ${formatHash(digest.hash)} of ${digest.size} bytes`);
+      throw new CairnError('not_found', `no blob ${hashHex(digest.hash)} of ${digest.size} bytes`);
     }
     if (range === undefined) return { handle, range: { start: 0, end: digest.size } };
     return { handle, range: resolveRange(digest.size, range.start, range.length) };

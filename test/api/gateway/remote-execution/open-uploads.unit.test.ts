@@ -3,13 +3,13 @@ import { OpenUploads } from '../../../../src/api/gateway/remote-execution/open-u
 import { limits } from '../../../../src/base/limits.js';
 import { MemoryStore } from '../../../support/memory-store.js';
 
-function setUp() {
+function setUp(idleBytesMax = 1000) {
   const timers = new Set<() => void>();
   const after = (_milliseconds: number, callback: () => void) => {
     timers.add(callback);
     return () => void timers.delete(callback);
   };
-  const uploads = new OpenUploads({ after });
+  const uploads = new OpenUploads({ after }, idleBytesMax);
   const store = new MemoryStore();
   const begin = (name: string, call: Promise<void> = Promise.resolve()) =>
     uploads.begin(
@@ -30,6 +30,17 @@ it('ends an upload that no call feeds, and none that is in its first call', asyn
   await expect(uploads.append('left', 3, Uint8Array.of(4))).rejects.toMatchObject({ code: 'unavailable' });
   expect(await uploads.receivedBytes('slow')).toBe(3);
   expect(begin('slow')).toBeUndefined();
+  uploads.close();
+});
+
+it('ends the oldest interrupted uploads when they take too much space', async () => {
+  const { uploads, begin } = setUp(7);
+  void begin('active', new Promise(() => {}));
+  const names = ['first', 'second', 'third'];
+  for (const name of names) await begin(name);
+  await expect
+    .poll(() => Promise.all(['active', ...names].map((name) => uploads.receivedBytes(name))))
+    .toEqual([3, undefined, 3, 3]);
   uploads.close();
 });
 
