@@ -27,6 +27,8 @@ export const gatewayLimits = {
   resumableBlobBytesMin: 4 * mib,
   openUploadsCountMax: 128,
   openUploadIdleMilliseconds: 120_000,
+  /** After a longer pause, a resumed upload counts as interrupted again. */
+  resumedUploadPauseMillisecondsMax: 10_000,
   /** Temporary space for the interrupted uploads of all threads, and its limit as a part of a cache's size. */
   idleUploadsBytesMax: 16_384 * mib,
   idleUploadsCacheFraction: 0.05,

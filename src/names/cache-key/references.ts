@@ -24,21 +24,41 @@ export interface ReferencesDeps {
   isShared(): boolean;
   /** Whether blobs and key records go into one local log. */
   readonly sharesLog?: (() => boolean) | undefined;
+  /** Throws while the store refuses all writes. */
+  readonly refuseWrites?: (() => void) | undefined;
   readonly clock: Pick<Clock, 'now'>;
 }
+
+type PutOptions = Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>>;
+
+const textOf = ({ namespace, key }: ReferenceName) => `${namespace}\0${key}`;
 
 export class References {
   /** Whether the store refused the last value, and so will probably refuse the next. */
   #isRefusing = false;
+  /** The number of writes in flight, by name. */
+  readonly #writers = new Map<string, number>();
 
   constructor(private readonly deps: ReferencesDeps) {}
 
   /** Stores a value, and points the key to it. */
-  async put(
-    name: ReferenceName,
-    value: BlobSource,
-    { details, ...options }: Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>> = {},
-  ): Promise<void> {
+  put(name: ReferenceName, value: BlobSource, options: PutOptions = {}): Promise<void> {
+    return this.#counted(name, () => this.#put(name, value, options));
+  }
+
+  async #counted(name: ReferenceName, write: () => Promise<void>): Promise<void> {
+    const text = textOf(name);
+    this.#writers.set(text, (this.#writers.get(text) ?? 0) + 1);
+    try {
+      await write();
+    } finally {
+      const others = this.#writers.get(text)! - 1;
+      if (others > 0) this.#writers.set(text, others);
+      else this.#writers.delete(text);
+    }
+  }
+
+  async #put(name: ReferenceName, value: BlobSource, { details, ...options }: PutOptions): Promise<void> {
     const { store, retention, valuesAreCollectable, wholeBlobs = new WholeBlobs() } = this.deps;
     const collectable = valuesAreCollectable?.() || undefined;
     const putting = wholeBlobs.receive(value, options, (bytes) =>
@@ -52,7 +72,7 @@ export class References {
 
   /**
    * A new key shares one group commit with its value. If the value is refused, the key refers to a missing blob, which is
-   * a miss. A key that has a value is replaced only after the new one is durable.
+   * a miss. A key that has a record, or another writer, is written only after its value is durable.
    */
   async #putWhole(name: ReferenceName, bytes: Uint8Array, details: Reference['details'], collectable?: true) {
     const { store, keyRecords, retention, sharesLog } = this.deps;
@@ -65,10 +85,12 @@ export class References {
     const release = retention.hold(referrerOf([digest.hash]));
     try {
       const known = await findReference(keyRecords, name);
-      if (known?.blob !== undefined || this.#isRefusing || !sharesLog?.()) {
+      const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
+      if (!isNew || this.#isRefusing || !sharesLog?.()) {
         await writeValue();
         return await this.set(name, digest, details);
       }
+      this.deps.refuseWrites?.();
       const record = this.#record(name, known, digest, details);
       await allDone([writeValue(), keyRecords.write([record])]);
       // A delete may have missed the key, or the key may have been dropped as stale before its value arrived.
@@ -82,7 +104,11 @@ export class References {
   }
 
   /** Resolves when the reference is durable. Throws `not_found` if the blob is missing. */
-  async set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
+  set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
+    return this.#counted(name, () => this.#set(name, blob, details));
+  }
+
+  async #set(name: ReferenceName, blob: Digest, details: Reference['details']): Promise<void> {
     const { keyRecords, retention, isShared } = this.deps;
     const checkBlobs = () => this.#checkBlob(blob);
     const write = async () =>

@@ -80,6 +80,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     retention,
     isShared,
     sharesLog,
+    refuseWrites: deps.refuseWrites,
     clock,
     valuesAreCollectable,
     wholeBlobs,

@@ -12,7 +12,7 @@ import type {
   WriteManyOptions,
   WriteResult,
 } from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, hashKey } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { DurableLeaseStore } from './durable-lease-store.js';
@@ -63,7 +63,10 @@ export class LeasingStore extends ForwardingStore {
     const stats = await super.stat(hashes, { ...options, protection: isUse ? 'use' : 'none' });
     const found = hashes.flatMap((hash, index) => (stats[index] ? [{ hash, size: stats[index].size }] : []));
     if (found.length === 0) return stats;
-    if (options.protection === 'reader' && leases.chargeReaders(found)) {
+    if (
+      options.protection === 'reader' &&
+      leases.chargeReaders([...new Map(found.map((blob) => [hashKey(blob.hash), blob])).values()])
+    ) {
       const present = found.map(({ hash }) => hash);
       leases.grant(present);
       // A blob may have been evicted before the lease was granted.

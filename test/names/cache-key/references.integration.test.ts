@@ -92,6 +92,22 @@ describe('a value that shares a group commit with its key', () => {
     expect([await read('known'), await read('new')]).toEqual([old, undefined]);
   });
 
+  it('neither revives a deleted key nor hides a concurrent value when it is refused', async () => {
+    const refusing = (refused: string) =>
+      over(async (blobs, options) =>
+        Buffer.from(blobs[0]!.bytes).toString() === refused
+          ? [new CairnError('no_space', 'full')]
+          : store.writeMany(blobs, options),
+      );
+    const [deleted, contended] = ['deleted', 'contended'].map((key) => ({ namespace: 'group', key }));
+    await references.set(deleted!, await put('poisoned'));
+    await references.delete(deleted!);
+    await expect(refusing('poisoned').put(deleted!, Buffer.from('poisoned'))).rejects.toThrow('full');
+    const writer = refusing('large');
+    await Promise.allSettled(['small', 'large'].map((value) => writer.put(contended!, Buffer.from(value))));
+    expect([await read('deleted'), await read('contended')]).toEqual([undefined, digestBlob(Buffer.from('small'))]);
+  });
+
   it('gets its key again if that was dropped as stale before the value arrived', async () => {
     const name = { namespace: 'group', key: 'dropped' };
     const late = over(async (...blobs) => {

@@ -80,7 +80,8 @@ export class OpenUpload {
 
 interface Entry {
   readonly upload: OpenUpload;
-  isInFirstCall: boolean;
+  /** A resumed call may be in another thread, so only a pause shows that it has ended. */
+  state: 'in first call' | 'resumed' | 'idle';
   cancelExpiry(): void;
 }
 
@@ -97,7 +98,7 @@ export class OpenUploads implements UploadHolder {
 
   /**
    * Begins an upload, and passes it to `feed`. It expires only after that call. An interrupted upload with this name is
-   * replaced. Returns undefined if one is still in its first call, or if too many are open.
+   * replaced. Returns undefined if one is still receiving bytes, or if too many are open.
    */
   begin<T>(
     name: string,
@@ -105,37 +106,34 @@ export class OpenUploads implements UploadHolder {
     feed: (upload: OpenUpload) => Promise<T>,
   ): Promise<T> | undefined {
     const replaced = this.#entries.get(name);
-    const isRefused = replaced?.isInFirstCall ?? this.#entries.size >= limits.openUploadsCountMax;
+    const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= limits.openUploadsCountMax;
     if (isRefused || this.#isClosed) return undefined;
     replaced?.upload.cancel();
-    const entry: Entry = { upload: new OpenUpload(write), isInFirstCall: true, cancelExpiry() {} };
+    const entry: Entry = { upload: new OpenUpload(write), state: 'in first call', cancelExpiry() {} };
     this.#entries.set(name, entry);
     const forget = () => {
       entry.cancelExpiry();
       if (this.#entries.get(name) === entry) this.#entries.delete(name);
     };
     entry.upload.stored.then(forget, forget);
-    return feed(entry.upload).finally(() => {
-      entry.isInFirstCall = false;
-      this.#expireLater(name, entry);
-      this.#cancelExcess();
-    });
+    return feed(entry.upload).finally(() => this.#setIdle(name, entry));
+  }
+
+  #setIdle(name: string, entry: Entry): void {
+    if (this.#entries.get(name) !== entry) return;
+    entry.state = 'idle';
+    entry.cancelExpiry = this.clock.after(limits.openUploadIdleMilliseconds, () => entry.upload.cancel());
+    this.#cancelExcess();
   }
 
   /** Keeps the latest interrupted uploads that fit. */
   #cancelExcess(): void {
     let idleBytes = 0;
-    for (const { upload, isInFirstCall } of [...this.#entries.values()].reverse()) {
-      if (isInFirstCall) continue;
+    for (const { upload, state } of [...this.#entries.values()].reverse()) {
+      if (state !== 'idle') continue;
       if (idleBytes + upload.receivedBytes > this.idleBytesMax) upload.cancel();
       else idleBytes += upload.receivedBytes;
     }
-  }
-
-  #expireLater(name: string, entry: Entry): void {
-    if (this.#entries.get(name) !== entry || entry.isInFirstCall) return;
-    entry.cancelExpiry();
-    entry.cancelExpiry = this.clock.after(limits.openUploadIdleMilliseconds, () => entry.upload.cancel());
   }
 
   async receivedBytes(name: string): Promise<number | undefined> {
@@ -153,7 +151,10 @@ export class OpenUploads implements UploadHolder {
   #use(name: string): OpenUpload {
     const entry = this.#entries.get(name);
     if (entry === undefined) throw unknownUpload();
-    this.#expireLater(name, entry);
+    if (entry.state === 'in first call') return entry.upload;
+    entry.state = 'resumed';
+    entry.cancelExpiry();
+    entry.cancelExpiry = this.clock.after(limits.resumedUploadPauseMillisecondsMax, () => this.#setIdle(name, entry));
     return entry.upload;
   }
 

@@ -44,6 +44,20 @@ it('ends the oldest interrupted uploads when they take too much space', async ()
   uploads.close();
 });
 
+it('does not count a resumed upload as interrupted until it pauses', async () => {
+  const { uploads, timers, begin } = setUp(7);
+  await begin('resumed');
+  await uploads.append('resumed', 3, new Uint8Array(10));
+  const [pause] = timers;
+  await begin('other');
+  await uploads.append('resumed', 13, new Uint8Array(10));
+  expect([await uploads.receivedBytes('resumed'), timers.has(pause!)]).toEqual([23, false]);
+  [...timers].at(-1)!();
+  await expect.poll(() => uploads.receivedBytes('resumed')).toBeUndefined();
+  expect(await uploads.receivedBytes('other')).toBe(3);
+  uploads.close();
+});
+
 it('keeps a limited number of uploads open', async () => {
   const { uploads, begin } = setUp();
   for (let index = 0; index < limits.openUploadsCountMax; index++) await begin(`${index}`);
