@@ -1,6 +1,6 @@
 // The key records of a tier. A cache key can change, so every read asks the upstream, and the local copy serves only
-// while the upstream is away. Each response updates or removes that copy. An alias cannot change, but the
-// upstream can lose it, so its copy serves only for a few seconds after a response.
+// while the upstream is away or inconclusive. Each response updates or removes that copy. An alias cannot change,
+// but the upstream can lose it, so its copy serves only for a few seconds after a response.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
 import { nextTurn } from '../base/clock.js';
@@ -13,7 +13,7 @@ import type { Recent } from './recent.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
 import type { TierStore } from './tier-store.js';
 import type { UnverifiedAliases } from './unverified-aliases.js';
-import { type Upstream, UpstreamAway } from './upstream.js';
+import { type Upstream, UpstreamAway, UpstreamInconclusive } from './upstream.js';
 
 export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure'> {
   readonly upstream: Pick<Upstream, 'call'>;
@@ -64,15 +64,22 @@ export class TierKeyRecords implements KeyRecordStore {
       byKey.set(key, same);
     }
     for (const run of inRunsOf([...byKey.values()], limits.keyRecordsInResponseCountMax)) {
-      this.#lookUp(run.map(([first]) => first!.request)).then(
-        (values) => {
-          for (const [index, same] of run.entries()) for (const { resolve } of same) resolve(values[index]);
-        },
-        (error: unknown) => {
-          for (const { reject } of run.flat()) reject(error);
-        },
-      );
+      this.#settle(run);
     }
+  }
+
+  /** Each element of `run` has the lookups of one key. */
+  #settle(run: readonly Queued<BlobHash, Value>[][]): void {
+    this.#lookUp(run.map(([first]) => first!.request)).then(
+      (values) => {
+        for (const [index, same] of run.entries()) for (const { resolve } of same) resolve(values[index]);
+      },
+      (error: unknown) => {
+        // One key can fail the call, and the others must not be served stale because of it.
+        if (error instanceof UpstreamInconclusive && run.length > 1) for (const same of run) this.#settle([same]);
+        else for (const { reject } of run.flat()) reject(error);
+      },
+    );
   }
 
   async #lookUp(keys: readonly BlobHash[]): Promise<Value[]> {
@@ -82,6 +89,8 @@ export class TierKeyRecords implements KeyRecordStore {
       values = await upstream.call(({ tier }) => tier.readKeys(keys));
     } catch (error) {
       if (error instanceof UpstreamAway) return local.read(keys);
+      const [copy] = error instanceof UpstreamInconclusive && keys.length === 1 ? await local.read(keys) : [];
+      if (copy !== undefined) return [copy];
       throw error;
     }
     const copies = await local.read(keys);

@@ -8,10 +8,11 @@ import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey, toDigest } from '../base/digest.js';
 import { assert, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { withReadable } from '../base/readable-blobs.js';
 import { Recent } from './recent.js';
 import { SingleFlight } from './single-flight.js';
 import type { UnverifiedAliases } from './unverified-aliases.js';
-import { type Upstream, UpstreamAway } from './upstream.js';
+import { type Upstream, UpstreamAway, UpstreamInconclusive } from './upstream.js';
 import type { UpstreamLink } from './upstream-link.js';
 
 export interface TierReadsDeps {
@@ -56,21 +57,29 @@ export class TierReads {
     const { upstream, local } = this.deps;
     if (hashes.length === 0) return [];
     const wasAway = upstream.failure !== undefined;
+    const { intent, protection, copiesMin } = options;
+    /** The caller only reads, so one replica is enough, and the upstream's "missing" is a proof. */
+    const isRead = copiesMin === undefined && (intent === undefined || (intent === 'hold' && protection !== undefined));
     let stats: (BlobStat | undefined)[];
     try {
-      stats = await upstream.call((link) => statOver(link, hashes, options));
+      stats = await upstream.call(async (link) => {
+        const found = await statOver(link, hashes, options);
+        return isRead && intent ? withReadable(hashes, found, (some) => statOver(link, some, {})) : found;
+      });
     } catch (error) {
       // A write that began before the outage would take a local copy as proof that the upstream has the blob.
-      if (!(error instanceof UpstreamAway) || (options.intent === 'keep' && !wasAway)) throw error;
-      return (await local.stat(hashes)).map((stat) => stat && { ...stat, ...(options.intent && { isUnleased: true }) });
+      const isAway = error instanceof UpstreamAway && (intent !== 'keep' || wasAway);
+      if (!isAway && !(error instanceof UpstreamInconclusive && isRead)) throw error;
+      const copies = await local.stat(hashes);
+      if (!isAway && copies.includes(undefined)) throw error;
+      return copies.map((stat) => stat && { ...stat, ...(intent && { isUnleased: true }) });
     }
     for (const [index, hash] of hashes.entries()) {
       const stat = stats[index];
       if (stat === undefined) this.#present.delete(hash);
-      else if (options.intent !== undefined) this.#present.set(hash, stat.size);
+      else if (intent !== undefined) this.#present.set(hash, stat.size);
     }
-    const isComplete = options.intent !== 'keep' && options.copiesMin === undefined;
-    if (isComplete) await this.forget(hashes.filter((_, index) => stats[index] === undefined));
+    if (isRead) await this.forget(hashes.filter((_, index) => stats[index] === undefined));
     return stats;
   }
 

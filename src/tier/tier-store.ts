@@ -24,12 +24,14 @@ import { RemoteStore } from '../client/remote-store.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { dropSpooled, type Spooled } from '../store/cas/writes/spool.js';
 import { type Committer, writeSource } from '../store/cas/writes/write-source.js';
+import type { SpaceRefusals } from './space-refusals.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
 import type { Upstream } from './upstream.js';
 
 export interface TierStoreDeps extends Pick<TierReadsDeps, 'local' | 'copyBytesMax' | 'onLocalFailure'> {
   readonly upstream: Pick<Upstream, 'call' | 'contact'>;
   readonly reads: TierReads;
+  readonly refusals: SpaceRefusals;
   readonly temporary: TemporaryFiles;
   /** Called when the upstream has acknowledged a blob. */
   onWritten(digest: Digest): void;
@@ -70,14 +72,18 @@ export class TierStore implements BlobStore {
   }
 
   async #commit(spooled: Spooled, { expect, copiesMin, signal }: WriteOptions): Promise<WriteResult> {
-    const { local, onWritten, temporary, copyBytesMax, onLocalFailure } = this.deps;
+    const { local, refusals, onWritten, temporary, copyBytesMax, onLocalFailure } = this.deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
       const result = await this.#remote(
         (store, linked) => store.write(contentOf(spooled), { expect: digest, copiesMin, signal: linked }),
         signal,
-      );
+      ).catch((error: unknown) => {
+        refusals.recordFailure(digest.size, error);
+        throw error;
+      });
+      refusals.recordSuccess(result);
       onWritten(digest);
       if (digest.size <= copyBytesMax) await local.write(contentOf(spooled), { expect: digest }).catch(onLocalFailure);
       return result;
@@ -90,10 +96,19 @@ export class TierStore implements BlobStore {
     blobs: readonly NamedBlob[],
     { copiesMin, signal }: WriteManyOptions = {},
   ): Promise<(WriteResult | CairnError)[]> {
-    const { local, onWritten, copyBytesMax, onLocalFailure } = this.deps;
+    const { local, refusals, onWritten, copyBytesMax, onLocalFailure } = this.deps;
     const hashes = blobs.map(({ digest }) => digest.hash);
     return this.#tracked(hashes, async () => {
-      const results = await this.#remote((store) => store.writeMany(blobs, { copiesMin, signal }));
+      const results = await this.#remote((store) => store.writeMany(blobs, { copiesMin, signal })).catch(
+        (error: unknown) => {
+          refusals.recordFailure(0, error);
+          throw error;
+        },
+      );
+      for (const [index, result] of results.entries()) {
+        if (result instanceof CairnError) refusals.recordFailure(blobs[index]!.digest.size, result);
+        else refusals.recordSuccess(result);
+      }
       const stored = blobs.filter((_, index) => !(results[index] instanceof CairnError));
       for (const { digest } of stored) onWritten(digest);
       await local.writeMany(stored.filter(({ digest }) => digest.size <= copyBytesMax)).catch(onLocalFailure);

@@ -6,6 +6,7 @@ import type { LocalKeyRecordStore } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { Recent } from './recent.js';
+import { SpaceRefusals } from './space-refusals.js';
 import { TierKeyRecords } from './tier-key-records.js';
 import { TierReads } from './tier-reads.js';
 import { TierStore } from './tier-store.js';
@@ -26,6 +27,7 @@ export interface TierStoresDeps {
 export interface TierStores {
   readonly blobs: TierStore;
   readonly keyRecords: TierKeyRecords;
+  readonly refusals: Pick<SpaceRefusals, 'message'>;
   readonly counts: Readonly<TierReads['counts']>;
 }
 
@@ -35,8 +37,9 @@ export function tierStores(deps: TierStoresDeps): TierStores {
   const aliases = new UnverifiedAliases(clock, (alias) => local.keyRecords.keep([alias]).catch(onLocalFailure));
   const reads = new TierReads({ ...deps, aliases, copyBytesMax });
   const confirmedAliases = new Recent<string>(clock, limits.upstreamPresenceMilliseconds);
+  const refusals = new SpaceRefusals(clock);
   const blobs = new TierStore({
-    ...{ ...deps, reads, copyBytesMax },
+    ...{ ...deps, reads, refusals, copyBytesMax },
     onWritten(digest) {
       reads.confirm(digest);
       // An upstream that had lost the blob may have lost its alias too.
@@ -51,5 +54,5 @@ export function tierStores(deps: TierStoresDeps): TierStores {
     aliases,
     confirmedAliases,
   });
-  return { blobs, keyRecords, counts: reads.counts };
+  return { blobs, keyRecords, refusals, counts: reads.counts };
 }

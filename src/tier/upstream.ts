@@ -19,15 +19,27 @@ export class UpstreamAway extends CairnError {
   }
 }
 
+/** The upstream responds to probes, but has failed a call twice, as a cluster without a quorum does. */
+export class UpstreamInconclusive extends CairnError {
+  constructor(cause: Error) {
+    super('unavailable', `the upstream failed: ${cause.message}`, { cause });
+  }
+}
+
 /** The upstream responds, but the tier must not work with it. The tier then serves nothing. */
 export class UpstreamUnusable extends CairnError {
-  constructor(message: string) {
+  /** `summary` names the cause without an address, for callers that the tier cannot authenticate. */
+  constructor(
+    message: string,
+    readonly summary = 'its log has the cause',
+  ) {
     super('failed_precondition', message);
   }
 }
 
 /** What the last successful probe found. */
 export interface Contact {
+  readonly url: string;
   readonly info: UpstreamInfo;
   /** The tiers behind this one, nearest first. */
   readonly tierIds: readonly string[];
@@ -99,7 +111,10 @@ export class Upstream {
         const isSuspect = isBrokenConnection(error) || ['unauthenticated', 'unimplemented'].includes(error.code);
         if (link === this.#link && !isSuspect) throw error;
         if (link === this.#link) await this.#probe();
-        if (isRetry) throw this.#failure ?? new CairnError('unavailable', `the upstream failed: ${error.message}`);
+        if (!isRetry) continue;
+        if (this.#failure !== undefined) throw this.#failure;
+        if (isBrokenConnection(error)) throw new UpstreamInconclusive(error);
+        throw new CairnError('unavailable', `the upstream failed: ${error.message}`);
       }
     }
   }
@@ -134,6 +149,7 @@ export class Upstream {
       } catch (error) {
         if (link !== current) link?.close();
         if (error instanceof UpstreamUnusable) failure = error;
+        else if (error instanceof UpstreamAway && !(failure instanceof UpstreamUnusable)) failure = error;
         else failure ??= new UpstreamAway(toCairnError(error));
       }
     }
@@ -150,7 +166,7 @@ export class Upstream {
     const tierIds = link === this.#link ? this.contact.tierIds : await link.probe(() => tierIdsAt(link));
     if (tierIds.includes(id)) {
       const how = tierIds[0] === id ? 'is this server itself' : 'leads back to this server, through other tiers';
-      throw new UpstreamUnusable(`the upstream ${link.url} ${how}`);
+      throw new UpstreamUnusable(`the upstream ${link.url} ${how}`, 'the upstream leads back to this tier');
     }
     const info = await link
       .probe(() => link.tier.info())
@@ -158,10 +174,22 @@ export class Upstream {
         if (!['unauthenticated', 'permission_denied'].includes(errorCode(error))) throw error;
         throw new UpstreamUnusable(
           `the upstream ${link.url} refuses this tier (${error.message}): put a token that may read into --upstream-token-file`,
+          "the upstream refused this tier's token",
         );
       });
+    this.#refuseOtherDeployment(link.url, info);
     accept(info);
-    return { info, tierIds, at: clock.now() };
+    return { url: link.url, info, tierIds, at: clock.now() };
+  }
+
+  /** A new id at the address of the last contact is an upstream that was rebuilt, which the tier follows. */
+  #refuseOtherDeployment(url: string, { clusterId }: UpstreamInfo): void {
+    const last = this.#contact;
+    if (last === undefined || last.url === url || !this.deps.urls.includes(last.url)) return;
+    if (last.info.clusterId === clusterId) return;
+    throw new UpstreamAway(
+      new Error(`${url} belongs to another deployment than ${last.url}: remove one of them from --upstream`),
+    );
   }
 
   close(): void {

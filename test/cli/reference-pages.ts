@@ -118,7 +118,7 @@ async function renderAllMetrics(): Promise<string> {
     scrub: () => ({ damaged: 0, unreadable: 0, checkedSince: 0 }) as ScrubState,
     difference: () => ({ forgotten: 0, missing: 0 }),
     cacheReads: () => ({ hits: 0, misses: 0 }),
-    upstream: () => ({ isConnected: true, hits: 0, misses: 0, fetchedBytes: 0 }),
+    upstream: () => ({ isConnected: true, mayWrite: true, hits: 0, misses: 0, fetchedBytes: 0 }),
     health: async () => healthReport(['server'], [condition]),
     cache: { bytesMax: 0, counts: new EvictionCounts(), leasedBytes: async () => 0 },
     namespaces: () => ({ namespaces: [{ namespace: 'namespace', keys: 0, bytes: 0, aloneBytes: 0 }], totalBytes: 0 }),

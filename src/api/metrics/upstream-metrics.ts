@@ -4,6 +4,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 
 export interface UpstreamCounts {
   readonly isConnected: boolean;
+  readonly mayWrite: boolean;
   readonly hits: number;
   readonly misses: number;
   readonly fetchedBytes: number;
@@ -17,6 +18,14 @@ export function addUpstreamMetrics(registry: Registry, read: () => UpstreamCount
     registers,
     collect() {
       this.set(Number(read().isConnected));
+    },
+  });
+  new Gauge({
+    name: 'cairn_upstream_writable',
+    help: "1 if a tier's token may write to its upstream; 0 if the tier is read-only.",
+    registers,
+    collect() {
+      this.set(Number(read().mayWrite));
     },
   });
   new Counter({

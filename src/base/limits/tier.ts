@@ -11,6 +11,8 @@ export const tierLimits = {
   upstreamPresenceMilliseconds: 5000,
   /** How long an alias from the upstream waits for the read that verifies it. */
   unverifiedAliasMilliseconds: 60_000,
+  /** How long a tier reports that its upstream has refused a blob for lack of space. */
+  upstreamRefusalReportedMilliseconds: 60_000,
   /** Entries in each of a tier's tables of recent responses. */
   upstreamResponsesCountMax: 65_536,
   /** Concurrent downloads of large blobs from the upstream. */

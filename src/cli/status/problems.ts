@@ -9,7 +9,7 @@ import type { Readiness, ServerState } from './server-state.js';
 export function problemsOf(state: ServerState, credentialsAdvice: string | undefined): Condition[] {
   const { readiness, health, caller, stored, leader, totals } = state;
   // If the health report is unavailable, as for an unauthenticated caller, /healthz still gives the worst condition.
-  const found = health instanceof CairnError ? ofReadiness(readiness) : [...health.conditions];
+  const found = health instanceof CairnError ? ofReadiness(readiness, health) : [...health.conditions];
   const isExplained = found.some(({ state }) => state === 'failing');
   for (const result of [health, caller, leader, stored, totals]) {
     // An HTTP-only port does not serve the account RPCs.
@@ -29,10 +29,17 @@ export function conditionLines(conditions: readonly Condition[], showsNodes: boo
   ]);
 }
 
-function ofReadiness({ status, reason = status, waiting_for: peers = [] }: Readiness): Condition[] {
+function ofReadiness(
+  { status, reason = status, waiting_for: peers = [] }: Readiness,
+  refusal: CairnError,
+): Condition[] {
   const failing = { part: 'server', code: reason, state: 'failing' } as const;
   if (status === 'serving') return [];
   if (status === 'draining') return [{ ...failing, message: 'the server is stopping', advice: 'start it again' }];
+  if (status === 'unavailable') {
+    const advice = "read this tier's log, and fix the cause; a new token in --upstream-token-file needs no restart";
+    return [{ ...failing, part: 'upstream', message: refusal.message, advice }];
+  }
   const what = status === 'starting' ? 'the server is starting' : `the server is not ready (${reason})`;
   if (peers.length === 0) {
     const advice =

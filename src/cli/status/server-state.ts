@@ -27,12 +27,12 @@ export interface ServerState {
   readonly totals: Totals | CairnError | undefined;
 }
 
-const readinessStatuses = ['serving', 'read_only', 'draining', 'starting'] as const;
+const readinessStatuses = ['serving', 'read_only', 'unavailable', 'draining', 'starting'] as const;
 
 /** The body of /healthz. */
 export interface Readiness {
   readonly status: (typeof readinessStatuses)[number];
-  /** Why it is `read_only`: the code of a condition. */
+  /** Why it is `read_only` or `unavailable`: the code of a condition. */
   readonly reason?: string;
   /** The peers that the server is waiting for, while it has no leader. */
   readonly waiting_for?: readonly string[];
@@ -48,7 +48,12 @@ interface Stored {
   /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
   readonly bucket?: { readonly forgotten: number; readonly missing: number } | undefined;
   /** Undefined unless the server is a tier. The counts are of blob reads since its start. */
-  readonly upstream?: { readonly connected: boolean; readonly local_hits: number; readonly local_misses: number };
+  readonly upstream?: {
+    readonly connected: boolean;
+    readonly read_only: boolean;
+    readonly local_hits: number;
+    readonly local_misses: number;
+  };
 }
 
 interface Totals {
@@ -156,7 +161,12 @@ function parseStored(metrics: string): Stored {
     damaged: numberOf('cairn_store_damaged_blobs'),
     unreadable: numberOf('cairn_store_unreadable_blobs'),
     ...(connected !== undefined && {
-      upstream: { connected: connected === '1', local_hits: readsOf('hit'), local_misses: readsOf('miss') },
+      upstream: {
+        connected: connected === '1',
+        read_only: textOf('cairn_upstream_writable') === '0',
+        local_hits: readsOf('hit'),
+        local_misses: readsOf('miss'),
+      },
     }),
     ...(forgotten !== undefined && { bucket: { forgotten: Number(forgotten), missing } }),
   };

@@ -70,11 +70,12 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
     }
     lines.push(`stored  ${parts.join(', ')}`);
     if (stored.upstream !== undefined) {
-      const { connected, local_hits: hits, local_misses: misses } = stored.upstream;
+      const { connected, read_only: isReadOnly, local_hits: hits, local_misses: misses } = stored.upstream;
       const reads = hits + misses;
       const rate =
         reads === 0 ? '' : `; ${Math.round((100 * hits) / reads)} % of ${count(reads, 'read', 'reads')} were local`;
       lines.push(`tier    the upstream is ${connected ? 'connected' : 'away'}${rate}`);
+      if (isReadOnly) lines.push('        the tier is read-only: its token may not write upstream');
     }
   }
   if (problems.length === 0) return [...lines, 'all is well'];

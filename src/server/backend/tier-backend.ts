@@ -15,7 +15,7 @@ import { localBackend } from './local-backend.js';
 export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upstream): Backend {
   const { config, clock, random, logger } = deps;
   const local = localBackend(deps, store);
-  const { blobs, keyRecords, counts } = tierStores({
+  const { blobs, keyRecords, refusals, counts } = tierStores({
     ...{ upstream, clock, local: store, bytesMax: config.cache!.bytesMax },
     temporary: new TemporaryFiles(nodeFileSystem, random, config.data),
     // The health checks report a lack of space.
@@ -29,8 +29,15 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
       ...{ ...local.keyRecords!, ...forwardKeyRecords(() => keyRecords) },
       ...{ referenced, referencedAnywhere: referenced },
     },
-    healthChecks: [...local.healthChecks, upstreamCheck(upstream)],
-    metrics: { ...local.metrics, upstream: () => ({ ...counts, isConnected: upstream.failure === undefined }) },
+    healthChecks: [...local.healthChecks, upstreamCheck(upstream, refusals)],
+    metrics: {
+      ...local.metrics,
+      upstream: () => ({
+        ...counts,
+        isConnected: upstream.failure === undefined,
+        mayWrite: upstream.contact.info.operations.includes('write'),
+      }),
+    },
     openOutboards: () => new Outboards(blobs),
   };
 }

@@ -1,16 +1,27 @@
 // Reports the state of a tier's upstream. A tier whose upstream is away stays ready, since it still serves its copies.
 
 import { limits } from '../../base/limits.js';
+import type { SpaceRefusals } from '../../tier/space-refusals.js';
 import { type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
 import type { HealthCheck } from './health-monitor.js';
 
-export function upstreamCheck(upstream: Pick<Upstream, 'writeFailure'>): HealthCheck {
+export function upstreamCheck(
+  upstream: Pick<Upstream, 'writeFailure'>,
+  refusals: Pick<SpaceRefusals, 'message'>,
+): HealthCheck {
   return {
     part: 'upstream',
     everyMilliseconds: limits.upstreamProbePauseMilliseconds,
     read() {
       const failure = upstream.writeFailure;
-      if (failure === undefined) return [];
+      if (failure === undefined) {
+        const refusal = refusals.message;
+        if (refusal === undefined) return [];
+        const advice = 'run `cairn status` on the upstream, and free space there; this tier still serves reads';
+        return [
+          { code: 'upstream_full', state: 'failing', message: `the upstream refuses new blobs: ${refusal}`, advice },
+        ];
+      }
       const { message } = failure;
       if (failure instanceof UpstreamUnusable) {
         const advice = 'fix the cause; until then this tier refuses all requests';

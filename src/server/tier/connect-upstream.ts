@@ -29,12 +29,15 @@ export async function connectUpstream({ config, id, clock, saved }: ConnectUpstr
   const accept = (info: UpstreamInfo) => refuseExposure(config, info);
   const upstream = await Upstream.open(
     { urls, id, clock, credentials, accept },
-    isSameAddress && !saved?.isUnusable ? saved?.contact : undefined,
+    isSameAddress && saved?.refusal === undefined ? saved?.contact : undefined,
   ).catch((error: unknown) => {
     if (!(error instanceof UpstreamAway)) throw error;
     // The client's advice names the flags of other commands.
     const cause = (error.cause as Error).message.replace(/--ca, .*/, '--upstream-ca');
-    const message = `a tier must reach its upstream at its first start: ${cause}`;
+    const message =
+      isSameAddress && saved?.refusal !== undefined
+        ? `at the last contact, ${saved.refusal}, so the tier must reach its upstream to start: ${cause}`
+        : `a tier must reach its upstream at its first start: ${cause}`;
     throw new CairnError('unavailable', message, { cause: error });
   });
   try {
@@ -74,6 +77,7 @@ function refuseExposure({ listen, insecure }: ServerConfig, { hasAccounts }: Ups
   throw new UpstreamUnusable(
     `${exposed.host} can be reached from other machines, and the upstream has no accounts: create one there, ` +
       'or listen on 127.0.0.1, or pass --insecure to serve any client',
+    'the upstream has no accounts, although other machines can reach this tier',
   );
 }
 

@@ -10,6 +10,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { uniqueName } from '../../base/random.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { tierDirectoryName } from '../../store/cas/store-file.js';
 import { type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
 import type { ServerConfig, UpstreamConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
@@ -41,7 +42,7 @@ export async function openTier(given: ServerConfig, settings: UpstreamConfig, ru
       `${given.data} holds an ordinary store, which a tier would not serve. Nothing was changed: pass a new directory to --data`,
     );
   }
-  const data = join(given.data, 'copies-of-upstream');
+  const data = join(given.data, tierDirectoryName);
   const saved = await readTierFile(data);
   const id = saved?.id ?? uniqueName(random);
   const upstream = await connectUpstream({ config: { ...given, upstream: settings }, id, clock, saved });
@@ -53,7 +54,7 @@ export async function openTier(given: ServerConfig, settings: UpstreamConfig, ru
       id,
       urls: settings.urls,
       contact: upstream.contact,
-      isUnusable: isUnusable(upstream),
+      refusal: refusalOf(upstream),
       callers: callers.saved,
     }),
     (err) => logger.warn({ err }, 'saving the state of the upstream failed'),
@@ -99,18 +100,19 @@ export async function openTier(given: ServerConfig, settings: UpstreamConfig, ru
   };
 }
 
-function isUnusable({ failure }: Upstream): boolean {
-  return failure instanceof UpstreamUnusable;
+function refusalOf({ failure }: Upstream): string | undefined {
+  return failure instanceof UpstreamUnusable ? failure.summary : undefined;
 }
 
 function authorizerOf(upstream: Upstream, authenticator: UpstreamCallers, { clock }: Runtime): Authorizer {
-  const isClosed = () => upstream.contact.info.hasAccounts || isUnusable(upstream);
+  const isClosed = () => upstream.contact.info.hasAccounts || refusalOf(upstream) !== undefined;
   const authorizer = createAuthorizer({ authenticator, clock, isClosed });
   return {
     ...authorizer,
     admit(caller, need) {
-      if (need !== 'public' && isUnusable(upstream)) {
-        throw new CairnError('unavailable', 'this tier cannot work with its upstream: its log has the cause');
+      const refusal = refusalOf(upstream);
+      if (need !== 'public' && refusal !== undefined) {
+        throw new CairnError('unavailable', `this tier refuses all requests: ${refusal}`);
       }
       if (exceedsTier(upstream, need)) {
         throw new CairnError('permission_denied', `the token of this tier lacks the "${need}" permission upstream`);

@@ -13,8 +13,8 @@ export interface TierState {
   readonly id: string;
   readonly urls: readonly string[];
   readonly contact: Contact;
-  /** The upstream has refused the tier since that contact. */
-  readonly isUnusable: boolean;
+  /** Why the upstream has been unusable since that contact, if it has. */
+  readonly refusal: string | undefined;
   readonly callers: readonly SavedCaller[];
 }
 

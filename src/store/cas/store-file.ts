@@ -108,6 +108,9 @@ const systemEntries = new Set([
   'System Volume Information',
 ]);
 
+/** The subdirectory of a tier's data directory that has its store. */
+export const tierDirectoryName = 'copies-of-upstream';
+
 /** Refuses a directory without a `CAIRN` file, unless it is empty or its first start was interrupted. */
 async function refuseForeign(deps: StoreFileDeps): Promise<void> {
   const { fs, directory } = deps;
@@ -115,6 +118,12 @@ async function refuseForeign(deps: StoreFileDeps): Promise<void> {
     if (systemEntries.has(name) || (await isBegun(fs, directory, name))) continue;
     // Another process may have made the store just now.
     if ((await readStoreId(deps)) !== undefined) return;
+    if (name === tierDirectoryName) {
+      throw new CairnError(
+        'failed_precondition',
+        `${resolve(directory)} is the data directory of a tier, and --upstream is missing. Nothing was changed: run \`cairn serve\` with --upstream, or specify another directory`,
+      );
+    }
     throw new CairnError(
       'failed_precondition',
       `${resolve(directory)} is not a Cairn store and is not empty (it contains ${name}). Nothing was changed: specify a new or empty directory`,

@@ -85,5 +85,21 @@ it("does not open an ordinary store as a tier's, or the reverse", async () => {
   expect(await (await startTestServer({ data: ordinary.data })).client().missing([digest])).toEqual([]);
   const tier = await startTier({ urls: [central.url] });
   await tier.server.close();
-  await expect(startTestServer({ data: tier.data })).rejects.toThrow('copies-of-upstream');
+  await expect(startTestServer({ data: tier.data })).rejects.toThrow('--upstream is missing');
+});
+
+it('does not start without an upstream that last refused its token, and says so', async () => {
+  const { data, root } = await directoryWithAccounts();
+  const central = await startTestServer({ data });
+  const admin = await central.client(root).accounts();
+  const { id, token } = await admin.createToken({ account: 'office' });
+  const upstream = { urls: [central.url], token };
+  const tier = await startTier(upstream);
+  await admin.revokeToken('office', id);
+  await expect.poll(() => tier.status('/healthz'), { timeout: 30_000 }).toBe(503);
+  await tier.server.close();
+  await central.server.close();
+  await expect(startTier(upstream, { data: tier.data })).rejects.toThrow(
+    "at the last contact, the upstream refused this tier's token",
+  );
 });

@@ -3,8 +3,12 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { setTimeout } from 'node:timers/promises';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, hashHex } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { ForwardingStore } from '../../../src/base/forwarding-store.js';
+import { DurableLeaseStore } from '../../../src/store/gc/durable-lease-store.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { useAuthority } from '../../support/certificates.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
@@ -146,6 +150,31 @@ describe('while the upstream is reachable', () => {
     expect([bytes > 0, bytes <= bytesMax]).toEqual([true, true]);
   });
 
+  it('reports an upstream that is full', async () => {
+    const { tier } = await startTiers({ central: { cache: { bytesMax: 2 ** 21, keepSeconds: 3600 } } });
+    await poll(() => tier.status(key, { method: 'PUT', body: randomBytes(500_000) })).toBe(413);
+    await poll(() => tier.get('/api/v1/health')).toContain('upstream_full');
+    const { code, stdout } = await runCairn(['status'], { server: tier.url });
+    expect([code, stdout]).toEqual([1, expect.stringContaining('the upstream refuses new blobs: the cache is full')]);
+    expect(await tier.status('/healthz')).toBe(200);
+  });
+
+  it('keeps the newest copies of a burst, and stays healthy', async () => {
+    const { tier, cut } = await startTiers({
+      tier: { cache: { bytesMax: 2 ** 25, keepSeconds: 1, whenFull: 'evict' } },
+    });
+    const paths = Array.from({ length: 8 }, (_, index) => `${key}${index}`);
+    for (const path of paths) {
+      // The LRU order has a resolution of one second.
+      if (path === paths[4]) await setTimeout(1500);
+      await tier.put(path, randomBytes(7_000_000));
+    }
+    expect((await runCairn(['status'], { server: tier.url })).stdout).toContain('all is well');
+    cut();
+    await poll(() => tier.metric('cairn_upstream_connected')).toBe(0);
+    expect(await Promise.all(paths.map((path) => tier.status(path)))).toEqual([404, 404, 404, 404, 200, 200, 200, 200]);
+  });
+
   it('refuses by name what needs the metadata of the upstream', async () => {
     const { tier } = await startTiers();
     for (const [method, path, feature] of [
@@ -177,6 +206,39 @@ describe('while the upstream is reachable', () => {
     cut();
     await poll(() => laptop.status(casPath('blob'), { method: 'PUT', body: 'blob' })).toBe(503);
     expect(await laptop.get(key)).toBe('value');
+  });
+});
+
+describe('while the upstream has no quorum', () => {
+  /** Makes a cache respond as a cluster does: a `stat` with an intent finds nothing, and one without may fail. */
+  function loseQuorum(hasReplica: boolean): void {
+    const spy = vi.spyOn(DurableLeaseStore.prototype, 'stat');
+    spy.mockImplementation(async function (this: DurableLeaseStore, hashes, options) {
+      if (options?.intent !== undefined) return hashes.map(() => undefined);
+      if (!hasReplica && hashes.length > 0) throw new CairnError('unavailable', 'no response from n2, n3');
+      return ForwardingStore.prototype.stat.call(this, hashes, options);
+    });
+    onTestFinished(() => spy.mockRestore());
+  }
+
+  it.each([true, false])('serves and keeps its copies (a replica responds: %s)', async (hasReplica) => {
+    const { central, tier, upstream, cut } = await startTiers({
+      central: { cache: { bytesMax: 2 ** 30, keepSeconds: 60 } },
+    });
+    await tier.put(key, 'value');
+    await tier.put(casPath('blob'), 'blob');
+    const { digest } = await tier.client().put('plain');
+    await central.put(`${key}2`, 'never read');
+    // A restarted tier remembers no recent response.
+    await tier.server.close();
+    const again = await startTier(upstream, { data: tier.data });
+    loseQuorum(hasReplica);
+    expect(await again.client().stat([digest.hash], { asParts: true })).toEqual([undefined]);
+    const paths = [key, casPath('blob'), `/blobs/${hashHex(digest.hash)}`, `${key}2`];
+    const reads = () => Promise.all(paths.map((path) => again.get(path)));
+    expect(await reads()).toEqual(['value', 'blob', 'plain', hasReplica ? 'never read' : 503]);
+    cut();
+    expect(await reads()).toEqual(['value', 'blob', 'plain', hasReplica ? 'never read' : 404]);
   });
 });
 
@@ -236,6 +298,19 @@ describe('while the upstream is away', () => {
     expect(await tier.status(casPath(value), { method: 'HEAD' })).toBe(404);
     await tier.put(casPath(value), value);
     expect((await central.get(casPath(value))) === value).toBe(true);
+  });
+
+  it('does not fail over to another deployment', async () => {
+    const [central, other] = [
+      await startTestServer({ gateways: ['http'] }),
+      await startTestServer({ gateways: ['http'] }),
+    ];
+    const tier = await startTier({ urls: [central.url, other.url] });
+    await other.put(key, 'unrelated');
+    await tier.put(key, 'value');
+    await central.server.close();
+    await poll(() => tier.get('/api/v1/health')).toContain(`${other.url} belongs to another deployment`);
+    expect(await tier.get(key)).toBe('value');
   });
 
   it('fails over to another address', async () => {
@@ -315,6 +390,8 @@ describe('with accounts', () => {
     expect(await tier.get(key, writer)).toBe('value');
     const response = await tier.request(key, { method: 'PUT', body: 'x', token: writer });
     expect([response.status, await response.text()]).toEqual([403, expect.stringContaining('token of this tier')]);
+    const { stdout } = await runCairn(['status'], { server: tier.url, env: { CAIRN_TOKEN: writer } });
+    expect(stdout).toContain('the tier is read-only');
   });
 
   it('serves nothing once its own token is revoked, until the token file has a new one', async () => {
@@ -326,7 +403,12 @@ describe('with accounts', () => {
     expect(await tier.get(key, reader)).toBe('value');
     await admin.revokeToken('office', id);
     expect(await tier.get(key, reader)).toBeTypeOf('number');
-    await poll(async () => (await tier.request('/healthz')).json()).toMatchObject({ reason: 'upstream_unusable' });
+    await poll(async () => (await tier.request('/healthz')).json()).toEqual({
+      status: 'unavailable',
+      reason: 'upstream_unusable',
+    });
+    const { stdout } = await runCairn(['status'], { server: tier.url, env: { CAIRN_TOKEN: reader } });
+    expect(stdout).toMatch(/failing +upstream: .*the upstream refused this tier's token/);
     expect(await tier.get(key, reader)).toBe(503);
     await writeFile(tokenFile, (await admin.createToken({ account: 'office' })).token);
     await poll(() => tier.get(key, reader)).toBe('value');

@@ -9,6 +9,7 @@ import { hashesEqual, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
+import { withReadable } from '../../../base/readable-blobs.js';
 import type { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
 import { refuseMalformed } from '../../../names/cache-key/merge-key-records.js';
 import { decodeReference, deletedAt, type Reference } from '../../../names/cache-key/reference.js';
@@ -69,7 +70,8 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
       const found = await keyRecords.read(keys.map(toHash));
       const live = found.map((record) => (record && deletedAt(record) === undefined ? record : undefined));
       const targets = live.flatMap((record) => (record ? [decodeTarget(record).hash] : []));
-      const stats = (await blobs.stat(targets, { intent: 'hold', protection: 'use' })).values();
+      const held = await blobs.stat(targets, { intent: 'hold', protection: 'use' });
+      const stats = (await withReadable(targets, held, (some) => blobs.stat(some))).values();
       return { values: live.map((record) => (record && stats.next().value ? record : none)) };
     },
     async writeKeys(request, { values, signal }) {
