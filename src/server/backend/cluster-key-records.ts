@@ -52,7 +52,7 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
   return {
     local,
     replicated,
-    partitions: new PartitionKeyRecords({ map, local, nodes, replicated }),
+    partitions: new PartitionKeyRecords({ map, local, nodes, replicated, isLater }),
     dropStale: (found) =>
       local.drop(found, async () => {
         const whole = found.flatMap(({ key, blob }) => (blob === undefined ? [] : [{ key, blob }]));

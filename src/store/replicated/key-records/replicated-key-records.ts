@@ -15,7 +15,14 @@ import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Outcomes } from '../quorum/await-quorum.js';
 import { markStale } from '../quorum/mark-stale.js';
 import { type QueryReplicasDeps, queryReplicas } from '../quorum/query-replicas.js';
-import { mayHideWrite, readersOf, retrySkipped, verdictWithout, writersOf } from '../quorum/replica-set.js';
+import {
+  mayHideWrite,
+  missesNothing,
+  readersOf,
+  retrySkipped,
+  verdictWithout,
+  writersOf,
+} from '../quorum/replica-set.js';
 import { failureOf, verdictOn } from '../quorum/write-outcome.js';
 import type { BlobReference, NodeKeyRecords } from './node-key-records.js';
 
@@ -42,7 +49,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const nearestOf = (partition: number) => {
       const [nearest] = this.#readers(partition);
       if (nearest === undefined) return [];
-      if (this.#missesNothing(nearest, partition)) believed.add(partition);
+      if (missesNothing(this.deps.map, nearest, partition)) believed.add(partition);
       return [nearest];
     };
     const nearest = await queryReplicas(this.deps, keys, nearestOf, call, ({ unresponsive }) =>
@@ -84,12 +91,6 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
 
   #partitionOf(key: BlobHash): number {
     return partitionOf(this.deps.map.placement, key);
-  }
-
-  #missesNothing(nodeId: string, partition: number): boolean {
-    const { map } = this.deps;
-    const isReplica = map.placement.partitions[partition]!.replicas.includes(nodeId);
-    return isReplica && map.isCurrent && !map.isStale(nodeId, partition);
   }
 
   /** Whether the latest write could exist only on these nodes. */

@@ -36,6 +36,11 @@ export function readersOf({ map, nodes }: ChooseNodesDeps, index: number): strin
   return [...replicas, ...leaving, ...joining].sort((a, b) => cost(a) - cost(b));
 }
 
+/** Whether the node is known to have every acknowledged write of the partition. */
+export function missesNothing(map: ClusterMap, nodeId: string, index: number): boolean {
+  return map.placement.partitions[index]!.replicas.includes(nodeId) && map.isCurrent && !map.isStale(nodeId, index);
+}
+
 /** The fewest online, current replicas that any partition has. */
 export function currentReplicasMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isStale'>): number {
   const countIn = ({ replicas }: Partition, index: number) =>

@@ -58,7 +58,7 @@ async function open(names: string, partition: Partial<Partition> = {}): Promise<
       keyRecords,
       local,
       replicated,
-      partitions: new PartitionKeyRecords({ map, local, nodes: stores, replicated }),
+      partitions: new PartitionKeyRecords({ map, local, nodes: stores, replicated, isLater }),
     };
   }
   return nodes;
@@ -104,6 +104,37 @@ it('a backed-off node is tried again when it is needed for a quorum', async () =
   cluster.silent.add('b');
   await a!.replicated.write([keyRecord('B')]);
   expect(await heldBy(c!)).toBe('B');
+});
+
+it('lists no page from a stale replica alone', async () => {
+  const { a, b } = await open('abc');
+  const other = { key: blob, bytes: Buffer.from('O') };
+  await a!.replicated.write([keyRecord('A')]);
+  for (const [silent, writer, record] of [
+    ['a', b!, keyRecord('Z')],
+    ['b', a!, other],
+  ] as const) {
+    cluster.silent.add(silent);
+    await writer.replicated.write([record]);
+    cluster.silent.clear();
+  }
+  expect(await cluster.readBehind()).toEqual(['a/0', 'b/0']);
+  const listAll = async () => {
+    const listed: string[] = [];
+    for (
+      let page = await a!.partitions.list(undefined);
+      page.length > 0;
+      page = await a!.partitions.list(page.at(-1)!.key)
+    ) {
+      listed.push(...page.map(({ bytes }) => String(bytes)));
+    }
+    return listed.sort();
+  };
+  expect(await listAll()).toEqual(['O', 'Z']);
+  cluster.silent.add('c');
+  expect(await listAll()).toEqual(['O', 'Z']);
+  cluster.silent.add('b');
+  await expect(listAll()).rejects.toMatchObject({ code: 'unavailable' });
 });
 
 it('lists all records of the cluster, and backfills a joining node', async () => {
