@@ -73,10 +73,14 @@ export class IdleLeases {
   start(store: Pick<BlobStore, 'list'>): void {
     const { leases, clock, onFailed } = this.deps;
     const seconds = Math.min(limits.leaseCheckpointSecondsMax, leases.seconds / limits.leaseCheckpointDivisor);
+    const begunAt = clock.monotonic();
     this.#checkpoint = this.checkpoint(store)
       .catch(onFailed)
       .then(() => {
-        if (!this.#isClosed) this.#cancel = clock.after(1000 * Math.max(1, seconds), () => this.start(store));
+        // Listing a very large store must not take most of the time.
+        const restMilliseconds = limits.backgroundTimeDivisor * (clock.monotonic() - begunAt);
+        const pause = Math.max(1000, 1000 * seconds, restMilliseconds);
+        if (!this.#isClosed) this.#cancel = clock.after(pause, () => this.start(store));
       });
   }
 
