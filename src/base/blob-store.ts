@@ -159,7 +159,10 @@ export function storeUsage(blobs: number, bytes: number, storedBytes = bytes): S
 }
 
 /** The subset for reading and writing blobs by hash, whichever hash function names them. */
-export type NamedBlobs = Pick<BlobStore, 'stat' | 'open' | 'readNow' | 'write' | 'writeMany'>;
+export interface NamedBlobs extends Pick<BlobStore, 'stat' | 'open' | 'readNow' | 'write' | 'writeMany'> {
+  /** Labels hashes in messages. Undefined for BLAKE3. */
+  readonly hashName?: 'sha256' | undefined;
+}
 
 export interface BlobStore {
   /** Returns one result per hash, in order. */

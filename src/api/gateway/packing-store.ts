@@ -20,6 +20,7 @@ export function packingStore(store: NamedBlobs, wholeBlobs: WholeBlobs): NamedBl
       return result!;
     });
   return {
+    hashName: store.hashName,
     stat: (hashes, options) => store.stat(hashes, options),
     open: (hash) => store.open(hash),
     readNow: (hash, target) => store.readNow?.(hash, target),

@@ -45,6 +45,8 @@ const emptyHash = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca49
 const smallBlobs = new WholeBlobs();
 
 export class Sha256Store implements NamedBlobs {
+  readonly hashName = 'sha256';
+
   constructor(private readonly deps: Sha256StoreDeps) {}
 
   async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {

@@ -2,7 +2,7 @@
 // selects the blobs that fit, in request order, and then reads them with bounded concurrency.
 
 import type { BlobStore } from '../../../base/blob-store.js';
-import { type Digest, hashHex } from '../../../base/digest.js';
+import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
@@ -12,6 +12,7 @@ import { concurrently } from '../call/concurrently.js';
 import { readInto } from '../call/read-into.js';
 import type { BatchCall } from './batch-call.js';
 import { fromDigestMessage } from './digest-message.js';
+import { blobNotFound } from './download.js';
 import { itemFailure, itemSuccess } from './item-status.js';
 import { refuseTooMany } from './missing-digests.js';
 
@@ -101,7 +102,9 @@ export async function findBlobs(store: BatchReadDeps['store'], requested: readon
   const wellFormed = requested.filter((item): item is Digest => !(item instanceof CairnError));
   const stats = await store.stat(wellFormed.map(({ hash }) => hash));
   const sizes = new Map(wellFormed.map((digest, index) => [digest, stats[index]?.size]));
-  return requested.map((item) => (item instanceof CairnError || sizes.get(item) === item.size ? item : notFound(item)));
+  return requested.map((item) =>
+    item instanceof CairnError || sizes.get(item) === item.size ? item : blobNotFound(store, item),
+  );
 }
 
 function parse(message: DigestMessage): Planned {
@@ -127,13 +130,10 @@ function fitIntoResponse(items: readonly Planned[], json: boolean): Planned[] {
   });
 }
 
-async function readWhole(
-  store: BatchReadDeps['store'],
-  { hash, size }: Digest,
-  target?: Uint8Array,
-): Promise<Uint8Array> {
+async function readWhole(store: BatchReadDeps['store'], digest: Digest, target?: Uint8Array): Promise<Uint8Array> {
+  const { hash, size } = digest;
   const handle = await store.open(hash);
-  if (handle === undefined) throw notFound({ hash, size });
+  if (handle === undefined) throw blobNotFound(store, digest);
   try {
     if (target === undefined && size <= limits.readBytesMax) return await handle.read({ start: 0, end: size });
     const whole = target ?? new Uint8Array(size);
@@ -145,8 +145,4 @@ async function readWhole(
   } finally {
     await handle.close();
   }
-}
-
-function notFound({ hash, size }: Pick<Digest, 'hash' | 'size'>): CairnError {
-  return new CairnError('not_found', `no blob ${hashHex(hash)} of ${size} bytes`);
 }

@@ -1,7 +1,7 @@
 // Transport.Download: streams a blob or a range in messages of bounded size. Every byte is verified before it is sent.
 
 import type { HandlerContext } from '@connectrpc/connect';
-import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -46,18 +46,20 @@ export function requestedRangeOf({ metadata }: DownloadRequest): RequestedRange 
  * and size, and `out_of_range` if the range exceeds it.
  */
 export async function openRange(
-  store: Pick<BlobStore, 'open'>,
+  store: Pick<NamedBlobs, 'open' | 'hashName'>,
   { digest, range }: RequestedRange,
 ): Promise<OpenedRange> {
   const handle = await store.open(digest.hash);
   try {
-    if (handle?.digest.size !== digest.size) {
-      throw new CairnError('not_found', `no blob ${hashHex(digest.hash)} of ${digest.size} bytes`);
-    }
+    if (handle?.digest.size !== digest.size) throw blobNotFound(store, digest);
     if (range === undefined) return { handle, range: { start: 0, end: digest.size } };
     return { handle, range: resolveRange(digest.size, range.start, range.length) };
   } catch (error) {
     await handle?.close();
     throw error;
   }
+}
+
+export function blobNotFound({ hashName }: Pick<NamedBlobs, 'open' | 'hashName'>, { hash, size }: Digest): CairnError {
+  return new CairnError('not_found', `no blob ${hashName ?? 'blake3'}:${hashHex(hash)} of ${size} bytes`);
 }

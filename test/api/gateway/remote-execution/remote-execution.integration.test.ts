@@ -325,6 +325,9 @@ function remoteExecutionTests(fastPath: boolean): void {
     const digest = digestOf(Buffer.from('other'));
     const { responses } = await storage.batchUpdateBlobs({ requests: [{ digest, data: Buffer.from('bytes') }] });
     expect(responses[0]?.status?.message).toMatch(/^content hashes to sha256:/);
+    await expect(read(`blobs/${digest.hash}/5`)).rejects.toThrow(`no blob sha256:${digest.hash}`);
+    await expect(read(`blobs/blake3/${digest.hash}/5`)).rejects.toThrow(`no blob blake3:${digest.hash}`);
+    expect((await storage.batchReadBlobs({ digests: [digest] })).responses[0]?.status?.message).toContain('sha256:');
     const large = randomBytes(300_000);
     await expect(write(large, { digest: digestOf(randomBytes(300_000)) })).rejects.toThrow(
       `sha256:${digestOf(large).hash}`,
