@@ -47,13 +47,20 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.instance }} fail with server errors"
           description: "`cairn status` shows the problem, and the server's log has the details."
 
-      # A cache that is at its size limit and evicts is healthy, and raises neither of the next two alerts.
+      # A cache that is at its size limit and evicts is healthy, and raises none of the next three alerts.
       - alert: CairnCacheRefusesUploads
         expr: increase(cairn_cache_refused_writes_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "The cache on {{ $labels.instance }} refuses uploads"
           description: It is usually too small for --keep. `cairn status` shows the cause, and when uploads will fit again.
+
+      - alert: CairnCacheEvictsEarly
+        expr: increase(cairn_cache_evicted_recent_blobs_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The cache on {{ $labels.instance }} evicts blobs that were used within --keep"
+          description: Running builds may miss these blobs, above all builds that may only read. Raise --max-size.
 
       - alert: CairnCacheBreaksLeases
         expr: increase(cairn_cache_evicted_leased_blobs_total[10m]) > 0

@@ -14,10 +14,11 @@ import {
   ContentAddressableStorage,
   DigestFunction_Value,
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { encodeTarget } from '../../src/names/cache-key/target.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
+import { openStoreIn, withDirectory } from '../support/local-store.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
 import { serve } from '../support/served.js';
@@ -112,6 +113,7 @@ describe.each([
       expect(await cache.metric('evicted_bytes_total')).toBe(5 * blobBytes);
       expect(await cache.metric('evicted_idle_seconds_count')).toBe(5);
       expect(await cache.metric('evicted_idle_seconds_sum')).toBeGreaterThanOrEqual(5 * 4);
+      expect(await cache.metric('evicted_recent_blobs_total')).toBe(0);
       expect(await cache.conditions()).toEqual([]);
     }));
 
@@ -124,6 +126,16 @@ describe.each([
       await expect.poll(accounted).toBe(60);
       expect((await cache.present(all)).length * blobBytes).toBeGreaterThan(0.8 * bytesMax);
       expect(await cache.metric('refused_writes_total')).toBe(0);
+      expect(await cache.metric('evicted_recent_blobs_total')).toBeGreaterThan(0);
+      await expect
+        .poll(() => cache.conditions())
+        .toContainEqual(
+          expect.objectContaining({
+            code: 'cache_evicts_early',
+            state: 'degraded',
+            message: expect.stringContaining('--when-full evict'),
+          }),
+        );
     }));
 
   it('frees the chunks of the blobs that it evicts', () =>
@@ -207,6 +219,9 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       reader.close();
       await cache.store(35);
       expect(await cache.present(leased)).toEqual(leased);
+      const headers = { authorization: `Bearer ${token}` };
+      const health = async () => (await fetch(`${cache.url}/api/v1/health`, { headers })).text();
+      await expect.poll(health).toMatch(/cache_evicts_early.*read-only callers/);
     });
   }));
 
@@ -233,4 +248,36 @@ it('says so if names fill the cache', () =>
       { code: 'cache_full', advice: expect.stringContaining('cairn du') },
     ]);
     expect(await cache.metric('refused_writes_total')).toBe(1);
+  }));
+
+it('says so if unclassified blobs fill the cache, until they may be evicted', () =>
+  withDirectory(async (directory) => {
+    await mkdir(join(directory, 'data'));
+    const store = await openStoreIn(join(directory, 'data'));
+    const { digest } = await store.write(seededRandom(9).bytes(5_000_000));
+    await store.keyRecords.write([{ key: digest.hash, bytes: encodeTarget(digest) }]);
+    await store.close();
+    await inCache(directory, { cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
+      await cache.untilLeasesExpire();
+      await expect(cache.store(1, 4_000_000)).rejects.toThrow(/4\.8 MiB are unclassified/);
+      expect(await cache.conditions()).toMatchObject([
+        { code: 'cache_full', advice: expect.stringContaining('--evict-unclassified') },
+      ]);
+      expect(await cache.cairn('gc', '--evict-unclassified')).toContain('may now evict');
+      expect(await cache.conditions()).toEqual([]);
+      await cache.store(1, 4_000_000);
+    });
+  }));
+
+it('stays full after a restart with a shorter --keep, and advises what helps', () =>
+  withDirectory(async (directory) => {
+    const restart = (cache: Omit<NonNullable<Settings['cache']>, 'bytesMax'>, body: Parameters<typeof inCache>[2]) =>
+      inCache(directory, { cache: { bytesMax, ...cache } }, body);
+    await restart({ keepSeconds: 3600 }, async (cache) => void (await cache.store(7, 1_000_000)));
+    await restart({ keepSeconds: 1 }, async (cache) => {
+      await expect(cache.store(1, 2_000_000)).rejects.toThrow('full of leased blobs');
+      const advice = expect.stringMatching(/--when-full evict; a shorter --keep helps only after/);
+      expect(await cache.conditions()).toMatchObject([{ code: 'cache_full', advice }]);
+    });
+    await restart({ keepSeconds: 1, whenFull: 'evict' }, async (cache) => void (await cache.store(1, 2_000_000)));
   }));

@@ -20,14 +20,16 @@ interface CacheOptions extends Partial<LeasePolicy> {
   readonly bytesMax: number;
   /** Hex hashes of the blobs that are reachable from a GC root. */
   readonly needed?: ReadonlySet<string>;
+  /** Hex hashes of the blobs that cache keys reference. */
+  readonly values?: ReadonlySet<string>;
 }
 
 export async function withCache(
-  { bytesMax, needed = new Set(), ...policy }: CacheOptions,
+  { bytesMax, needed = new Set(), values = new Set(), ...policy }: CacheOptions,
   body: (cache: TestCache) => Promise<void>,
 ): Promise<void> {
   await withDirectory(async (directory) => {
-    const cache = await openCache(directory, bytesMax, needed, policy);
+    const cache = await openCache(directory, bytesMax, needed, values, policy);
     await body(cache);
     await cache.evictor.close();
     await cache.store.close();
@@ -38,6 +40,7 @@ async function openCache(
   directory: string,
   bytesMax: number,
   needed: ReadonlySet<string>,
+  values: ReadonlySet<string>,
   policy: Partial<LeasePolicy>,
 ) {
   const clock = new ManualClock();
@@ -57,6 +60,8 @@ async function openCache(
   const store = new RetainingStore({
     store: new LeasingStore({ store: local, leases: new Leases(shared), holds: shareHolds() }),
     reachability: roots,
+    findReferenced: async (blobs) => blobs.filter((hash) => values.has(hashHex(hash))),
+    findLeased: (blobs) => blobs.filter((hash) => new Leases(shared).isActive(hash)),
     clock: new ManualClock(),
     kv: await openMemoryKv(),
   });

@@ -10,7 +10,7 @@ export type MeteredCache = Pick<Evictor, 'bytesMax' | 'counts' | 'leasedBytes'>;
 export async function cacheMetrics(cache: MeteredCache): Promise<MetricObject[]> {
   // A store that cannot be listed must not cost the other metrics.
   const leasedBytes = await cache.leasedBytes().catch(() => undefined);
-  const { blobs, bytes, leasedBlobs, refusedWrites, byIdleSeconds, idleSecondsSum } = cache.counts;
+  const { blobs, bytes, leasedBlobs, recentBlobs, refusedWrites, byIdleSeconds, idleSecondsSum } = cache.counts;
   const only = (value: number | undefined) => (value === undefined ? [] : [{ labels: {}, value }]);
   const idle = 'cairn_cache_evicted_idle_seconds';
   return [
@@ -33,6 +33,12 @@ export async function cacheMetrics(cache: MeteredCache): Promise<MetricObject[]>
       'cairn_cache_evicted_leased_blobs_total',
       'Blobs that were evicted before their lease expired, which only --when-full evict allows.',
       only(leasedBlobs),
+    ),
+    metric(
+      'counter',
+      'cairn_cache_evicted_recent_blobs_total',
+      'Blobs that were evicted within one --keep period of their last use, with or without a lease.',
+      only(recentBlobs),
     ),
     metric(
       'histogram',

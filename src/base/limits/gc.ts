@@ -42,6 +42,10 @@ export const gcLimits = {
   evictionTriesCountMax: 3,
   /** How long a cache reports that it is full after it has refused a write. */
   refusalReportedSecondsMax: 300,
+  /** How long a cache reports that it has evicted a blob within one lease period of its last use. */
+  earlyEvictionReportedSeconds: 900,
+  /** A server warns of a smaller cache, because the operator has probably left out the unit. */
+  plausibleCacheBytesMin: 2 ** 20,
   /** How often a cache checks its size, and the pause after a pass that found too little to evict. */
   evictionCheckMilliseconds: second,
   evictionPauseSeconds: 10,

@@ -3,15 +3,26 @@
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
-import { addClientCommand, type CommandContext } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
-import { withService } from '../command/with-service.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 
-const withRetention = withService(({ client }) => client.retention());
 const namespaceHelp = 'namespace as "cache ls" prints it, such as bazel/main or http/gradle';
+
+function withRetention<Args extends unknown[]>(
+  work: (retention: RetentionClient, context: CommandContext, ...args: Args) => Promise<void>,
+) {
+  return withContext(async (context, ...args: Args) => {
+    try {
+      await work(await context.client.retention(), context, ...args);
+    } catch (cause) {
+      if (errorCode(cause) !== 'unimplemented') throw cause;
+      throw new CairnError('unimplemented', 'this server is too old for `cairn cache`: upgrade it to 0.3.0', { cause });
+    }
+  });
+}
 
 export function addCacheCommand(program: Command): void {
   const cache = addCommand(program, 'cache', {

@@ -42,6 +42,7 @@ async function gc({ client, signal, json, output }: CommandContext, flags: GcFla
   for await (const step of (await client.retention()).collect(options)) collected = step;
   if (json) return output.line(JSON.stringify(collected));
   const { blobs, bytes, space } = collected;
+  if (evictUnclassified) output.line('a cache may now evict the blobs of Cairn 0.2.0, once their leases have expired');
   output.line(`deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`);
   for (const line of space === undefined ? [] : describeSpace(space)) output.line(line);
 }

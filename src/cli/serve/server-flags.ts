@@ -350,6 +350,7 @@ function refusing(read: (value: string) => unknown): (value: string) => unknown 
     try {
       return read(value);
     } catch (error) {
+      if (error instanceof InvalidArgumentError) throw error;
       throw new InvalidArgumentError(error instanceof CairnError ? error.message : String(error));
     }
   };

@@ -20,6 +20,8 @@ export class NamespaceMeter {
   readonly #lock = new Semaphore(1);
   readonly #closing = new AbortController();
   #latest: NamespacesUsage | undefined;
+  /** The namespaces that were cleared since the last measurement began. */
+  readonly #cleared = new Set<string>();
   /** In monotonic time. */
   #dueAt = Number.NEGATIVE_INFINITY;
   /** While callers wait, a background measurement does not pause. */
@@ -55,15 +57,19 @@ export class NamespaceMeter {
       });
   }
 
-  /** Makes the next `refresh` measure again, unless one is running. */
-  expire(): void {
+  /** Reports the namespace as empty, and makes the next `refresh` measure again, unless one is running. */
+  onCleared(namespace: string): void {
+    if (this.#cleared.size < limits.namespacesMeasuredCountMax) this.#cleared.add(namespace);
+    this.#latest &&= withEmpty(this.#latest, new Set([namespace]));
     if (this.#dueAt < Number.POSITIVE_INFINITY) this.#dueAt = Number.NEGATIVE_INFINITY;
   }
 
   #measure(signal: AbortSignal, pause: () => Promise<void>): Promise<NamespacesUsage> {
     return this.#lock.run(async () => {
-      this.#latest = await this.deps.namespaces.measure({ signal, pause });
-      return this.#latest;
+      this.#cleared.clear();
+      const usage = await this.deps.namespaces.measure({ signal, pause });
+      this.#latest = withEmpty(usage, this.#cleared);
+      return usage;
     });
   }
 
@@ -71,4 +77,12 @@ export class NamespaceMeter {
     this.#closing.abort();
     await this.#lock.run(async () => {});
   }
+}
+
+function withEmpty(usage: NamespacesUsage, cleared: ReadonlySet<string>): NamespacesUsage {
+  const empty = { keys: 0, bytes: 0, aloneBytes: 0 };
+  return {
+    ...usage,
+    namespaces: usage.namespaces.map((row) => (cleared.has(row.namespace) ? { ...row, ...empty } : row)),
+  };
 }

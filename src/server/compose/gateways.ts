@@ -20,6 +20,7 @@ import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
 import type { Savings } from '../../savings/savings.js';
+import { capacityOf } from '../../store/gc/evictor.js';
 import type { ServerConfig } from '../config/config.js';
 import type { SharedGateways } from '../threads/worker-services.js';
 import type { Foundation } from './foundation.js';
@@ -93,10 +94,10 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     ...{ keyRecords, countLookup, references, uploads, wholeBlobs },
     putValue: (name, value) => references.put(name, value),
     // A tier also passes on the blobs that it cannot copy.
-    blobBytesMax: Math.min(
-      limits.blobBytesMax,
-      (deps.tier ? undefined : config.cache?.bytesMax) ?? limits.blobBytesMax,
-    ),
+    blobBytesMax:
+      deps.tier || config.cache === undefined
+        ? limits.blobBytesMax
+        : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
     lfsLocks: new LfsLocks({ kv: deps.kv, clock, random }),
     chunks: gatewayChunks(deps),

@@ -8,7 +8,7 @@ import type { Scrubbing } from '../backend/backend.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged, etcdCheck, quorumCheck } from '../health/metadata-checks.js';
-import { cacheCheck, diskFailure, scrubCheck, serverCheck } from '../health/node-checks.js';
+import { cacheCheck, diskFailure, earlyEvictionCheck, scrubCheck, serverCheck } from '../health/node-checks.js';
 import type { Cache } from '../open/open-cache.js';
 import type { Foundation } from './foundation.js';
 
@@ -28,6 +28,8 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   monitor.add(serverCheck(deps));
   for (const check of backend.healthChecks) monitor.add(check);
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
+  // A tier fetches an evicted blob again.
+  if (cache !== undefined && deps.config.upstream === undefined) monitor.add(earlyEvictionCheck(cache.evictor));
   if (scrub !== undefined)
     monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, isReplicated, state: () => scrub.scrubber.state }));
   if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows, deps.serving));

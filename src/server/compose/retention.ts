@@ -89,6 +89,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       new RetainingStore({
         ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, distrust },
         shared: gc.twoPhaseDelete,
+        findLeased: cache && ((some) => cache.use.findUsed(some, Number.NEGATIVE_INFINITY)),
         onForced: () => forced.emit(),
       }),
   });
@@ -116,7 +117,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   }
 
   const calls: Omit<RetentionCalls, 'collect'> = {
-    ...{ listNotes, unclassified },
+    listNotes,
+    unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
     pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
     usage: new UsageMeter({ kv, store: blobs, kinds }),
     async referrersOf(blob) {

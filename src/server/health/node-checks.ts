@@ -10,6 +10,7 @@ import { count, formatBytes } from '../../base/quantities.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import { describeObstacle, type Evictor, type Obstacle } from '../../store/gc/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
+import { unclassifiedRemedy } from './retention-checks.js';
 
 const freeSpace = 'free space on its file system, or delete unneeded data (`cairn du` shows what uses the space)';
 
@@ -74,8 +75,10 @@ export function diskSpaceCheck(
 const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
   failure: 'fix the cause; eviction resumes automatically',
   names: 'delete names (`cairn du` shows what they reference), or raise --max-size',
-  leases: 'the cache is too small for --keep: raise --max-size, shorten --keep, or pass --when-full evict',
-  use: 'if this lasts, raise --max-size, shorten --keep, or pass --when-full evict to every server',
+  unclassified: unclassifiedRemedy,
+  leases:
+    'restart with a larger --max-size, or with --when-full evict; a shorter --keep helps only after the existing leases have expired',
+  use: 'if this lasts, raise --max-size, or pass --when-full evict to every server',
 };
 
 /** A cache at its size limit is healthy, as long as it can evict. */
@@ -94,9 +97,29 @@ export function cacheCheck(evictor: Pick<Evictor, 'trouble'>): HealthCheck {
       if (state === 'failing') {
         return [{ code: 'cache_full', state, message: `new blobs are refused: ${describeObstacle(obstacle)}`, advice }];
       }
-      const cause = obstacle.cause === 'names' ? 'referenced by names' : 'leased';
+      const causes = { names: 'referenced by names', unclassified: 'unclassified', leases: 'leased', use: 'leased' };
+      const cause = causes[obstacle.cause];
       const message = `the cache is above its size limit, because its blobs are ${cause}`;
       return [{ code: 'cache_overfull', state, message, advice }];
+    },
+  };
+}
+
+const earlyEvictions = {
+  leased: 'the cache was full, and has evicted leased blobs because of --when-full evict',
+  recent:
+    'the cache was full, and has evicted blobs that were downloaded, or checked by read-only callers without a lease, within the last --keep period',
+};
+
+export function earlyEvictionCheck(evictor: Pick<Evictor, 'earlyEviction'>): HealthCheck {
+  return {
+    part: 'cache',
+    read() {
+      const kind = evictor.earlyEviction;
+      if (kind === undefined) return [];
+      const message = `${earlyEvictions[kind]}: running builds may miss them`;
+      const advice = 'clients use more data within one --keep period than the cache holds: raise --max-size';
+      return [{ code: 'cache_evicts_early', state: 'degraded', message, advice }];
     },
   };
 }

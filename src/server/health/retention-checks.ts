@@ -33,6 +33,9 @@ export function collectionCheck(collector: Pick<Collector, 'persistentFailure'>)
   };
 }
 
+export const unclassifiedRemedy =
+  'push the objects of every git-lfs repository again (git lfs push --all), and only then run `cairn gc --evict-unclassified`';
+
 export function unclassifiedCheck(
   unclassified: Pick<UnclassifiedBlobs, 'bytes'>,
   evictor: Pick<Evictor, 'isCrowded'>,
@@ -42,9 +45,7 @@ export function unclassifiedCheck(
     read() {
       if (unclassified.bytes === 0 || !evictor.isCrowded) return [];
       const message = 'the cache is nearly full, and keeps blobs of Cairn 0.2.0 that may be git-lfs objects';
-      const advice =
-        'push the objects of every git-lfs repository again (git lfs push --all), and only then run `cairn gc --evict-unclassified`';
-      return [{ code: 'unclassified_blobs', state: 'degraded', message, advice }];
+      return [{ code: 'unclassified_blobs', state: 'degraded', message, advice: unclassifiedRemedy }];
     },
   };
 }

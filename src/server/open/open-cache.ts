@@ -36,6 +36,9 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
   const { cache, data, store, bucket, meta } = config;
   if (cache === undefined || store !== undefined) return undefined;
   const { keepSeconds, bytesMax, whenFull } = cache;
+  if (bytesMax < limits.plausibleCacheBytesMin) {
+    logger.warn(`--max-size is only ${bytesMax} bytes: add a unit, as in 200GiB`);
+  }
   // Readers can hold twice their budget: what they may lease immediately, and what they earn within one period.
   const budgetBytes = bytesMax / limits.readerLeasesDivisor / 2 / (meta === 'level' ? 1 : usualReplicasCount);
   // The leases that a tier reports are its upstream's.

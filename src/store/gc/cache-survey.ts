@@ -5,6 +5,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, toHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 
 export interface CacheSurveyDeps {
@@ -13,6 +14,8 @@ export interface CacheSurveyDeps {
   readonly random: Random;
   /** Returns those of the blobs that nothing but a lease protects. */
   findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  /** Blobs that stay although `findEvictable` returns them. */
+  readonly unclassified?: Pick<HashSet, 'has'> | undefined;
 }
 
 interface Entry {
@@ -28,20 +31,28 @@ export class CacheSurvey {
     private readonly entries: readonly Entry[],
     /** The stored size of the blobs that are never evicted, because a name references them. */
     readonly referencedBytes: number,
+    /** The stored size of the other blobs that stay, because they may be git-lfs objects of 0.2.0. */
+    readonly unclassifiedBytes: number,
   ) {}
 
-  static async take({ store, leases, random, findEvictable }: CacheSurveyDeps): Promise<CacheSurvey> {
+  static async take({ store, leases, random, findEvictable, unclassified }: CacheSurveyDeps): Promise<CacheSurvey> {
     const { liveBytes } = store;
     const blobs = await sampleOf(store, random);
     const evictable = new Set((await findEvictable(blobs.map(({ hash }) => hash))).map(hashKey));
     const scale = liveBytes / blobs.reduce((sum, { size }) => sum + size, 0);
     const entries: Entry[] = [];
-    let referencedBytes = 0;
+    let [referencedBytes, unclassifiedBytes] = [0, 0];
     for (const { hash, size } of blobs) {
       if (!evictable.has(hashKey(hash))) referencedBytes += scale * size;
+      else if (unclassified?.has(hash)) unclassifiedBytes += scale * size;
       else entries.push({ bytes: scale * size, rank: leases.rankOf(hash), expiry: leases.expiryOf(hash) });
     }
-    return new CacheSurvey(entries, referencedBytes);
+    return new CacheSurvey(entries, referencedBytes, unclassifiedBytes);
+  }
+
+  /** The rank of the most recently used evictable blob. */
+  get rankMax(): number {
+    return Math.max(0, ...this.entries.map(({ rank }) => rank));
   }
 
   /** The stored size of the evictable blobs that are still leased at this time. */

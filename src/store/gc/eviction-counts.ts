@@ -11,15 +11,18 @@ export class EvictionCounts {
   bytes = 0;
   /** Blobs that were evicted before their lease expired. */
   leasedBlobs = 0;
+  /** Blobs that were evicted within one lease period of their last use, including the leased ones. */
+  recentBlobs = 0;
   refusedWrites = 0;
   /** The evicted blobs by the time since their last use, for each bound. The last count is for longer times. */
   readonly byIdleSeconds: number[] = new Array(idleSecondsBounds.length + 1).fill(0);
   idleSecondsSum = 0;
 
-  add(size: number, idleSeconds: number, wasLeased: boolean): void {
+  add(size: number, idleSeconds: number, { isLeased, isRecent }: { isLeased: boolean; isRecent: boolean }): void {
     this.blobs++;
     this.bytes += size;
-    if (wasLeased) this.leasedBlobs++;
+    if (isLeased) this.leasedBlobs++;
+    if (isRecent) this.recentBlobs++;
     this.byIdleSeconds[idleSecondsBounds.filter((bound) => bound < idleSeconds).length]!++;
     this.idleSecondsSum += idleSeconds;
   }

@@ -30,7 +30,7 @@ export interface EvictionStores {
   readonly retaining: Pick<RetainingStore, 'sweep' | 'findEvictable'>;
   /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
   protectedBlobs?(): Promise<Pick<HashSet, 'has'>>;
-  /** Evicts and returns the collectable blobs that only evictable data references. These predate the cache mode. */
+  /** Evicts and returns the unleased collectable blobs that only evictable data references. These predate the cache mode. */
   evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
   withChunks?(candidates: readonly Digest[], evict: () => Promise<readonly BlobHash[]>): Promise<boolean>;
@@ -75,7 +75,8 @@ export class EvictionScan {
   }
 
   survey(): Promise<CacheSurvey> {
-    return CacheSurvey.take({ ...this.deps, findEvictable: (blobs) => this.#findEvictable(blobs) });
+    const findEvictable = (blobs: readonly BlobHash[]) => this.deps.retaining.findEvictable(blobs);
+    return CacheSurvey.take({ ...this.deps, findEvictable, unclassified: this.#protected });
   }
 
   #findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
@@ -132,7 +133,11 @@ export class EvictionScan {
       const batch = candidates.splice(0, Math.max(countMin, countThatFrees(candidates, excessBytes())));
       const { gone, hadChunks } = await this.#delete(batch, page.length);
       for (const { hash, size, rank, isLeased } of batch) {
-        if (gone.has(hashKey(hash))) counts.add(size, Math.max(0, leases.latestExpiry - rank), isLeased);
+        if (!gone.has(hashKey(hash))) continue;
+        counts.add(size, Math.max(0, leases.latestExpiry - rank), {
+          isLeased,
+          isRecent: isLeased || rank > leases.now,
+        });
       }
       hasFreedChunks ||= hadChunks;
       countMin = gone.size === 0 ? countMin + Math.ceil(countMin / 4) : 1;

@@ -26,6 +26,11 @@ import type { Leases } from './leases.js';
  */
 const [fullMark, reliefMark, highWatermark, lowWatermark] = [0.94, 0.9, 0.85, 0.75];
 
+/** The bytes that a cache of this size accepts, and so the size of its largest blob. */
+export function capacityOf(bytesMax: number): number {
+  return Math.floor(fullMark * bytesMax);
+}
+
 export interface EvictorDeps {
   readonly leases: Leases;
   readonly bytesMax: number;
@@ -40,6 +45,8 @@ export type Obstacle =
   | { readonly cause: 'failure'; readonly error: Error }
   /** Names reference this many bytes. */
   | { readonly cause: 'names'; readonly bytes: number }
+  /** This many bytes may be git-lfs objects of 0.2.0. */
+  | { readonly cause: 'unclassified'; readonly bytes: number }
   /** Enough leases expire in this many seconds, unless they are renewed. */
   | { readonly cause: 'leases'; readonly seconds: number }
   /** Other servers use the oldest blobs, or writes in flight have reserved the space. */
@@ -72,6 +79,8 @@ export class Evictor implements Quota {
   #failure: Error | undefined;
   /** The last refused blob, and the lease time until which it counts for the cache's health. */
   #refused: { readonly bytes: number; readonly until: number } | undefined;
+  /** The lease times until which the cache reports that it has evicted a recently used blob, and a leased one. */
+  readonly #reportedUntil = { recent: 0, leased: 0 };
   #round: Promise<void> | undefined;
   #cancel = () => {};
   #isClosed = false;
@@ -136,6 +145,17 @@ export class Evictor implements Quota {
     return { state: this.#started?.store.hasSoftLimit ? 'overfull' : 'refusing', obstacle };
   }
 
+  /** Set for a while after the eviction of a blob that was leased, or else used within the last lease period. */
+  get earlyEviction(): 'leased' | 'recent' | undefined {
+    return (['leased', 'recent'] as const).find((kind) => this.deps.leases.now < this.#reportedUntil[kind]);
+  }
+
+  /** Forgets why the cache was full. Call this when more blobs have become evictable. */
+  async forgetObstacle(): Promise<void> {
+    await this.#round;
+    [this.#shortage, this.#refused, this.#survey, this.#pausedUntil] = [undefined, undefined, undefined, 0];
+  }
+
   hasSpace(bytes: number): boolean {
     return this.#storedBytes + this.#reservedBytes + bytes <= this.#capacityBytes;
   }
@@ -151,7 +171,8 @@ export class Evictor implements Quota {
 
   take(bytes: number): void {
     if (bytes > this.#capacityBytes) {
-      throw new CairnError('too_large', `a blob of ${bytes} bytes exceeds the size of this cache`);
+      const message = `a blob of ${bytes} bytes exceeds the size of this cache, which accepts at most ${this.#capacityBytes} bytes`;
+      throw new CairnError('too_large', message);
     }
     if (!this.hasSpace(bytes)) throw this.#refuse(bytes);
     if (this.#refused !== undefined && bytes >= this.#refused.bytes) this.#refused = undefined;
@@ -163,7 +184,7 @@ export class Evictor implements Quota {
   }
 
   get #capacityBytes(): number {
-    return fullMark * this.bytesMax;
+    return capacityOf(this.bytesMax);
   }
 
   get #storedBytes(): number {
@@ -194,6 +215,9 @@ export class Evictor implements Quota {
     if (this.#failure !== undefined) return { cause: 'failure', error: this.#failure };
     if (survey === undefined) return { cause: 'use' };
     if (survey.referencedBytes + bytes > this.#capacityBytes) return { cause: 'names', bytes: survey.referencedBytes };
+    if (survey.referencedBytes + survey.unclassifiedBytes + bytes > this.#capacityBytes) {
+      return { cause: 'unclassified', bytes: survey.unclassifiedBytes };
+    }
     const seconds = survey.expiryThatFrees(this.#storedBytes + bytes - this.#capacityBytes) - this.deps.leases.now;
     return seconds > 0 ? { cause: 'leases', seconds } : { cause: 'use' };
   }
@@ -209,7 +233,7 @@ export class Evictor implements Quota {
   /** Never rejects. */
   async #runRound(): Promise<void> {
     const { leases, onEvicted, onFailed } = this.deps;
-    const { blobs, bytes } = this.counts;
+    const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
     // A write that joins later may come too late for this round, so its failure proves no shortage.
     const served = [...this.#waiting].map((write) => write.bytes);
     try {
@@ -220,6 +244,9 @@ export class Evictor implements Quota {
       this.#shortage = { bytes: 0, until: leases.now + 1 };
       onFailed(error);
     }
+    const until = leases.now + limits.earlyEvictionReportedSeconds;
+    if (this.counts.recentBlobs > recentBlobs) this.#reportedUntil.recent = until;
+    if (this.counts.leasedBlobs > leasedBlobs) this.#reportedUntil.leased = until;
     if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
   }
 
@@ -229,9 +256,11 @@ export class Evictor implements Quota {
     await scan.begin();
     const survey = await scan.survey();
     const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
-    this.#attainableBytes = this.#capacityBytes - survey.referencedBytes - leasedBytes;
+    this.#attainableBytes = this.#capacityBytes - survey.referencedBytes - survey.unclassifiedBytes - leasedBytes;
     await this.#evictDownTo(lowWatermark, leases.now);
-    if (!this.hasSpace(this.#wantedBytes)) await this.#evictDownTo(reliefMark, leases.latestExpiry);
+    // Leases from before a restart with a shorter lease period end later than new ones.
+    const rankMax = Math.max(leases.latestExpiry, leases.breaksLeases ? survey.rankMax : 0);
+    if (!this.hasSpace(this.#wantedBytes)) await this.#evictDownTo(reliefMark, rankMax);
 
     const pauseSeconds = Math.min(limits.evictionPauseSeconds, leases.seconds);
     const isAboveLow = store.liveBytes > lowWatermark * this.bytesMax;
@@ -282,6 +311,8 @@ export function describeObstacle(obstacle: Obstacle): string {
       return `the cache is full, and eviction is failing: ${obstacle.error.message}`;
     case 'names':
       return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} cannot be evicted, because files, trees or other names reference them`;
+    case 'unclassified':
+      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} are unclassified blobs of Cairn 0.2.0`;
     case 'leases':
       return `the cache is full of leased blobs: try again in ${obstacle.seconds} s`;
     case 'use':

@@ -53,7 +53,7 @@ export interface Retention {
 }
 
 export interface SweepOptions {
-  /** Also deletes what only evictable data references. */
+  /** Also deletes what only evictable data references, unless it is leased. */
   readonly evicts?: true | undefined;
   /** Deletes blobs from the underlying store, and returns which. The default deletes only collectable blobs. */
   readonly remove?: ((hashes: readonly BlobHash[]) => Promise<boolean[]>) | undefined;
@@ -74,6 +74,8 @@ export interface RetainingStoreDeps {
   readonly reachability: Pick<Reachability, 'find' | 'findUnreachable'>;
   /** Returns the blobs that evictable data, such as a cache key, references. */
   readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
+  /** Returns the blobs whose leases on this server forbid their eviction. Undefined unless the server is a cache. */
+  readonly findLeased?: ((blobs: readonly BlobHash[]) => readonly BlobHash[]) | undefined;
   readonly clock: Pick<Clock, 'after'>;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   /** Returns undefined while no other server shares the blobs. */
@@ -90,6 +92,7 @@ export interface RetainingStoreDeps {
 export class RetainingStore extends ForwardingStore implements Retention {
   readonly #reachability: RetainingStoreDeps['reachability'];
   readonly #findReferenced: RetainingStoreDeps['findReferenced'];
+  readonly #findLeased: RetainingStoreDeps['findLeased'];
   readonly #onReleased: (referrer: Referrer) => void;
   readonly #onForced: RetainingStoreDeps['onForced'];
   readonly #holds = new Set<Referrer>();
@@ -111,6 +114,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#onForced = deps.onForced;
     this.#reachability = reachability;
     this.#findReferenced = deps.findReferenced;
+    this.#findLeased = deps.findLeased;
     const find: Reachability['find'] = async (blobs) => {
       const refusal = blobs.length > 0 ? await distrust?.() : undefined;
       if (refusal !== undefined) throw refusal;
@@ -187,7 +191,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
 
   async #sweepNow(
     blobs: readonly BlobHash[],
-    { remove = (hashes) => this.#removeCollectable(hashes), pause = () => nextTurn(), evicts }: SweepOptions,
+    { evicts, remove = (hashes) => this.#removeCollectable(hashes, evicts), pause = () => nextTurn() }: SweepOptions,
   ): Promise<BlobHash[]> {
     const unreachable = await this.#findCandidates(blobs, evicts, pause);
     if (unreachable.length === 0) return [];
@@ -233,16 +237,24 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return [...(await commitUnreachable(this.#epoch, prepared, check)).deleted];
   }
 
-  /** This server's vote in a two-phase delete: returns the blobs that its clients or its writes in progress hold. */
+  /**
+   * This server's vote in a two-phase delete: returns the blobs that its clients or its writes in progress hold, and the
+   * leased values of cache keys. Only an eviction proposes such a value, so leases never delay GC.
+   */
   async findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
     if (this.#barrier.veto(blobs)) return [...blobs];
     const free = blobs.filter((collectable) => !this.#isHeldByClient?.(collectable));
+    const leased = this.#findLeased?.(free) ?? [];
     const unheld = new Set((await withoutReferenced(free, this.#holds)).map(hashKey));
+    if (leased.length > 0)
+      for (const value of (await this.#findReferenced?.(leased)) ?? []) unheld.delete(hashKey(value));
     return blobs.filter((collectable) => !unheld.has(hashKey(collectable)));
   }
 
-  #removeCollectable(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    return this.store.delete(hashes, { collectableOnly: true, isHeld: this.#isHeldByClient });
+  #removeCollectable(hashes: readonly BlobHash[], evicts: SweepOptions['evicts']): Promise<boolean[]> {
+    const findLeased = evicts && this.#findLeased;
+    const isInUse = findLeased && ((hash: BlobHash) => this.#isHeldByClient?.(hash) || findLeased([hash]).length > 0);
+    return this.store.delete(hashes, { collectableOnly: true, isHeld: isInUse ?? this.#isHeldByClient });
   }
 
   /** Returns the blobs that neither a root nor a write in progress references. */

@@ -1,4 +1,7 @@
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
@@ -166,3 +169,26 @@ it('lets readers measure, writers delete a key, and only admins list or clear ke
       root.close();
     }),
   ));
+
+it('resets the gauges of a namespace that it clears, also where nothing measures unasked', () =>
+  withDirectory((data) => {
+    const bucket = { url: 's3://test', cacheBytesMax: 2 ** 20, objects: new MemoryObjectStore() };
+    return withServer({ data, bucket }, async ({ put, ok, metrics }) => {
+      for (const namespace of ['a', 'b']) await put(`cache/${namespace}/key`, 'value');
+      await ok('cache', 'ls');
+      await ok('cache', 'clear', 'http/a', '--yes');
+      expect(await metrics()).toContain('cairn_namespace_bytes{namespace="http/a"} 0\n');
+      expect(await metrics()).toContain('cairn_namespace_bytes{namespace="http/b"} 5\n');
+    });
+  }));
+
+it('says that a server without the calls is too old', async () => {
+  const old = createServer().on('stream', (stream) => {
+    stream.on('error', () => {}).resume();
+    stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '12' }, { endStream: true });
+  });
+  await once(old.listen(0, '127.0.0.1'), 'listening');
+  const { run } = clientOf(`http://127.0.0.1:${(old.address() as AddressInfo).port}`);
+  const { stderr } = await run('cache', 'ls').finally(() => old.close());
+  expect(stderr).toContain('this server is too old');
+});

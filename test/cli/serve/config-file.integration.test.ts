@@ -95,6 +95,7 @@ it.each([
   { text: 'data = 5', wrong: ['1: data must be a quoted string'] },
   { text: 'workers = true', wrong: ['1: workers must be a number or a quoted string'] },
   { text: 'workers = "many"', wrong: [/^1: option '--workers <count>' argument 'many' is invalid/] },
+  { text: 'keep = "4"', wrong: [/is invalid\. expected a duration/] },
   { text: 'insecure = "yes"', wrong: ['1: insecure must be true or false'] },
   { text: 'data = ["a", "b"]', wrong: ['1: data must be a quoted string'] },
   { text: 'listen = [\n  "127.0.0.1:1",\n]\njoin = [1]', wrong: [/^4: join must be a quoted string, or a list/] },

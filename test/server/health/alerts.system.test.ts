@@ -31,6 +31,7 @@ describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
         }));
       const cacheAlerts = {
         refused_writes: 'CairnCacheRefusesUploads',
+        evicted_recent_blobs: 'CairnCacheEvictsEarly',
         evicted_leased_blobs: 'CairnCacheBreaksLeases',
       };
       for (const [name, alert] of Object.entries(cacheAlerts)) {

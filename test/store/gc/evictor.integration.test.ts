@@ -53,7 +53,10 @@ it('honours every lease, and rejects writes when it is full', () =>
     expect(String(refused)).toMatch(/try again in \d+ s/);
     expect(hashes.length).toBeGreaterThan(35);
     expect((await store.stat(hashes, { intent: 'keep' })).every((stat) => stat !== undefined)).toBe(true);
-    await expect(store.write(random.bytes(5 * mib))).rejects.toMatchObject({ code: 'too_large' });
+    await expect(store.write(random.bytes(5 * mib))).rejects.toMatchObject({
+      code: 'too_large',
+      message: expect.stringContaining('at most 3942645 bytes'),
+    });
     // The lookup above has renewed all leases.
     pass(keepSeconds - 1);
     await expect(write()).rejects.toMatchObject({ code: 'no_space' });
@@ -215,4 +218,41 @@ it('bounds what readers lease, and renews their budget with time', () =>
       expect(await leaseAll()).toBeLessThanOrEqual(10);
     }
     expect(await leaseAll()).toBeGreaterThanOrEqual(4);
+  }));
+
+it('reports for a limited time that it has evicted recently used blobs', () =>
+  withCache({ bytesMax: 2 * mib }, async (cache) => {
+    const { store, evictor, pass } = cache;
+    const read = await fill(cache, 14);
+    pass(keepSeconds + 1);
+    for (const hash of read) await (await store.open(hash))?.close();
+    expect(evictor.earlyEviction).toBeUndefined();
+    await fill(cache, 10, 2);
+    await evictor.forgetObstacle();
+    expect(evictor.counts).toMatchObject({ recentBlobs: 14 - (await present(cache, read)).length, leasedBlobs: 0 });
+    expect(evictor.earlyEviction).toBe('recent');
+    pass(limits.earlyEvictionReportedSeconds);
+    expect(evictor.earlyEviction).toBeUndefined();
+  }));
+
+it('neither evicts a leased collectable value nor votes for that, but collects leased garbage', () => {
+  const values = new Set<string>();
+  return withCache({ bytesMax: mib, values }, async ({ store, leases, pass }) => {
+    const write = async (text: string) => (await store.write(Buffer.from(text), { collectable: true })).digest.hash;
+    const [leased, idle, garbage] = [await write('leased'), await write('idle'), await write('garbage')];
+    for (const hash of [leased, idle]) values.add(hashHex(hash));
+    pass(keepSeconds + 2);
+    leases.grant([leased, garbage]);
+    expect(await store.findHeld([leased, idle, garbage])).toEqual([leased]);
+    expect(await store.sweep([leased, idle], { evicts: true })).toEqual([idle]);
+    expect(await store.sweep([leased, garbage])).toEqual([garbage]);
+  });
+});
+
+it('charges readers once for a blob that a lookup repeats', () =>
+  withCache({ bytesMax: mib, readerBytes: 150_000 }, async (cache) => {
+    const [hash] = await fill(cache, 1);
+    cache.pass(keepSeconds + 2);
+    await cache.store.stat([hash!, hash!, hash!], { intent: 'keep', protection: 'reader' });
+    expect(cache.leases.isActive(hash!)).toBe(true);
   }));

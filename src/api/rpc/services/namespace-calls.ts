@@ -13,7 +13,7 @@ import { untilDone } from '../call/until-done.js';
 
 export interface CacheKeys {
   readonly namespaces: Pick<Namespaces, 'keys' | 'clear'>;
-  readonly meter: Pick<NamespaceMeter, 'measure' | 'expire'>;
+  readonly meter: Pick<NamespaceMeter, 'measure' | 'onCleared'>;
   readonly references: Pick<References, 'delete'>;
   /** This server's lookups since it started, by namespace. */
   lookups(): Promise<ReadonlyMap<string, { readonly hits: number; readonly misses: number }>>;
@@ -78,7 +78,7 @@ export function namespaceCalls({
       for await (keyCount of namespaces.clear(namespace, { signal })) yield { keyCount: BigInt(keyCount) };
       // A move that has begun meanwhile may have copied some of the keys.
       refuseWrites();
-      meter.expire();
+      meter.onCleared(namespace);
       yield { keyCount: BigInt(keyCount), done: true };
     },
     async deleteCacheKey({ namespace, key }) {

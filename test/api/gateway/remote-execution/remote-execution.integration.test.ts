@@ -135,8 +135,7 @@ function remoteExecutionTests(fastPath: boolean): void {
       Capabilities,
       createGrpcTransport({ baseUrl: url }),
     ).getCapabilities({});
-    expect(cacheCapabilities?.maxCasBlobSizeBytes).toBeGreaterThan(600_000n);
-    expect(cacheCapabilities?.maxCasBlobSizeBytes).toBeLessThanOrEqual(2n ** 20n);
+    expect(cacheCapabilities?.maxCasBlobSizeBytes).toBe(985_661n);
     expect(await write(randomBytes(600_000), { to })).toBe(600_000n);
     for (const size of [600_000, 2_000_000]) {
       expect(await code(write(randomBytes(size), { to }))).toBe('FailedPrecondition');
