@@ -246,8 +246,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
     const free = blobs.filter((collectable) => !this.#isHeldByClient?.(collectable));
     const leased = this.#findLeased?.(free) ?? [];
     const unheld = new Set((await withoutReferenced(free, this.#holds)).map(hashKey));
-    if (leased.length > 0)
-      for (const value of (await this.#findReferenced?.(leased)) ?? []) unheld.delete(hashKey(value));
+    // If the keys cannot be read, any leased blob may be a value.
+    const values = leased.length > 0 ? await this.#findReferenced?.(leased).catch(() => leased) : undefined;
+    for (const value of values ?? []) unheld.delete(hashKey(value));
     return blobs.filter((collectable) => !unheld.has(hashKey(collectable)));
   }
 
