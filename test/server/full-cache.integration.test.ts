@@ -6,7 +6,7 @@ import { type Client, createClient, type Interceptor } from '@connectrpc/connect
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { describe, expect, it } from 'vitest';
 import type { Digest } from '../../src/base/digest.js';
-import { formatHash, hashHex } from '../../src/base/digest.js';
+import { formatHash, hashHex, toHash } from '../../src/base/digest.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/connect.js';
 import {
@@ -219,7 +219,7 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       reader.close();
       await cache.store(35);
       expect(await cache.present(leased)).toEqual(leased);
-      const headers = { authorization: `Bearer ${token}` };
+      const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
       const health = async () => (await fetch(`${cache.url}/api/v1/health`, { headers })).text();
       await expect.poll(health).toMatch(/cache_evicts_early.*read-only callers/);
     });
@@ -255,7 +255,7 @@ it('says so if unclassified blobs fill the cache, until they may be evicted', ()
     await mkdir(join(directory, 'data'));
     const store = await openStoreIn(join(directory, 'data'));
     const { digest } = await store.write(seededRandom(9).bytes(5_000_000));
-    await store.keyRecords.write([{ key: digest.hash, bytes: encodeTarget(digest) }]);
+    await store.keyRecords.write([{ key: toHash(seededRandom(8).bytes(32)), bytes: encodeTarget(digest) }]);
     await store.close();
     await inCache(directory, { cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
       await cache.untilLeasesExpire();
