@@ -217,7 +217,8 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       });
       for (const digest of old) await reader.readBatch([digest]);
       reader.close();
-      await cache.store(35);
+      // Another size, because the same seed would repeat the old blobs.
+      await cache.store(33, blobBytes + 1);
       expect(await cache.present(leased)).toEqual(leased);
       const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
       const health = async () => (await fetch(`${cache.url}/api/v1/health`, { headers })).text();
