@@ -18,7 +18,8 @@ function withRetention<Args extends unknown[]>(
     try {
       await work(await context.client.retention(), context, ...args);
     } catch (cause) {
-      if (errorCode(cause) !== 'unimplemented') throw cause;
+      // A tier refuses some calls with the same code, and gives its own reason.
+      if (errorCode(cause) !== 'unimplemented' || !String(cause).includes('no method')) throw cause;
       throw new CairnError('unimplemented', 'this server is too old for `cairn cache`: upgrade it to 0.3.0', { cause });
     }
   });

@@ -185,7 +185,15 @@ it('resets the gauges of a namespace that it clears, also where nothing measures
 it('says that a server without the calls is too old', async () => {
   const old = createServer().on('stream', (stream) => {
     stream.on('error', () => {}).resume();
-    stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '12' }, { endStream: true });
+    stream.respond(
+      {
+        ':status': 200,
+        'content-type': 'application/grpc',
+        'grpc-status': '12',
+        'grpc-message': 'there is no method a.B/C here',
+      },
+      { endStream: true },
+    );
   });
   await once(old.listen(0, '127.0.0.1'), 'listening');
   const { run } = clientOf(`http://127.0.0.1:${(old.address() as AddressInfo).port}`);
