@@ -45,7 +45,8 @@ async function hasOutputsOfValue(
     return (
       (await hasOutputs(deps.sha256, outputs, call)) ||
       (await hasOutputs(deps.blobs, outputs, call)) ||
-      (await hasProxiedOutputs(deps, folder, outputs, call))
+      (await hasKeyedOutputs(deps, { ...folder, key: `${folder.key}cas.v2/` }, outputs, call)) ||
+      (folder.key !== '' && (await hasKeyedOutputs(deps, { ...folder, key: `${folder.key}cas/` }, outputs, call)))
     );
   } catch (error) {
     if (errorCode(error) === 'invalid_argument') return true;
@@ -54,10 +55,11 @@ async function hasOutputsOfValue(
 }
 
 /**
- * bazel-remote, as a proxy in front of this server, stores outputs in its own compressed format under the keys
- * `cas.v2/SHA256`. It checks the files of output directories itself.
+ * Outputs that are the values of keys. bazel-remote, as a proxy in front of this server, stores them in its own format
+ * below `cas.v2/`, and checks the files of output directories itself. Below a prefix of several segments, 0.2.0 stored
+ * them below `cas/`.
  */
-async function hasProxiedOutputs(
+async function hasKeyedOutputs(
   deps: GatewayReading,
   folder: ReferenceName,
   { files, trees }: NamedDigests,
@@ -66,7 +68,7 @@ async function hasProxiedOutputs(
   const stored = [...files, ...trees].filter(({ size }) => size > 0);
   for (const [index, { hash }] of stored.entries()) {
     if (index > 0 && index % limits.lookupSliceCountMax === 0) await yieldTurn(call.signal);
-    if (!(await hasValue(deps, { ...folder, key: `${folder.key}cas.v2/${hashHex(hash)}` }, call))) return false;
+    if (!(await hasValue(deps, { ...folder, key: folder.key + hashHex(hash) }, call))) return false;
   }
   return stored.length > 0;
 }

@@ -89,6 +89,17 @@ it('serves a blob that 0.2.0 stored unchecked only if it has its hash', async ()
   expect(await statusOf('DELETE', `/cache/team/old/cas/${earlier.wrongHash}`)).toBe(204);
 });
 
+it('serves a result whose outputs 0.2.0 stored unchecked, in the same folder', async () => {
+  for (const [folder, status] of [
+    ['old', 200],
+    ['other', 404],
+  ] as const) {
+    const action = `/cache/team/${folder}/ac/${anyHash()}`;
+    await send('PUT', action, resultWith(sha256(earlier.content), 100));
+    expect(await statusOf('GET', action)).toBe(status);
+  }
+});
+
 it('serves a result whose outputs bazel-remote stored in its own format, while they exist', async () => {
   const [output, action] = [anyHash(), `/cache/front/a/ac/${anyHash()}`];
   await send('PUT', action, resultWith(output, 100));
