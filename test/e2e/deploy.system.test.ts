@@ -1,6 +1,7 @@
 // Prometheus and systemd accept the files of deploy/.
 
 import { execFile, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -47,7 +48,8 @@ describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
 describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (prometheus) => {
   it('loads the rules, and has data for every panel', () =>
     withDirectory(async (directory) => {
-      const { server, url } = await serve(undefined, { data: join(directory, 'data'), gateways: ['http'] });
+      const cache = { bytesMax: 4 * 2 ** 20, keepSeconds: 1 };
+      const { server, url } = await serve(undefined, { data: join(directory, 'data'), gateways: ['http'], cache });
       const [port] = await freePorts(1);
       const config = {
         global: { scrape_interval: '250ms', scrape_timeout: '250ms', evaluation_interval: '250ms' },
@@ -72,8 +74,9 @@ describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (p
         const { result = [] } = (await ask<{ result: { value: [number, string] }[] }>(query)) ?? {};
         return result.some(({ value }) => Number.isFinite(Number(value[1])));
       };
-      /** Generates successful and failed calls, and hits and misses for keys and blobs. */
+      /** Generates successful and failed calls, hits and misses for keys and blobs, and evictions. */
       const work = async () => {
+        await (await fetch(`${url}/blobs`, { method: 'POST', body: randomBytes(300_000) })).text();
         await fetch(`${url}/cache/builds/key`, { method: 'PUT', body: 'built' });
         for (const path of ['cache/builds/key', `blobs/${'0'.repeat(64)}`])
           await (await fetch(`${url}/${path}`)).text();

@@ -19,8 +19,8 @@ export function interfaceNamed(name: string): PublicInterface {
   return interfaces.find((via) => via.name === name)!;
 }
 
-/** A blob above 64 KiB, which has its own file, written through an interface that stores it unchunked. */
-export async function writeLarge(operator: Operator, sizeBytes = 200_000): Promise<Item> {
+/** A blob that has its own file: the default size is too large for a log record, and too small to be chunked. */
+export async function writeLarge(operator: Operator, sizeBytes = 300_000): Promise<Item> {
   const { random } = operator;
   const via = interfaceNamed(random.pick(['blob', 'pin', 'git-lfs object', 'cache key']));
   return (await operator.write(via, random.bytes(sizeBytes)))!;
