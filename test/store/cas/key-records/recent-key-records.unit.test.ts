@@ -35,7 +35,9 @@ it('caches a short key record only for the location that it was read from', () =
   recent.set(place, recordOf(3));
   expect(recent.get(place)).toEqual(recordOf(3));
   expect(recent.get({ ...place, offset: place.offset + 1 })).toBeUndefined();
-  expect(recent.get({ ...place, segment: 4 })).toBeUndefined();
+  // Enough segments that some share the record's set.
+  const others = Array.from({ length: 50_000 }, (_, index) => ({ ...place, segment: place.segment + 1 + index }));
+  expect(others.filter((other) => recent.get(other) !== undefined)).toEqual([]);
   recent.set(placeOf(4), new Uint8Array(45));
   expect(recent.get({ ...placeOf(4), size: 45 })).toBeUndefined();
 });
