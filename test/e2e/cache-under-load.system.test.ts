@@ -110,8 +110,8 @@ class Builds {
     return hashHex(digestBlob(body).hash);
   }
 
-  /** Leases an input, which must exist. */
-  async rely(hash: string, url = this.url): Promise<void> {
+  /** Leases an input, and resolves to false if the server no longer has it. */
+  async lease(hash: string, url = this.url): Promise<boolean> {
     const digests = [{ sizeBytes: blobBytes, blake3: Buffer.from(hash, 'hex').toString('base64') }];
     const request = {
       method: 'POST',
@@ -119,14 +119,17 @@ class Builds {
       body: JSON.stringify({ digests }),
     };
     const response = await fetch(`${url}/cairn.v1.BlobService/FindMissing`, request);
-    this.expect(await response.json()).toEqual({ keptUntilMs: this.expect.any(String) });
+    const answer = (await response.json()) as { missing?: unknown[] };
+    this.expect(answer).toMatchObject({ keptUntilMs: this.expect.any(String) });
+    if (answer.missing !== undefined) return false;
     this.leased.push(hash);
+    return true;
   }
 
   async run(count: number): Promise<void> {
     for (let build = 0; build < count; build++) {
       this.leased.push(await this.store());
-      await this.rely(this.leased[0]!);
+      this.expect(await this.lease(this.leased[0]!)).toBe(true);
       await delay(100);
     }
   }
@@ -165,8 +168,12 @@ async function survive(expect: ExpectStatic, directory: string, deployment: Depl
     expect(await backup).toMatchObject({ code: 0 });
     await builds.run(9);
 
-    // Without these leases, the oldest blobs would be evicted first.
-    for (const hash of (await builds.present(old)).slice(0, 3)) await builds.rely(hash, deployment.urls()[0]);
+    // Without these leases, the oldest blobs would be evicted first. An eviction may still be removing listed blobs.
+    let granted = 0;
+    for (const hash of await builds.present(old)) {
+      if (granted < 3 && (await builds.lease(hash, deployment.urls()[0]))) granted++;
+    }
+    expect(granted).toBe(3);
     await deployment.kill();
     await deployment.start(cacheFlags('1h'));
     await builds.run(16);
