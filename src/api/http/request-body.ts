@@ -19,6 +19,14 @@ export function declaredBytes(exchange: Exchange): number | undefined {
   return bytes;
 }
 
+/** Takes the body if all of its `size` bytes are already in memory, as a small one usually is. */
+export function takeBufferedBody(exchange: Exchange, size: number | undefined): Uint8Array | undefined {
+  const { request } = exchange;
+  if (!size || request.readableLength !== size || request.destroyed) return undefined;
+  exchange.bytesIn += size;
+  return request.read(size);
+}
+
 /** Yields the body as it arrives, with an idle timeout. Sends `100 Continue` if the client expects it. */
 export async function* readBody(
   exchange: Exchange,

@@ -8,7 +8,7 @@ import { CairnError } from '../../base/errors.js';
 import { blobTag, requireConditions } from './conditions.js';
 import { encodingOf, uploadedBlob } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
-import { consume, verifiedBody } from './request-body.js';
+import { consume, takeBufferedBody, verifiedBody } from './request-body.js';
 import { type HttpResponse, jsonResponse, Refusal } from './response.js';
 
 export interface WriteBlobDeps {
@@ -39,8 +39,12 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
     if (!exchange.expectsContinue) await consume(verifiedBody(pieces, hash, stat.size));
     return writtenResponse(exchange, { digest: toDigest(hash, stat.size), existed: true }, until);
   }
-  const { signal } = exchange;
-  const written = await store.write(pieces, { signal, expect: { hash, size: declared }, copiesMin });
+  const expect = { hash, size: declared };
+  // Streaming a small body, and creating its abort signal, cost more than storing it.
+  const whole = takeBufferedBody(exchange, declared);
+  const written = await (whole === undefined
+    ? store.write(pieces, { signal: exchange.signal, expect, copiesMin })
+    : store.write(whole, { expect, copiesMin }));
   // Another upload may have stored the blob since the first check.
   if (written.existed) requireConditions(exchange, blobTag(hash));
   return writtenResponse(exchange, written, until);
