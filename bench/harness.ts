@@ -1,7 +1,7 @@
 // Compares subjects that do the same work in different ways. Their runs are interleaved, so that a slowdown of the
 // machine affects all of them. Warm-up runs are discarded.
 
-import { processorSeconds, type ServerProcess } from './processes.js';
+import { type Measured, processorSeconds } from './processes.js';
 import type { Program } from './programs.js';
 
 export interface Subject {
@@ -12,8 +12,8 @@ export interface Subject {
   readonly atLeast?: Readonly<Record<string, number>>;
   /** Target: the minimum absolute rate. */
   readonly perSecond?: number;
-  /** The server whose CPU time is also measured. */
-  readonly server?: ServerProcess | undefined;
+  /** The processes whose CPU time is measured. The default is this process, with the commands that it runs. */
+  readonly server?: Measured | readonly Measured[] | undefined;
   /** Target: minimum ratios of other subjects' CPU time per unit to this one's, by name. */
   readonly cpuAtLeast?: Readonly<Record<string, number>>;
   /** Called before each run; not timed. */
@@ -45,8 +45,8 @@ export interface Measurement {
   readonly median: number;
   readonly lowest: number;
   readonly highest: number;
-  /** CPU time of the subject's server per unit of work. */
-  readonly microseconds: number | undefined;
+  /** CPU time per unit of work. */
+  readonly microseconds: number;
 }
 
 /** How often each subject runs. */
@@ -62,21 +62,25 @@ export async function measure(scenario: Pick<Scenario, 'subjects'>, { warmUps, r
   for (let round = -warmUps; round < runs; round++) {
     for (const [index, subject] of scenario.subjects.entries()) {
       await subject.prepare?.();
-      const processorBefore = subject.server && (await processorSeconds(subject.server));
+      const processorBefore = await processorSecondsOf(subject);
       const start = performance.now();
       const amount = await subject.run();
       const rate = amount / ((performance.now() - start) / 1000);
       if (round < 0) continue;
       rates[index]!.push(rate);
-      if (subject.server === undefined || processorBefore === undefined) continue;
-      times[index]!.push((1e6 * ((await processorSeconds(subject.server)) - processorBefore)) / amount);
+      times[index]!.push((1e6 * ((await processorSecondsOf(subject)) - processorBefore)) / amount);
     }
   }
   return scenario.subjects.map((subject, index) => {
     const of = rates[index]!;
-    const microseconds = subject.server && median(times[index]!);
+    const microseconds = median(times[index]!);
     return { subject, median: median(of), lowest: Math.min(...of), highest: Math.max(...of), microseconds };
   });
+}
+
+async function processorSecondsOf({ server = process }: Subject): Promise<number> {
+  const each = await Promise.all([server].flat().map(processorSeconds));
+  return each.reduce((sum, seconds) => sum + seconds, 0);
 }
 
 export function median(values: readonly number[]): number {

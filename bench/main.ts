@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { concurrently, type Effort } from './harness.js';
 import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-data/corpus.js';
-import { compare, formatHeader, formatRecorded, record } from './report.js';
+import { compare, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
 import { blocksAndBlobs } from './scenarios/blocks.js';
 import { bucketNodes } from './scenarios/bucket-nodes.js';
@@ -47,7 +47,8 @@ import { closeSharedServers, shareServers } from './servers.js';
 const quick = process.argv.includes('--quick');
 const flag = (name: string) => (process.argv.includes(name) ? process.argv[process.argv.indexOf(name) + 1] : undefined);
 const only = flag('--only');
-const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: 5 };
+const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: Number(flag('--runs') ?? 5) };
+if (!Number.isInteger(effort.runs) || effort.runs < 1) throw new Error('--runs must be a positive integer');
 /** Relative to dist-bench/bench/. */
 const resultsPath = fileURLToPath(new URL('../../bench/RESULTS.md', import.meta.url));
 
@@ -160,8 +161,8 @@ async function run(name: string): Promise<string> {
     const start = performance.now();
     const section = await scenarios[name]!(directory);
     const seconds = (performance.now() - start) / 1000;
-    const part = formatRecorded(section, before, seconds);
-    if (!quick) await record(resultsPath, Object.keys(scenarios), name, part, formatHeader(effort));
+    const part = formatRecorded(section, effort, before, seconds);
+    if (!quick) await record(resultsPath, Object.keys(scenarios), name, part);
     return `${section}\n${name}: ${seconds.toFixed(1)} s\n`;
   } finally {
     await rm(directory, { recursive: true, force: true });

@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -164,8 +164,19 @@ export async function residentMib({ pid }: ServerProcess): Promise<number> {
   return Number(/VmRSS:\s+(\d+)/.exec(await readFile(`/proc/${pid}/status`, 'utf8'))![1]) / 1024;
 }
 
-/** User and system time, from the 14th and 15th field of proc(5)'s `stat`, in ticks of 10 ms. */
-export async function processorSeconds({ pid }: ServerProcess): Promise<number> {
+/** A process whose CPU time is measured. */
+export type Measured = Pick<ServerProcess, 'pid'>;
+
+/**
+ * User and system time of the running threads, from their `schedstat` in nanoseconds, and of the children that have
+ * exited, from the 16th and 17th field of proc(5)'s `stat` in ticks of 10 ms.
+ */
+export async function processorSeconds({ pid }: Measured): Promise<number> {
   const fields = (await readFile(`/proc/${pid}/stat`, 'utf8')).split(') ')[1]!.split(' ');
-  return (Number(fields[11]) + Number(fields[12])) / 100;
+  let seconds = (Number(fields[13]) + Number(fields[14])) / 100;
+  for (const thread of await readdir(`/proc/${pid}/task`)) {
+    const statistics = await readFile(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').catch(() => '0');
+    seconds += Number.parseInt(statistics, 10) / 1e9;
+  }
+  return seconds;
 }

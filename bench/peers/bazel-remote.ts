@@ -33,3 +33,8 @@ export async function spawnBazelRemote(
   const server = await spawnPeer('bazel-remote', args, `http://${http}/status`);
   return server && { ...server, url: `http://${http}`, grpcUrl: `http://${grpc}` };
 }
+
+/** The same process, addressed at its gRPC port. */
+export function overGrpc(server: BazelRemote): ServerProcess {
+  return { ...server, url: server.grpcUrl };
+}

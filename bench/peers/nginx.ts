@@ -1,7 +1,7 @@
 // Starts nginx as a static file server; undefined if it is not installed. It gets one worker, to match single-threaded
 // Cairn.
 
-import { chmod, mkdir, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../test/support/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
@@ -23,5 +23,8 @@ export async function spawnNginx(directory: string, root: string): Promise<Serve
      http { access_log off; sendfile on; keepalive_requests 1000000000; ${temporary.join(' ')}
        server { listen 127.0.0.1:${port}; root ${root}; } }\n`,
   );
-  return spawnPeer('nginx', ['-c', config, '-p', directory, '-e', 'stderr'], `http://127.0.0.1:${port}`);
+  const master = await spawnPeer('nginx', ['-c', config, '-p', directory, '-e', 'stderr'], `http://127.0.0.1:${port}`);
+  if (master === undefined) return undefined;
+  // The worker process does the work, so its CPU time is the one to measure.
+  return { ...master, pid: Number(await readFile(`/proc/${master.pid}/task/${master.pid}/children`, 'utf8')) };
 }

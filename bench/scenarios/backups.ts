@@ -66,11 +66,12 @@ export async function backups(directory: string, count: number): Promise<Backups
   ): Scenario => ({
     title: `${what} of ${count.toLocaleString('en-US')} small files`,
     about:
-      'Each run is a new process. Both sync what they write. restic compresses, and reads a directory instead of a server.',
+      "Each run is a new process. Both sync what they write. restic compresses, and reads a directory instead of a server. Cairn's CPU time includes its server's.",
     unit: 'files',
     missing: missingPrograms(['restic']),
     subjects: tools.map((tool) => ({
       name: tool.name,
+      server: tool.name === 'restic' ? process : [process, server],
       prepare: () => prepare(tool),
       async run() {
         await work(tool);

@@ -31,6 +31,7 @@ export async function blocksAndBlobs(directory: string, count: number): Promise<
       subjects: [
         {
           name: 'blobs',
+          server,
           prepare,
           async run() {
             digests = [];
@@ -42,6 +43,7 @@ export async function blocksAndBlobs(directory: string, count: number): Promise<
         },
         {
           name: 'StreamWrite',
+          server,
           prepare,
           async run() {
             await files.append(++ino, blocks);
@@ -57,6 +59,7 @@ export async function blocksAndBlobs(directory: string, count: number): Promise<
       subjects: [
         {
           name: 'blobs',
+          server,
           async run() {
             await concurrently(8, count, async (at) => {
               for await (const _ of client.get(digests[at]!));
@@ -66,6 +69,7 @@ export async function blocksAndBlobs(directory: string, count: number): Promise<
         },
         {
           name: 'StreamRead',
+          server,
           async run() {
             for await (const _ of files.read(ino));
             return count;

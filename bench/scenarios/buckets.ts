@@ -46,7 +46,7 @@ interface Servers {
 const warmUpsCount = 60;
 const titles = ['small writes', 'one large blob up', 'one large blob down', 'find missing', 'requests'] as const;
 const about =
-  'Both servers are backed by the same SeaweedFS, which syncs before it acknowledges. Cairn acknowledges a write once SeaweedFS has the blob; bazel-remote does so earlier.';
+  'Both servers are backed by the same SeaweedFS, which syncs before it acknowledges. Cairn acknowledges a write once SeaweedFS has the blob; bazel-remote does so earlier. CPU time excludes SeaweedFS.';
 /** The prefix of bazel-remote's objects. */
 const bazelRemoteFolder = (directory: string) => `bazel-remote-${basename(directory)}`;
 
@@ -115,8 +115,8 @@ function smallWrites(
   if (findProgram('wrk') === undefined) return { ...scenarioOf(titles[0], 'blobs', []), missing: ['wrk'] };
   const theirs = bazelRemote && smallPutsToBazelRemote(puts, 'bazel-remote', bazelRemote.url);
   return scenarioOf(`${titles[0]}, 4 KiB by 16 connections, until the object store has them`, 'blobs', [
-    ...(theirs ? [untilCounted(theirs, copies)] : []),
-    smallPutsToCairn(puts, 'PUT', cairn.url),
+    ...(theirs ? [{ ...untilCounted(theirs, copies), server: bazelRemote }] : []),
+    { ...smallPutsToCairn(puts, 'PUT', cairn.url), server: cairn },
   ]);
 }
 
@@ -145,18 +145,19 @@ function untilCounted(subject: Subject, copies: ObjectStore): Subject {
 function uploads(directory: string, { cairn, bazelRemote }: Servers, copies: ObjectStore, mebibytes: number): Scenario {
   const file = join(directory, 'upload');
   let blob: BigBlob;
-  const put = (name: string, url: () => string): Subject => ({
+  const put = (name: string, server: ServerProcess, path: () => string): Subject => ({
     name,
+    server,
     async prepare() {
       blob = makeBigBlob(mebibytes);
       await writeDurably(file, blob.pieces);
     },
     async run() {
-      await curl(url(), file);
+      await curl(server.url + path(), file);
       return mebibytes;
     },
   });
-  const theirs = bazelRemote && put('bazel-remote', () => `${bazelRemote.url}/cas/${blob.sha256}`);
+  const theirs = bazelRemote && put('bazel-remote', bazelRemote, () => `/cas/${blob.sha256}`);
   const untilCopied = (subject: Subject): Subject => ({
     ...subject,
     async run() {
@@ -169,7 +170,7 @@ function uploads(directory: string, { cairn, bazelRemote }: Servers, copies: Obj
   return {
     ...scenarioOf(`${titles[1]}, ${mebibytes} MiB, until the object store has it`, 'MiB', [
       ...(theirs ? [untilCopied(theirs)] : []),
-      put('PUT', () => cairn.url + blob.path),
+      put('PUT', cairn, () => blob.path),
     ]),
     close: () => copies.close(),
   };
@@ -178,11 +179,13 @@ function uploads(directory: string, { cairn, bazelRemote }: Servers, copies: Obj
 async function downloads(directory: string, { cairn, bazelRemote }: Servers, blob: BigBlob): Promise<Scenario> {
   const file = join(directory, 'download');
   await writeDurably(file, blob.pieces);
-  const get = async (name: string, url: string): Promise<Subject> => {
+  const get = async (name: string, server: ServerProcess, path: string): Promise<Subject> => {
+    const url = server.url + path;
     await curl(url, file);
     for (let i = 0; i < warmUpsCount; i++) await curl(url);
     return {
       name,
+      server,
       async run() {
         const received = await curl(url);
         if (received !== blob.size) throw new Error(`${name}: got ${received} bytes of ${blob.size}`);
@@ -191,8 +194,8 @@ async function downloads(directory: string, { cairn, bazelRemote }: Servers, blo
     };
   };
   return scenarioOf(`${titles[2]}, ${blob.pieces.length} MiB, from the local caches of warm servers`, 'MiB', [
-    ...(bazelRemote ? [await get('bazel-remote', `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
-    { ...(await get('GET', cairn.url + blob.path)), budget: 1 },
+    ...(bazelRemote ? [await get('bazel-remote', bazelRemote, `/cas/${blob.sha256}`)] : []),
+    { ...(await get('GET', cairn, blob.path)), budget: 1 },
   ]);
 }
 

@@ -45,6 +45,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
 
   const get = (name: string, received: () => Promise<number>): Subject => ({
     name,
+    server: cairn,
     async run() {
       if ((await received()) !== size) throw new Error(`${name}: did not receive all ${size} bytes`);
       return mebibytes;
@@ -52,6 +53,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
   });
   const put = (name: string, send: () => Promise<string>): Subject => ({
     name,
+    server: cairn,
     prepare,
     async run() {
       if (!(await send()).startsWith('f_')) throw new Error(`${name}: the file was not stored`);

@@ -11,7 +11,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { Scenario, Subject } from '../harness.js';
 import { envelope } from '../http2-client.js';
 import { http2Load } from '../load.js';
-import { type BazelRemote, spawnBazelRemote } from '../peers/bazel-remote.js';
+import { type BazelRemote, overGrpc, spawnBazelRemote } from '../peers/bazel-remote.js';
 import {
   batchUpdateBlobs,
   batchUpdateMessage,
@@ -55,13 +55,14 @@ export async function findMissing(directory: string, calls: number, servers?: Se
     await http2Load({ url: bazelRemote.grpcUrl, path: batchUpdateBlobs, body, calls: 1, width: 1 });
   }
 
-  const ask = async (name: string, url: string, path: string, message: Uint8Array): Promise<Subject> => {
+  const ask = async (name: string, server: ServerProcess, path: string, message: Uint8Array): Promise<Subject> => {
     const requestPath = join(directory, name);
     await writeFile(requestPath, message);
     return {
       name,
+      server,
       async run() {
-        const received = await http2Load({ url, path, body: requestPath, calls, width });
+        const received = await http2Load({ url: server.url, path, body: requestPath, calls, width });
         const expected = (calls * message.length) / 2;
         if (Math.abs(received - expected) > expected / 50) throw new Error(`${name}: got ${received} bytes`);
         return calls * digestsPerCall;
@@ -70,10 +71,10 @@ export async function findMissing(directory: string, calls: number, servers?: Se
   };
   const digests = all.map(({ digest }) => digest);
   const request = envelope(toBinary(FindMissingRequestSchema, create(FindMissingRequestSchema, { digests })));
-  const ours = await ask('FindMissing over gRPC', cairn.url, '/cairn.v1.BlobService/FindMissing', request);
+  const ours = await ask('FindMissing over gRPC', cairn, '/cairn.v1.BlobService/FindMissing', request);
   const theirs =
     bazelRemote &&
-    (await ask('bazel-remote, FindMissingBlobs', bazelRemote.grpcUrl, findMissingBlobs, findMissingMessage(all)));
+    (await ask('bazel-remote, FindMissingBlobs', overGrpc(bazelRemote), findMissingBlobs, findMissingMessage(all)));
   return {
     title: `Find missing: unary calls of ${digestsPerCall.toLocaleString('en-US')} digests, half of them stored`,
     about: `${width} calls in flight on one connection. ${grpcClient}. Neither server reads from disk.`,

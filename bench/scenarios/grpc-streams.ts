@@ -10,9 +10,9 @@ import { type BigBlob, makeBigBlob, uploadMessages, writeDurably } from '../big-
 import type { Scenario, Subject } from '../harness.js';
 import { envelope } from '../http2-client.js';
 import { http2Load } from '../load.js';
-import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
+import { bazelRemoteDurability, overGrpc, spawnBazelRemote } from '../peers/bazel-remote.js';
 import { byteStreamRead, byteStreamWrite, readMessage, writeMessages } from '../peers/remote-execution.js';
-import { closeAll, spawnBareServer } from '../processes.js';
+import { closeAll, type ServerProcess, spawnBareServer } from '../processes.js';
 import { missingPrograms } from '../programs.js';
 import { openCairn } from '../servers.js';
 
@@ -36,14 +36,15 @@ export async function downloads(directory: string, mebibytes: number): Promise<S
     await call(bazelRemote.grpcUrl, byteStreamWrite, body);
   }
 
-  const ask = async (name: string, url: string, path: string, message?: Uint8Array): Promise<Subject> => {
+  const ask = async (name: string, server: ServerProcess, path: string, message?: Uint8Array): Promise<Subject> => {
     const encodedRequest = message && join(directory, `request-${name}`);
     if (encodedRequest) await writeDurably(encodedRequest, [message]);
     return {
       name,
+      server,
       async run() {
         const received = await http2Load({
-          url,
+          url: server.url,
           path,
           calls: 1,
           width: 1,
@@ -56,7 +57,7 @@ export async function downloads(directory: string, mebibytes: number): Promise<S
   };
   const request = create(DownloadRequestSchema, { metadata: { digest: encodeDigest(blob.digest) } });
   const encodedRequest = envelope(toBinary(DownloadRequestSchema, request));
-  const download = await ask('Download over gRPC', fastPath.url, `${service}/Download`, encodedRequest);
+  const download = await ask('Download over gRPC', fastPath, `${service}/Download`, encodedRequest);
   return {
     title: `Download: one stream of ${mebibytes.toLocaleString('en-US')} MiB`,
     about: `From the page cache, one stream of HTTP/2. ${grpcClient}. Cairn verifies the bytes as it reads them; the others do not.`,
@@ -64,12 +65,12 @@ export async function downloads(directory: string, mebibytes: number): Promise<S
     baselineCount: 1,
     missing: missingPrograms(['bazel-remote']),
     subjects: [
-      await ask('bare node:http2, positioned reads of 256 KiB', bare.url, '/'),
-      await ask(stockName, stock.url, `${service}/Download`, encodedRequest),
+      await ask('bare node:http2, positioned reads of 256 KiB', bare, '/'),
+      await ask(stockName, stock, `${service}/Download`, encodedRequest),
       { ...download, budget: 0.7, atLeast: { [stockName]: 4 } },
-      { ...(await ask('GET over HTTP/2', fastPath.url, blob.path)), budget: 0.7 },
+      { ...(await ask('GET over HTTP/2', fastPath, blob.path)), budget: 0.7 },
       ...(bazelRemote
-        ? [await ask('bazel-remote, ByteStream.Read', bazelRemote.grpcUrl, byteStreamRead, readMessage(blob))]
+        ? [await ask('bazel-remote, ByteStream.Read', overGrpc(bazelRemote), byteStreamRead, readMessage(blob))]
         : []),
     ],
     close: () => closeAll([bare, fastPath, stock, bazelRemote]),
@@ -85,17 +86,18 @@ export async function uploads(directory: string, mebibytes: number): Promise<Sce
   let blob: BigBlob;
   const upload = (
     name: string,
-    url: string,
+    server: ServerProcess,
     path: string,
     messages: () => Uint8Array[] = () => uploadMessages(blob),
   ) => ({
     name,
+    server,
     async prepare() {
       blob = makeBigBlob(mebibytes);
       await writeDurably(body, messages());
     },
     async run() {
-      await call(url, path, body);
+      await call(server.url, path, body);
       return mebibytes;
     },
   });
@@ -106,13 +108,13 @@ export async function uploads(directory: string, mebibytes: number): Promise<Sce
     baselineCount: 2,
     missing: missingPrograms(['bazel-remote']),
     subjects: [
-      upload('bare node:http2, bytes discarded', bare.url, '/'),
+      upload('bare node:http2, bytes discarded', bare, '/'),
       plainWrite(join(directory, 'plain'), mebibytes),
-      upload(stockName, stock.url, `${service}/Upload`),
-      { ...upload('Upload over gRPC', fastPath.url, `${service}/Upload`), budget: 0.5, atLeast: { [stockName]: 2 } },
+      upload(stockName, stock, `${service}/Upload`),
+      { ...upload('Upload over gRPC', fastPath, `${service}/Upload`), budget: 0.5, atLeast: { [stockName]: 2 } },
       ...(bazelRemote
         ? [
-            upload('bazel-remote, ByteStream.Write', bazelRemote.grpcUrl, byteStreamWrite, () =>
+            upload('bazel-remote, ByteStream.Write', overGrpc(bazelRemote), byteStreamWrite, () =>
               writeMessages(blob, blob.pieces),
             ),
           ]

@@ -34,7 +34,7 @@ export async function hashing(directory: string, mebibytes: number): Promise<Sce
   const newFile = join(directory, 'new');
   return {
     title: `Hash: one file of ${mebibytes.toLocaleString('en-US')} MiB`,
-    about: `From the page cache. b3sum memory-maps the file and starts a new process for each run, as \`cairn put\` does; our hasher (${hashEngine.name}) reads it with positioned reads in a warm process. \`cairn put\` of a new file returns once it is synced.`,
+    about: `From the page cache. b3sum memory-maps the file and starts a new process for each run, as \`cairn put\` does; our hasher (${hashEngine.name}) reads it with positioned reads in a warm process. \`cairn put\` of a new file returns once it is synced. Its CPU time includes the server's.`,
     unit: 'MiB',
     baselineCount: 1,
     missing: missingPrograms(['b3sum']),
@@ -46,9 +46,10 @@ export async function hashing(directory: string, mebibytes: number): Promise<Sce
             subject('b3sum, all cores', () => run(b3sum, [file])),
           ]),
       subject('our hasher, one thread', () => hashFile(file)),
-      subject('cairn put, the server has it', () => put(file)),
+      { ...subject('cairn put, the server has it', () => put(file)), server: [process, server] },
       {
         ...subject('cairn put, the server lacks it', () => put(newFile)),
+        server: [process, server],
         prepare: () => writeDurably(newFile, makeBigBlob(mebibytes).pieces),
       },
     ],

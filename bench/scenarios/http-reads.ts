@@ -67,8 +67,7 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
         script,
         headers: headersFor(server),
       }),
-      // nginx spends its CPU time in a child process, which is not measured.
-      server: server === nginx ? undefined : server,
+      server,
     });
     const section = (title: string, about: string, peers: readonly Program[], subjects: readonly Subject[]) => {
       const missing = missingPrograms(['wrk', ...peers]);

@@ -10,7 +10,7 @@ import { curl } from '../load.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
 import { registryDurability, spawnRegistry } from '../peers/docker-registry.js';
 import { spawnNginx } from '../peers/nginx.js';
-import { closeAll, spawnBareFileServer } from '../processes.js';
+import { closeAll, type ServerProcess, spawnBareFileServer } from '../processes.js';
 import { findProgram, missingPrograms } from '../programs.js';
 import { openCairn } from '../servers.js';
 import { plainWrite } from './grpc-streams.js';
@@ -31,10 +31,11 @@ export async function httpDownloads(directory: string, mebibytes: number): Promi
   await curl(cairn.url + blob.path, file);
   if (bazelRemote) await curl(`${bazelRemote.url}/cas/${blob.sha256}`, file);
   if (registry) await curl(await registry.startUpload(blob.sha256), file);
-  const get = (name: string, url: string): Subject => ({
+  const get = (name: string, server: ServerProcess, path: string): Subject => ({
     name,
+    server,
     async run() {
-      const received = await curl(url);
+      const received = await curl(server.url + path);
       if (received !== blob.size) throw new Error(`${name}: got ${received} bytes of ${blob.size}`);
       return mebibytes;
     },
@@ -47,11 +48,11 @@ export async function httpDownloads(directory: string, mebibytes: number): Promi
     baselineCount: 1,
     missing: missingPrograms(['nginx', 'bazel-remote', 'docker-registry']),
     subjects: [
-      get('bare node:http, positioned reads of 256 KiB', bare.url),
-      { ...get('GET', cairn.url + blob.path), budget: 0.7 },
-      ...(nginx ? [get('nginx, one worker', `${nginx.url}/blob`)] : []),
-      ...(bazelRemote ? [get('bazel-remote', `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
-      ...(registry ? [get('docker-registry', `${registry.url}/sha256:${blob.sha256}`)] : []),
+      get('bare node:http, positioned reads of 256 KiB', bare, '/'),
+      { ...get('GET', cairn, blob.path), budget: 0.7 },
+      ...(nginx ? [get('nginx, one worker', nginx, '/blob')] : []),
+      ...(bazelRemote ? [get('bazel-remote', bazelRemote, `/cas/${blob.sha256}`)] : []),
+      ...(registry ? [get('docker-registry', registry, `/sha256:${blob.sha256}`)] : []),
     ],
     close: () => closeAll([bare, cairn, nginx, bazelRemote, registry]),
   };
@@ -66,8 +67,9 @@ export async function httpUploads(directory: string, mebibytes: number): Promise
   const registry = await spawnRegistry(join(directory, 'registry'));
   const file = join(directory, 'blob');
   let blob: BigBlob;
-  const put = (name: string, url: () => string | Promise<string>): Subject => ({
+  const put = (name: string, server: ServerProcess, url: () => string | Promise<string>): Subject => ({
     name,
+    server,
     async prepare() {
       blob = makeBigBlob(mebibytes);
       await writeDurably(file, blob.pieces);
@@ -84,11 +86,11 @@ export async function httpUploads(directory: string, mebibytes: number): Promise
     baselineCount: 2,
     missing: missingPrograms(['bazel-remote', 'docker-registry']),
     subjects: [
-      put('bare node:http, bytes discarded', () => bare.url),
+      put('bare node:http, bytes discarded', bare, () => bare.url),
       plainWrite(join(directory, 'plain'), mebibytes),
-      put('PUT', () => cairn.url + blob.path),
-      ...(bazelRemote ? [put('bazel-remote', () => `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
-      ...(registry ? [put('docker-registry', () => registry.startUpload(blob.sha256))] : []),
+      put('PUT', cairn, () => cairn.url + blob.path),
+      ...(bazelRemote ? [put('bazel-remote', bazelRemote, () => `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
+      ...(registry ? [put('docker-registry', registry, () => registry.startUpload(blob.sha256))] : []),
     ],
     close: () => closeAll([bare, cairn, bazelRemote, registry]),
   };

@@ -12,6 +12,7 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { etcdProgram, startEtcd } from '../../test/support/etcd.js';
 import { concurrently, type Scenario, type Subject } from '../harness.js';
 import { leaderOf, type MetadataServer, startGroup, startServer } from '../metadata-servers.js';
+import type { Measured } from '../processes.js';
 
 const valueBytes = 256;
 const keyCountMax = 1000;
@@ -22,6 +23,8 @@ confirms that the leader still leads; a stale read does not.`;
 
 interface Engine {
   readonly name: string;
+  /** All processes that serve a call. Undefined for an engine in this process. */
+  readonly servers?: readonly Measured[];
   put(key: Uint8Array, value: Uint8Array): Promise<void>;
   get(key: Uint8Array, options?: ReadOptions): Promise<unknown>;
   close(): Promise<void>;
@@ -85,11 +88,12 @@ async function openEngines(directory: string, inEverySize: boolean): Promise<Eng
     },
     engine('level', await LevelKv.open({ directory: join(directory, 'level'), nodeId: 'bench' })),
     served('level, over MetaService', await startServer(join(directory, 'served'))),
-    served('raft, 3 nodes, over MetaService of the leader', leader),
-    served('raft, 3 nodes, through a follower', {
-      ...follower,
-      close: () => follower.close().then(() => third.close()),
-    }),
+    served('raft, 3 nodes, over MetaService of the leader', leader, [follower.process, third.process]),
+    served(
+      'raft, 3 nodes, through a follower',
+      { ...follower, close: () => follower.close().then(() => third.close()) },
+      [leader.process, third.process],
+    ),
   ];
   if (inEverySize) {
     const [alone] = await startGroup(join(directory, 'alone'), 1);
@@ -104,18 +108,23 @@ async function openEngines(directory: string, inEverySize: boolean): Promise<Eng
     [3, '3 members'],
   ] as const;
   for (const [size, members] of inEverySize ? sizes : sizes.slice(0, 1)) {
-    const { endpoints, stop } = await startEtcd(etcdProgram, size);
+    const { endpoints, members: running, stop } = await startEtcd(etcdProgram, size);
+    const servers = running.map(({ pid }) => ({ pid: pid! }));
     const kv = new EtcdKv({ endpoints, prefix: 'bench/', clock: systemClock });
     const flags = ['--meta', 'etcd', ...endpoints.flatMap((url) => ['--etcd', url])];
-    const between = served(`etcd, ${members}, over MetaService`, await startServer(join(directory, members), flags));
+    const between = served(
+      `etcd, ${members}, over MetaService`,
+      await startServer(join(directory, members), flags),
+      servers,
+    );
     const atHand = engine(`etcd, ${members}`, kv);
-    engines.push(between, { ...atHand, close: () => atHand.close().then(stop) });
+    engines.push(between, { ...atHand, servers, close: () => atHand.close().then(stop) });
   }
   return engines;
 }
 
-function served(name: string, { kv, close }: MetadataServer): Engine {
-  return { ...engine(name, kv), close };
+function served(name: string, { kv, process, close }: MetadataServer, others: readonly Measured[] = []): Engine {
+  return { ...engine(name, kv), servers: [process, ...others], close };
 }
 
 function engine(name: string, kv: KvStore): Engine {
@@ -137,7 +146,7 @@ function scenario(
     title: `Metadata: ${title}`,
     unit,
     baselineCount: 1,
-    subjects: engines.map((engine) => ({ name: engine.name, run: runOf(engine) })),
+    subjects: engines.map((engine) => ({ name: engine.name, server: engine.servers, run: runOf(engine) })),
     close: async () => {},
   };
 }

@@ -65,6 +65,7 @@ export async function negotiations(directory: string, blobCount: number, message
       },
       {
         name: 'NegotiateBlobs over gRPC, one stream',
+        server,
         run: async () => {
           const path = '/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs';
           await exchange(session, grpcHeaders(path), messages);

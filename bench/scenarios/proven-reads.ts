@@ -28,6 +28,7 @@ export async function provenReads(
   }
   const large = (name: string, verify: boolean): Subject => ({
     name,
+    server,
     async run() {
       // Skip one byte, since a plain read of a whole blob is hashed too.
       await read(1, blob.size - 1, verify);
@@ -37,6 +38,7 @@ export async function provenReads(
   let fresh = blob.digest;
   const first: Subject = {
     name: 'the first byte with verify',
+    server,
     async prepare() {
       fresh = (await client.put(Buffer.concat(makeBigBlob(mebibytes / 4).pieces))).digest;
     },
@@ -47,6 +49,7 @@ export async function provenReads(
   };
   const small = (name: string, verify: boolean): Subject => ({
     name,
+    server,
     async run() {
       await concurrently(readsInFlight, smallCount, (index) =>
         read((index * 7_654_321) % (blob.size - smallBytes), smallBytes, verify),

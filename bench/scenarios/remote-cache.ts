@@ -194,7 +194,7 @@ function report(rows: readonly Row[], hasPeer: boolean): string {
   const ratioOf = ({ measurements: [ours, theirs] }: Row) => ours!.median / theirs!.median;
   const line = (row: Row) => {
     const cells = many(3, (index) => row.measurements[index]).map(
-      (each) => each && `${formatNumber(each.median)} (${formatNumber(each.microseconds!)})`,
+      (each) => each && `${formatNumber(each.median)} (${formatNumber(each.microseconds)})`,
     );
     const verdict = hasPeer ? `${ratioOf(row).toFixed(2)} | ${formatBudget(ratioOf(row), 1)}` : ' | ';
     return `| ${row.title} | ${row.connectionsCount} | ${cells.join(' | ')} | ${verdict} |`;

@@ -72,11 +72,12 @@ export async function smallWrites(directory: string, blobCount: number): Promise
       },
       {
         name: `BatchWrite over gRPC, ${blobsPerBatch} blobs a call`,
+        server,
         budget: 5,
         prepare: prepareBatches,
         run: times(blobCount / blobsPerBatch, writeBatch),
       },
-      { name: 'Upload over gRPC, one blob a call', prepare: prepareUploads, run: times(blobCount, uploadOne) },
+      { name: 'Upload over gRPC, one blob a call', server, prepare: prepareUploads, run: times(blobCount, uploadOne) },
     ],
     close: async () => {
       session.close();

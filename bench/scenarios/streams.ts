@@ -37,6 +37,7 @@ export async function liveStreams(directory: string, mebibytes: number): Promise
     });
   const withReaders = (count: number): Subject => ({
     name: `received by ${count} ${count === 1 ? 'reader' : 'readers'} over HTTP`,
+    server,
     async run() {
       const key = `bench-${++runs}`;
       // Keep the total received about the same for any number of readers.
@@ -57,6 +58,7 @@ export async function liveStreams(directory: string, mebibytes: number): Promise
     subjects: [
       {
         name: 'published, without a reader',
+        server,
         async run() {
           const key = `bench-${++runs}`;
           await publish(key, mebibytes);

@@ -53,6 +53,8 @@ export async function makeFiles(directory: string, count: number): Promise<void>
 /** A tool that syncs the files into a store, and can empty that store. */
 interface Tool {
   readonly name: string;
+  /** The server that the command calls, if any. */
+  readonly server?: ServerProcess | undefined;
   empty(): Promise<void>;
   sync(): Promise<void>;
   close?(): Promise<void>;
@@ -105,6 +107,9 @@ function cairnSync(directory: string, files: string): Tool {
   let server: ServerProcess | undefined;
   return {
     name: 'cairn sync',
+    get server() {
+      return server;
+    },
     async empty() {
       await server?.close();
       for (const path of [data, memory]) await rm(path, { recursive: true, force: true });
@@ -136,6 +141,9 @@ export async function syncs(directory: string, count: number, again: boolean): P
   }
   const subjectOf = (tool: Tool): Subject => ({
     name: tool.name,
+    get server() {
+      return tool.server ? [process, tool.server] : process;
+    },
     ...(tool === ours && others.length > 0 ? { budget: 1 } : {}),
     ...(again ? {} : { prepare: () => tool.empty() }),
     async run() {
@@ -146,7 +154,7 @@ export async function syncs(directory: string, count: number, again: boolean): P
   return {
     title: `Sync of ${count.toLocaleString('en-US')} small files, ${again ? 'when nothing has changed' : 'the first time'}`,
     about:
-      "Cairn's server runs with default settings. Each tool starts a new process for each sync, and finds the files in the page cache. restic and Cairn sync what they write, casync does not; restic and casync compress.",
+      "Cairn's server runs with default settings. Each tool starts a new process for each sync, and finds the files in the page cache. restic and Cairn sync what they write, casync does not; restic and casync compress. Cairn's CPU time includes its server's.",
     unit: 'files',
     missing: missingPrograms(['restic', 'casync']),
     subjects: tools.map(subjectOf),

@@ -7,6 +7,8 @@ import { sleep, systemClock } from '../../base/clock.js';
 
 export interface LocalProcess {
   readonly url: string;
+  /** Undefined before the first start. */
+  readonly pid: number | undefined;
   /** Resolves once the server is ready. */
   start(): Promise<void>;
   /** Sends SIGKILL. */
@@ -36,6 +38,9 @@ export function localProcess({ url, command, directory, variables, isServing }: 
   let child: ChildProcess | undefined;
   return {
     url,
+    get pid() {
+      return child?.pid;
+    },
     async start() {
       const env = { ...process.env, ...variables };
       const started = spawn(program!, args, { cwd: directory, env, stdio: ['ignore', 'ignore', 'pipe'] });
