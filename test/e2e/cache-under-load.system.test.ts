@@ -119,9 +119,9 @@ class Builds {
       body: JSON.stringify({ digests }),
     };
     const response = await fetch(`${url}/cairn.v1.BlobService/FindMissing`, request);
-    const answer = (await response.json()) as { missing?: unknown[] };
-    this.expect(answer).toMatchObject({ keptUntilMs: this.expect.any(String) });
-    if (answer.missing !== undefined) return false;
+    const result = (await response.json()) as { missing?: unknown[] };
+    this.expect(result).toMatchObject({ keptUntilMs: this.expect.any(String) });
+    if (result.missing !== undefined) return false;
     this.leased.push(hash);
     return true;
   }
