@@ -53,9 +53,9 @@ export type ErrorCode = (typeof errorCodes)[number];
 /** The header or trailer that carries the code, since several codes map to the same transport status. */
 export const errorCodeHeader = 'cairn-error';
 
-/** The resource that an error refers to: the one that is missing, already exists or is invalid. */
+/** The resource that an error refers to: the one that is missing, already exists, is invalid or is refused. */
 export interface ErrorSubject {
-  readonly kind: 'file' | 'upload' | 'chunk' | 'node' | 'parameter' | 'leader';
+  readonly kind: 'file' | 'upload' | 'chunk' | 'node' | 'parameter' | 'leader' | 'account' | 'namespace';
   /** The name by which the caller knows it. Empty for `leader`, where the error is that none is known. */
   readonly id: string;
   /** Set if only this version of the file is missing. */

@@ -22,6 +22,7 @@ import { http2Limits } from './limits/http2.js';
 import { lmofLimits } from './limits/lmof.js';
 import { memoryLimits } from './limits/memory.js';
 import { metadataLimits } from './limits/metadata.js';
+import { namespaceLimits } from './limits/namespaces.js';
 import { objectStoreLimits } from './limits/object-store.js';
 import { raftLimits } from './limits/raft.js';
 import { replicationLimits } from './limits/replication.js';
@@ -55,6 +56,7 @@ export const limits = {
   ...lmofLimits,
   ...memoryLimits,
   ...metadataLimits,
+  ...namespaceLimits,
   ...objectStoreLimits,
   ...raftLimits,
   ...replicationLimits,

@@ -55,6 +55,8 @@ const commandGroups: Readonly<Record<string, Readonly<Record<string, Loader>>>> 
     logout: async () => (await import('./login.js')).addLogoutCommand,
     user: async () => (await import('./admin/user.js')).addUserCommand,
     token: async () => (await import('./admin/token.js')).addTokenCommand,
+    namespace: async () => (await import('./admin/namespace.js')).addNamespaceCommand,
+    link: async () => (await import('./link.js')).addLinkCommand,
   },
   'Back up, check and repair:': {
     backup: async () => (await import('./admin/backup.js')).addBackupCommand,

@@ -22,11 +22,14 @@ export function addWhyCommand(program: Command): void {
 async function why(context: CommandContext, texts: readonly string[]): Promise<void> {
   const { client, signal, json, output, fail } = context;
   const retention = await client.retention();
+  const seesAll = async () => (await (await client.accounts()).self(signal)).operations.includes('read');
   for (const hash of await blobsOf(context, texts, fail)) {
     const { present, kept, neededBy, keptUntilMs } = await retention.explain(hash, { signal });
     const digest = formatHash(hash);
     if (!present) fail(...absent(hash));
     else if (json) output.line(JSON.stringify({ digest, kept, neededBy: neededBy === '' ? undefined : neededBy }));
+    else if (!kept && neededBy === '' && !(await seesAll()))
+      output.line(`${digest} is not referenced in your namespaces`);
     else output.line(`${digest} ${reasonOf(kept, neededBy, Number(keptUntilMs))}`);
   }
 }

@@ -127,6 +127,10 @@ export class BlobClient {
     return this.#services;
   }
 
+  protected get serverUrl(): string {
+    return this.#connection.url ?? '';
+  }
+
   protected async generated(): Promise<Transport> {
     const { transportOver } = await import('./grpc/connect-transport.js');
     return transportOver(this.#connection);

@@ -15,6 +15,7 @@ export type { UploadFileOptions } from './files/basic-file-client.js';
 export type { BatchDownloaded, BatchUploaded } from './files/batch.js';
 export { FileClient, type FileClientOptions } from './files/file-client.js';
 export type { FileDetails, FileEntry, UploadedFile } from './files/file-shapes.js';
+export type { AccessClient, Link, LinkTarget, NamespaceInfo, NamespaceSettings } from './services/access-client.js';
 export type { AccountClient } from './services/account-client.js';
 export type { BlockClient, BlockVersion, NumberedBlock } from './services/block-client.js';
 export type { ClusterClient, ServerNode } from './services/cluster-client.js';

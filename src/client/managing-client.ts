@@ -1,6 +1,7 @@
 // The blob client plus the administration APIs, for Node and browsers.
 
 import { BlobClient } from './blob-client.js';
+import type { AccessClient } from './services/access-client.js';
 import type { AccountClient } from './services/account-client.js';
 import type { ClusterClient } from './services/cluster-client.js';
 import type { MemberClient } from './services/member-client.js';
@@ -12,6 +13,12 @@ export class ManagingClient extends BlobClient {
   async accounts(): Promise<AccountClient> {
     const { AccountClient } = await import('./services/account-client.js');
     return new AccountClient(async () => (await this.services()).accounts);
+  }
+
+  /** Returns the client for signed links and the settings of namespaces. */
+  async access(): Promise<AccessClient> {
+    const { AccessClient } = await import('./services/access-client.js');
+    return new AccessClient(await this.generated(), this.serverUrl);
   }
 
   /** Returns the client for the cluster's nodes. */

@@ -17,7 +17,7 @@ import {
 } from './grpc/grpc-connection.js';
 import { readRange, readSlice } from './grpc/read-range.js';
 import { closedError } from './pending-calls.js';
-import { type Address, addressOf } from './transport/address.js';
+import { type Address, addressOf, urlOf } from './transport/address.js';
 import { Attempts, needsOtherServer } from './transport/attempts.js';
 import type { BlobConnection, Deltas } from './transport/blob-connection.js';
 import type { ConnectOptions, Traffic } from './transport/connect-options.js';
@@ -56,6 +56,7 @@ export function openNodeTransport(
     });
   let deltaClient: Promise<DeltaClient> | undefined;
   const transport: ClientTransport = {
+    url: urlOf(checkedAddressOf([urls].flat()[0]!)),
     call: (method, envelope, signal, check) => {
       const attempt = async ({ calls }: Server) => {
         const message = await calls.call(method, envelope, signal);

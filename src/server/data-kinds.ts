@@ -12,6 +12,7 @@ import { decodeReference, isReference } from '../names/cache-key/reference.js';
 import { decodeTarget } from '../names/cache-key/target.js';
 import { fileRoots, uploadRoots } from '../names/file/file-roots.js';
 import { decodeFileRow } from '../names/file/file-rows.js';
+import { namespacesPrefix } from '../names/namespace/namespace-catalog.js';
 import { pinRoots } from '../names/pin/pin-roots.js';
 import { decodePin, pinKeys } from '../names/pin/pin-rows.js';
 import { streamRoots } from '../names/stream/stream-roots.js';
@@ -189,7 +190,15 @@ const chunks: DataKind = {
   list: listRows(claimsPrefix, (item) => formatHash(decodeClaim(item).blob)),
 };
 
-/** Names, roles and password hashes. Logins, tokens and their signing key are server state, and belong to no kind. */
+/** The fallback, quota and other settings of a namespace. */
+const namespace: DataKind = {
+  name: 'namespace',
+  evictable: false,
+  prefixes: [namespacesPrefix],
+  list: listRows(namespacesPrefix),
+};
+
+/** Names, roles, grants and password hashes. Logins, tokens and their signing key are server state, and belong to no kind. */
 const account: DataKind = {
   name: 'account',
   evictable: false,
@@ -207,6 +216,6 @@ const row: DataKind = {
 };
 
 export const dataKinds: DataKinds = new DataKinds(
-  [blob, file, upload, tree, pin, blocks, stream, lfs, lock, key, alias, chunks, account, row],
+  [blob, file, upload, tree, pin, blocks, stream, lfs, lock, key, alias, chunks, namespace, account, row],
   ['auth/', 'bucket/', 'cluster/', 'retain/'],
 );

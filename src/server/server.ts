@@ -3,12 +3,12 @@
 import type { Socket } from 'node:net';
 import type { Accounts } from '../api/auth/accounts.js';
 import { createListener, type Listener } from '../api/listener/acceptor.js';
-import { isLoopback } from '../api/listener/origin-check.js';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { deferred } from '../base/async/deferred.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { isLoopback } from '../base/loopback.js';
 import { commandName } from '../base/node/command-name.js';
 import { listenFailure } from '../base/node/listen-failure.js';
 import { systemRandom } from '../base/random.js';

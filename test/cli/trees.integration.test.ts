@@ -58,7 +58,7 @@ it('accepts a name wherever a tree is expected', async () => {
   await printed('checkout', 'docs@1', copy);
   expect((await run('verify', 'docs', copy)).stdout).toBe('content file\n');
   expect((await run('cat', 'docs@2000-01-01', 'file')).code).toBe(exitCodes.notFound);
-  expect((await run('ls', 'no/name')).code).toBe(exitCodes.usage);
+  expect((await run('ls', './name')).code).toBe(exitCodes.usage);
 });
 
 it('refuses to rm blobs of a named tree, and deletes the others', async () => {

@@ -7,9 +7,12 @@ import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryStore } from '../support/memory-store.js';
+import { formHeaders, formOf } from '../support/multipart.js';
 import { browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
+import { everything, startTeams } from '../support/teams.js';
+import { testDirectory } from '../support/tiers.js';
 
 /** Fills in ann's password whenever the native login dialog opens. Returns the paths that triggered it. */
 async function fillDialogs(page: Page): Promise<string[]> {
@@ -87,6 +90,38 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
       }
     }),
   );
+
+  it('shows a team only its own files, and shares one with a link', async () => {
+    const teams = await startTeams(await testDirectory());
+    const { page } = await openPage(browser, teams.url);
+    try {
+      const grants = [{ namespace: 'web', operations: everything }];
+      await (await teams.root.client.accounts()).addAccount({
+        name: 'ann',
+        roles: [],
+        grants,
+        password: 'correct horse',
+      });
+      for (const name of ['web/plan.txt', 'mobile/secret.txt']) {
+        await teams.root.http('POST /api/v1/files', formOf({ name, content: Buffer.from(name) }), formHeaders);
+      }
+      await page.getByLabel('User name').fill('ann');
+      await page.getByLabel('Password').fill('correct horse');
+      await page.getByRole('button', { name: 'Log in' }).click();
+      const folder = page.getByRole('link', { name: /^web\/?$/ }).first();
+      await folder.waitFor();
+      expect(await page.locator('body').textContent()).not.toMatch(/mobile|permission/);
+      await folder.click();
+      await page.getByRole('link', { name: 'plan.txt' }).click();
+      await page.getByRole('button', { name: 'Share' }).click();
+      const link = await page.getByRole('textbox', { name: 'Link' }).inputValue();
+      expect(await (await fetch(link)).text()).toBe('web/plan.txt');
+      expect(await page.getByRole('alert').allInnerTexts()).toEqual([]);
+    } finally {
+      await page.context().close();
+      await teams.close();
+    }
+  });
 
   it('verifies a small video before playing it, and translates what references a blob into Chinese', async () => {
     const { server, url } = await serve(new MemoryStore());

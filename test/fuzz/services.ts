@@ -6,6 +6,7 @@ import {
   Capabilities,
   ContentAddressableStorage as RemoteStorage,
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { AccessService } from '../../src/gen/cairn/v1/access_service_pb.js';
 import { AccountService } from '../../src/gen/cairn/v1/account_service_pb.js';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
@@ -46,6 +47,7 @@ export const services: readonly DescService[] = [
   MemberService,
   MetaService,
   AccountService,
+  AccessService,
   Capabilities,
   ActionCache,
   RemoteStorage,

@@ -72,16 +72,21 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
   ]
     .map((path): Sample => [`GET ${path}`])
     .concat(
-      [...blobRoutes, '/nx/{namespace}/v1/cache/{hash}', '/v8/artifacts/{hash}?slug=web'].flatMap((path): Sample[] => [
-        [`PUT ${path}`, blob, { 'x-artifact-tag': 'tag', 'x-artifact-duration': '5' }],
-        [`GET ${path}`],
-        [`DELETE ${path}`],
-      ]),
+      [...blobRoutes, '/nx/{namespace...}/v1/cache/{hash}', '/v8/artifacts/{hash}?slug=web'].flatMap(
+        (path): Sample[] => [
+          [`PUT ${path}`, blob, { 'x-artifact-tag': 'tag', 'x-artifact-duration': '5' }],
+          [`GET ${path}`],
+          [`DELETE ${path}`],
+        ],
+      ),
       [
         ['GET /blobs/{hash}', undefined, { accept: 'application/vnd.cairn.slice', range: 'bytes=1-5' }],
         ['GET /blobs/{hash}', undefined, { range: 'bytes=1-2,5-', 'if-range': `"${hex}"` }],
         ['PUT /blobs/{hash}', blob],
         ['POST /blobs', blob],
+        ['GET /links/{token}.tar'],
+        ['GET /links/{token}/{path...}'],
+        ['PUT /links/{token}', blob],
         ['DELETE /blobs/{hash}?force=true'],
         ['POST /save', save, { 'content-type': 'application/x-www-form-urlencoded' }],
         ['POST /streams/{key...}', blob, { 'content-type': 'video/webm' }],

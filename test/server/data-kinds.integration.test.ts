@@ -152,7 +152,7 @@ const samples: Readonly<Record<string, Sample>> = {
     store: (server) => server.ok('meta', 'put', 'mine', 'a value').then(() => 'mine'),
     isWhole: async (server) => (await server.run('meta', 'get', 'mine')).stdout.includes('a value'),
   },
-  // This comes last, since it makes the server require credentials.
+  // These come last, since they make the server require credentials.
   account: {
     async store(server) {
       await runCairn(['user', 'add', 'root', '--role', 'admin'], { server: server.url, input: `${password}\n` });
@@ -160,6 +160,10 @@ const samples: Readonly<Record<string, Sample>> = {
       return 'root';
     },
     isWhole: async (server) => (await server.run('user', 'list')).stdout.includes('root'),
+  },
+  namespace: {
+    store: (server) => server.ok('namespace', 'set', 'team', '--quota', '1GiB').then(() => 'team'),
+    isWhole: async (server) => (await server.ok('namespace')).includes('team\tquota 1'),
   },
 };
 

@@ -10,16 +10,28 @@ import { type Static, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../../base/errors.js';
 import { textKey } from '../../meta/keys.js';
+import { dataOperations, type Grant } from './grants.js';
 import { type Operation, operations, type Role, roles, type Session } from './principal.js';
 
 const recordVersion = Type.Literal(1);
 const milliseconds = Type.Integer({ minimum: 0 });
+
+const grants = Type.Array(
+  Type.Unsafe<Grant>(
+    Type.Object({
+      namespace: Type.String(),
+      operations: Type.Array(Type.Union(dataOperations.map((operation) => Type.Literal(operation)))),
+    }),
+  ),
+);
 
 export const accountRecord = Type.Object({
   version: recordVersion,
   roles: Type.Array(Type.Unsafe<Role>(Type.Union(roles.map((role) => Type.Literal(role))))),
   /** Absent for an account that is used only with a certificate or with tokens. */
   passwordHash: Type.Optional(Type.String()),
+  /** They add to the roles, so a release that ignores them allows less. */
+  grants: Type.Optional(grants),
   email: Type.String(),
   createdAt: milliseconds,
 });
@@ -36,6 +48,8 @@ export const tokenRecord = Type.Object({
   version: recordVersion,
   label: Type.String(),
   operations: Type.Array(Type.Unsafe<Operation>(Type.Union(operations.map((operation) => Type.Literal(operation))))),
+  /** As in an account. `account` stands for all that the account has at the time of use. */
+  grants: Type.Optional(Type.Union([grants, Type.Literal('account')])),
   createdAt: milliseconds,
   /** Absent if the token never expires. */
   expiresAt: Type.Optional(milliseconds),

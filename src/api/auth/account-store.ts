@@ -24,6 +24,7 @@ import {
   tokenKey,
   tokenRecord,
 } from './account-records.js';
+import { checkedGrants, type Grant, mergeGrants } from './grants.js';
 import type { Operation, Role } from './principal.js';
 import { revokeDescendants } from './revoke-descendants.js';
 
@@ -37,7 +38,7 @@ export interface LongLivedToken extends Omit<TokenRecord, 'version'> {
   readonly id: string;
 }
 
-export interface NewToken extends Pick<TokenRecord, 'isLimited' | 'parent' | 'passwordAt'> {
+export interface NewToken extends Pick<TokenRecord, 'grants' | 'isLimited' | 'parent' | 'passwordAt'> {
   readonly label: string;
   readonly operations: readonly Operation[];
   /** Milliseconds since the Unix epoch; undefined if the token never expires. */
@@ -47,6 +48,7 @@ export interface NewToken extends Pick<TokenRecord, 'isLimited' | 'parent' | 'pa
 export interface NewAccount {
   readonly name: string;
   readonly roles: readonly Role[];
+  readonly grants?: readonly Grant[] | undefined;
   readonly passwordHash: string | undefined;
   readonly email: string;
 }
@@ -83,15 +85,16 @@ export class AccountStore {
   }
 
   /**
-   * Throws `invalid_argument` for a malformed name or no roles, `already_exists` if the name is taken,
+   * Throws `invalid_argument` for a malformed name or neither roles nor grants, `already_exists` if the name is taken,
    * `failed_precondition` if the first account is not an admin, and `no_space` above `accountsCountMax`.
    */
-  async add({ name, roles, passwordHash, email }: NewAccount): Promise<Account> {
+  async add({ name, roles, grants: given = [], passwordHash, email }: NewAccount): Promise<Account> {
     if (!isAccountName(name)) {
       const expected = 'up to 64 lower-case letters, digits and . _ @ -, starting with a letter or a digit';
       throw new CairnError('invalid_argument', `invalid account name ${JSON.stringify(name)}: expected ${expected}`);
     }
-    refuseNoRole(roles);
+    const grants = mergeGrants(checkedGrants(given));
+    refuseNoRole(roles, grants);
     if (email.length > limits.emailCharactersMax)
       throw new CairnError('invalid_argument', 'the e-mail address is too long');
     const count = await this.count();
@@ -100,7 +103,7 @@ export class AccountStore {
     }
     if (count >= limits.accountsCountMax) throw new CairnError('no_space', `the limit of ${count} accounts is reached`);
     const createdAt = this.deps.clock.now();
-    const record = { version: 1 as const, roles: [...new Set(roles)], email, createdAt };
+    const record = { version: 1 as const, roles: [...new Set(roles)], email, createdAt, ...(grants[0] && { grants }) };
     const whole = passwordHash === undefined ? record : { ...record, passwordHash };
     const key = accountKey(name);
     const { succeeded } = await this.#change(name, {
@@ -139,19 +142,41 @@ export class AccountStore {
   }
 
   /**
-   * Takes effect on the account's next request. Throws `not_found`, `invalid_argument` for no roles, and
+   * Takes effect on the account's next request. Throws `not_found`, `invalid_argument` for no roles or grants, and
    * `failed_precondition` if no admin would be left.
    */
   async setRoles(name: string, roles: readonly Role[]): Promise<Account> {
-    refuseNoRole(roles);
     await this.#untilDone(async () => {
-      const { item, roles: before } = await this.#required(name);
+      const { item, roles: before, grants = [] } = await this.#required(name);
+      refuseNoRole(roles, grants);
       const isDemoted = before.includes('admin') && !roles.includes('admin');
       const otherAdmin = isDemoted ? await this.#anotherAdmin(name) : undefined;
       if (isDemoted && otherAdmin === undefined) throw lastAdmin(name);
       const record = { ...decodeRecord(accountRecord, item.value), roles: [...new Set(roles)] };
       const { succeeded } = await this.#change(name, {
         compares: [unchanged(item.key, item), ...(otherAdmin ? [unchanged(otherAdmin.item.key, otherAdmin.item)] : [])],
+        success: [{ kind: 'put', key: item.key, value: encodeRecord(accountRecord, record) }],
+      });
+      return succeeded;
+    });
+    return this.#required(name);
+  }
+
+  /**
+   * Replaces the grant for one namespace, or removes it if it has no operations. Takes effect on the account's next
+   * request. Throws `not_found` for an unknown account or grant, and the errors of `checkedGrants`.
+   */
+  async setGrant(name: string, grant: Grant): Promise<Account> {
+    await this.#untilDone(async () => {
+      const { item, grants: before = [] } = await this.#required(name);
+      const others = before.filter(({ namespace }) => namespace !== grant.namespace);
+      const grants = mergeGrants(checkedGrants([...others, grant]));
+      if (grant.operations.length === 0 && others.length === before.length) {
+        throw new CairnError('not_found', `${name} has no grant for ${JSON.stringify(grant.namespace)}`);
+      }
+      const record = { ...decodeRecord(accountRecord, item.value), grants };
+      const { succeeded } = await this.#change(name, {
+        compares: [unchanged(item.key, item)],
         success: [{ kind: 'put', key: item.key, value: encodeRecord(accountRecord, record) }],
       });
       return succeeded;
@@ -275,8 +300,9 @@ function deletionOf(name: string, { id, parent }: LongLivedToken): KvOperation[]
   return keys.map((start) => ({ kind: 'delete', range: { start } }));
 }
 
-function refuseNoRole(roles: readonly Role[]): void {
-  if (roles.length === 0) throw new CairnError('invalid_argument', 'an account must have at least one role');
+function refuseNoRole(roles: readonly Role[], grants: readonly Grant[]): void {
+  if (roles.length + grants.length > 0) return;
+  throw new CairnError('invalid_argument', 'an account must have at least one role or grant');
 }
 
 function lastAdmin(name: string): CairnError {

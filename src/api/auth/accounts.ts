@@ -5,15 +5,19 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
+import type { NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { accountsPrefix, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { RecordAudit } from '../audit/audit-entry.js';
 import { accountOfKey, accountPrefix, type Credential, credentialOfKey } from './account-records.js';
 import { AccountStore } from './account-store.js';
 import { Authenticator } from './authenticator.js';
 import { type Authorizer, createAuthorizer } from './authorizer.js';
 import { FailedLogins } from './failed-logins.js';
 import { LoginStore } from './login-store.js';
+import type { IssuerSettings } from './oidc/issuer-settings.js';
+import { Issuers } from './oidc/issuers.js';
 import { type CheckPassword, passwordCheck } from './password-check.js';
 import { type PasswordCost, PasswordHasher } from './password-hasher.js';
 import { revokeDescendants } from './revoke-descendants.js';
@@ -26,6 +30,10 @@ export interface AccountsDeps {
   readonly random: Random;
   readonly logger: Logger;
   readonly passwordCost: PasswordCost;
+  readonly issuers?: readonly IssuerSettings[] | undefined;
+  /** See `AuthenticatorDeps`. */
+  readonly namespaces?: (() => readonly NamespaceSettings[]) | undefined;
+  readonly audit?: RecordAudit | undefined;
   /** Called once, when this server first learns that an account exists. */
   readonly onExist?: (() => void) | undefined;
   /** Called whenever the signing key may have been rotated. */
@@ -41,6 +49,7 @@ export interface Accounts {
   readonly hasher: PasswordHasher;
   readonly failures: FailedLogins;
   readonly signed: SignedTokens;
+  readonly issuers: Issuers;
   readonly authenticator: Authenticator;
   readonly checkPassword: CheckPassword;
   /** See `rotateSigningKey`. This server uses the new key on return; others switch when their watch reports it. */
@@ -53,7 +62,7 @@ export interface Accounts {
 
 /** Creates the signing key if there is none. */
 export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
-  const { kv, clock, random, logger, passwordCost, onInvalidate } = deps;
+  const { kv, clock, random, logger, passwordCost, onInvalidate, audit, namespaces = () => [] } = deps;
   const readKeys = () => openSigningKeys(deps);
   await readKeys();
   const signed = new SignedTokens({ keys: readKeys, clock });
@@ -76,12 +85,16 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
   const logins = new LoginStore({ kv, clock, random, onChange });
   const hasher = new PasswordHasher({ random, cost: passwordCost });
   const failures = new FailedLogins(clock);
-  const checkPassword = passwordCheck({ accountStore, hasher, failures });
+  const checkPassword = passwordCheck({ accountStore, hasher, failures, audit });
+  const issuers = new Issuers({ settings: deps.issuers ?? [], clock, logger });
   const authenticator: Authenticator = new Authenticator({
     accountStore,
     logins,
     signed,
     checkPassword,
+    issuers,
+    namespaces,
+    audit,
     clock,
     random,
     onInvalidate,
@@ -130,6 +143,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     hasher,
     failures,
     signed,
+    issuers,
     authenticator,
     checkPassword,
     async rotateKey(overlapSeconds) {

@@ -6,19 +6,34 @@ import { createHash, createHmac } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { covers, matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
+import type { RecordAudit } from '../audit/audit-entry.js';
 import type { Account, AccountStore, LongLivedToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
+import { allows, commonGrants, type Grant, ownRights } from './grants.js';
 import type { LoginStore } from './login-store.js';
+import { type Issuers, oidcPrincipal } from './oidc/issuers.js';
 import type { CheckPassword } from './password-check.js';
-import { operationsOf, type Principal, type Session } from './principal.js';
-import type { SignedTokens } from './signed-tokens.js';
+import {
+  anonymousPrincipal,
+  isAnonymous,
+  noCredentials,
+  operationsOf,
+  type Principal,
+  type Session,
+} from './principal.js';
+import { type SignedTokens, tokenFormOf } from './signed-tokens.js';
 
 export interface AuthenticatorDeps {
   readonly accountStore: AccountStore;
   readonly logins: LoginStore;
   readonly signed: SignedTokens;
   readonly checkPassword: CheckPassword;
+  readonly issuers: Pick<Issuers, 'authenticate' | 'withStamp'>;
+  /** The settings of all namespaces. Call `forgetAll` when they change. */
+  namespaces(): readonly NamespaceSettings[];
+  readonly audit?: RecordAudit | undefined;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
   /** Called synchronously whenever cache entries are invalidated, so that workers drop their copies. */
@@ -47,13 +62,20 @@ export class Authenticator {
   /** Synchronous on a cache hit. Throws `unauthenticated` for missing or invalid credentials. */
   authenticate(caller: Caller): Principal | Promise<Principal> {
     const presented = presentedBy(caller);
-    if (presented === undefined) throw new CairnError('unauthenticated', 'this server requires credentials');
+    if (presented === undefined) return this.#publicReader();
     const key = createHmac('sha256', this.#secret).update(presented).digest('base64');
     const known = this.#known.get(key);
     if (known !== undefined && known.until > this.deps.clock.now()) return known.principal;
     const inFlight = this.#inFlight.get(key) ?? this.#find(key, caller);
     this.#inFlight.set(key, inFlight);
     return inFlight;
+  }
+
+  #publicReader(): Principal {
+    const cachedUntil = this.deps.clock.now() + limits.credentialCacheMilliseconds;
+    const reader = withNamespaces({ ...anonymousPrincipal, cachedUntil }, this.deps.namespaces());
+    if (reader.grants === undefined) throw noCredentials();
+    return reader;
   }
 
   /** Invalidates the account's cache entries. */
@@ -81,7 +103,8 @@ export class Authenticator {
   async #find(key: string, caller: Caller): Promise<Principal> {
     const changesBefore = this.#changes;
     try {
-      const known = await this.#lookUp(caller);
+      const found = await this.#lookUp(caller);
+      const known = { ...found, principal: withNamespaces(found.principal, this.deps.namespaces()) };
       if (!this.#isFollowing || this.#changes !== changesBefore) return known.principal;
       const principal = { ...known.principal, cachedUntil: known.until };
       this.#remember(key, { ...known, principal });
@@ -110,13 +133,28 @@ export class Authenticator {
       return { principal: principalOf(account, undefined), until: soon };
     }
     const credentials = parseAuthorization(authorization);
-    if (credentials.scheme === 'bearer') return this.#lookUpToken(credentials.token, soon);
+    if (credentials.scheme === 'bearer') {
+      const { token } = credentials;
+      return tokenFormOf(token) === 'foreign' ? this.#lookUpOidc(token, address, soon) : this.#lookUpToken(token, soon);
+    }
     const account = await this.deps.checkPassword(credentials.name, credentials.password, address);
     return { principal: { ...principalOf(account, undefined), accountStamp: passwordStamp(account) }, until: soon };
   }
 
+  async #lookUpOidc(token: string, address: string, soon: number): Promise<CacheEntry> {
+    const principal = await this.deps.issuers.authenticate(token);
+    const details = { grants: principal.grants };
+    this.deps.audit?.({ event: 'login', account: principal.name, address, method: 'oidc', outcome: 'ok', details });
+    return { principal, until: Math.min(soon, principal.expiresAt!) };
+  }
+
   async #lookUpToken(text: string, soon: number): Promise<CacheEntry> {
-    const { kind, name, id, expiresAt } = await this.deps.signed.verify(text, ['access', 'token']);
+    const claims = await this.deps.signed.verify(text, ['access', 'token', 'scoped', 'exchanged']);
+    const { kind, name, id, expiresAt } = claims;
+    if (kind === 'exchanged') {
+      const principal = { ...oidcPrincipal(name, id, claims.data as Grant[], 1000 * expiresAt!), isLimited: true };
+      return { principal: this.#confirmOidc(principal), until: Math.min(soon, 1000 * expiresAt!) };
+    }
     const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
     const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
     if (ends <= this.deps.clock.now()) throw ended();
@@ -143,7 +181,19 @@ export class Authenticator {
    * Returns an earlier principal with its current permissions. Throws `unauthenticated` if its account, password, login
    * or token is gone. An expired access token is accepted as long as its login is valid.
    */
-  async reauthenticate({ name, session, accountStamp }: Principal): Promise<Principal> {
+  async reauthenticate(principal: Principal): Promise<Principal> {
+    if (isAnonymous(principal)) return this.#publicReader();
+    const current = principal.issuerStamp ? this.#confirmOidc(principal) : await this.#lookUpAgain(principal);
+    return withNamespaces(current, this.deps.namespaces());
+  }
+
+  #confirmOidc(principal: Principal): Principal {
+    const { issuers, clock } = this.deps;
+    if (principal.expiresAt! <= clock.now() || issuers.withStamp(principal.issuerStamp!) === undefined) throw ended();
+    return principal;
+  }
+
+  async #lookUpAgain({ name, session, accountStamp }: Principal): Promise<Principal> {
     if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
     const account = await this.deps.accountStore.get(name);
     const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
@@ -176,5 +226,30 @@ function principalOf(account: Account, session: Session | undefined, token?: Lon
   const granted = all.filter((operation) => token === undefined || token.operations.includes(operation));
   // Records of 0.2.0 lack `isLimited`. A token with `admin` could grant itself anything, so it is never limited.
   const isLimited = (token?.isLimited ?? granted.length < all.length) && !granted.includes('admin');
-  return { name, roles, operations: new Set(granted), session, isLimited, accountStamp: creationStamp(account) };
+  const ofAccount = { operations: new Set(all), grants: account.grants };
+  const ofToken = token && {
+    operations: new Set(token.operations),
+    grants: token.grants === 'account' ? account.grants : token.grants,
+  };
+  const grants = commonGrants(ofAccount, ofToken ?? ofAccount);
+  return {
+    ...{ name, roles, operations: new Set(granted), session, isLimited, accountStamp: creationStamp(account) },
+    ...(grants.length > 0 && { grants }),
+  };
+}
+
+/** Adds the right to read the public namespaces, and the settings that concern the principal. */
+function withNamespaces(principal: Principal, all: readonly NamespaceSettings[]): Principal {
+  const own = ownRights(principal);
+  const opened = all.filter(({ namespace, isPublic }) => isPublic && !allows(own, 'read', namespace));
+  const grants = [
+    ...own.grants,
+    ...opened.map(({ namespace }): Grant => ({ namespace, operations: ['read'], isPublic: true })),
+  ];
+  const isConcerned = (settings: NamespaceSettings) =>
+    principal.operations.size > 0 ||
+    grants.some(({ namespace }) => covers(namespace, settings.namespace) || matchedNamespace(settings, namespace));
+  const settings = all.filter((each) => (each.fallback || each.isWriteOnce) && isConcerned(each));
+  const { grants: _grants, settings: _settings, ...rest } = principal;
+  return { ...rest, ...(grants.length > 0 && { grants }), ...(settings.length > 0 && { settings }) };
 }

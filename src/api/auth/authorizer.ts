@@ -4,7 +4,16 @@
 import type { Clock } from '../../base/clock.js';
 import type { Authenticator } from './authenticator.js';
 import type { Caller } from './credentials.js';
-import { anonymousPrincipal, authorize, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
+import { type DataOperation, namespacesOf } from './grants.js';
+import {
+  anonymousPrincipal,
+  authorize,
+  authorizeName,
+  operationOf,
+  type Permission,
+  type Principal,
+  unrestrictedPrincipal,
+} from './principal.js';
 import { type Readmit, RevocationWatch } from './revocation-watch.js';
 
 export interface Authorizer {
@@ -37,7 +46,15 @@ export interface AuthorizerDeps {
 
 export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerDeps): Authorizer {
   const readmit: Readmit = async (principal, permission) => {
-    if (isClosed()) authorize(await authenticator.reauthenticate(principal), permission);
+    if (!isClosed()) return;
+    const current = await authenticator.reauthenticate(principal);
+    authorize(current, permission);
+    if (!permission.endsWith(':name') && !permission.endsWith(':report')) return;
+    // The call may be using any name that the caller had, so it ends if the caller has lost one.
+    const operation = operationOf(permission) as DataOperation;
+    const before = namespacesOf(principal, operation);
+    if (before === undefined) authorize(current, operation);
+    for (const namespace of before ?? []) authorizeName({ ...current, settings: undefined }, operation, namespace);
   };
   const revocations = new RevocationWatch(clock, readmit);
   return {

@@ -4,12 +4,13 @@ import { backgroundHeader } from '../../base/background-header.js';
 import type { BlobHandle, BlobStore, Protection } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
+import { allowsAnywhere } from './grants.js';
 import type { Principal } from './principal.js';
 
 /** Undefined stands for a full lease. `header` returns a request header. */
 export function protectionFor(principal: Principal, header: (name: string) => unknown): Protection | undefined {
   if (header(backgroundHeader) === '1') return 'none';
-  return principal.operations.has('write') ? undefined : 'reader';
+  return allowsAnywhere(principal, 'write') ? undefined : 'reader';
 }
 
 /** Returns the dependencies with which a call reads blobs. */

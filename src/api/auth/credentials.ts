@@ -2,7 +2,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { hasTokenForm } from './signed-tokens.js';
+import { tokenFormOf } from './signed-tokens.js';
 
 export interface Caller {
   /** The `Authorization` header, or its equivalent in another protocol. */
@@ -32,6 +32,6 @@ export function parseAuthorization(text: string): Credentials {
   const colon = pair.indexOf(':');
   if (colon < 0) throw new CairnError('unauthenticated', 'Basic credentials must have the form name:password');
   const password = pair.slice(colon + 1);
-  if (hasTokenForm(password)) return { scheme: 'bearer', token: password };
+  if (tokenFormOf(password) !== undefined) return { scheme: 'bearer', token: password };
   return { scheme: 'basic', name: pair.slice(0, colon), password };
 }

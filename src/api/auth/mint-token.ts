@@ -10,9 +10,23 @@ import { limits } from '../../base/limits.js';
 import { type Credential, isSavedLogin } from './account-records.js';
 import type { LongLivedToken } from './account-store.js';
 import type { Accounts } from './accounts.js';
-import { type Operation, operationsOf, type Principal } from './principal.js';
+import {
+  allows,
+  allowsAnywhere,
+  checkedGrants,
+  commonGrants,
+  type DataOperation,
+  dataOperations,
+  type Grant,
+  mergeGrants,
+  ownRights,
+  type Rights,
+} from './grants.js';
+import { type Operation, operations, operationsOf, type Principal } from './principal.js';
 
 export interface TokenRequest {
+  /** Makes the token scoped. A grant without operations gets those that the account and the creator have. */
+  readonly grants?: readonly Grant[] | undefined;
   readonly name: string;
   readonly label: string;
   /** If empty, all operations that both the account and the creator have. */
@@ -29,32 +43,70 @@ export async function mintToken(
   { accountStore, logins, signed }: Pick<Accounts, 'accountStore' | 'logins' | 'signed'>,
   clock: Pick<Clock, 'now'>,
   creator: Principal,
-  { name, label, operations: requested, seconds }: TokenRequest,
+  { name, label, operations: requested, grants: scope, seconds }: TokenRequest,
 ): Promise<{ readonly text: string; readonly token: LongLivedToken }> {
   if (seconds < 0 || seconds > limits.lastingTokenSecondsMax) {
     throw new CairnError('invalid_argument', `invalid token lifetime: ${seconds} seconds`);
   }
   const account = await accountStore.get(name);
   if (account === undefined) throw new CairnError('not_found', `account ${JSON.stringify(name)} not found`);
-  const grantable = operationsOf(account.roles).filter((operation) => creator.operations.has(operation));
-  const operations = requested.length === 0 ? grantable : requested;
-  for (const operation of operations) {
-    if (grantable.includes(operation)) continue;
-    throw new CairnError(
-      'permission_denied',
-      `cannot grant ${operation} to a token of ${name}: the account or the caller lacks that permission`,
-    );
-  }
+  const ofAccount = { operations: new Set(operationsOf(account.roles)), grants: account.grants };
+  const rights = tokenRights(name, ofAccount, creator, { operations: requested, grants: scope });
+  const isLimited = requested.length > 0 || scope !== undefined || creator.isLimited === true;
+  // So that a saved login gets the grants that its account is given later.
+  const grants = !isLimited && (await getsLaterGrants(accountStore, creator, name)) ? 'account' : rights.grants;
   const wanted = seconds === 0 ? Number.POSITIVE_INFINITY : Math.floor(clock.now() / 1000) + seconds;
   const origin = await originOf({ accountStore, logins }, clock.now(), creator);
   const last = 'parent' in origin ? Math.min(wanted, Math.floor(origin.expiresAt / 1000)) : wanted;
   const expiresAt = last === Number.POSITIVE_INFINITY ? undefined : last;
   const token = await accountStore.createToken(name, {
-    ...{ label, operations, expiresAt: expiresAt && expiresAt * 1000 },
-    ...((requested.length > 0 || creator.isLimited) && { isLimited: true }),
+    ...{ label, operations: rights.operations, expiresAt: expiresAt && expiresAt * 1000 },
+    ...(grants.length > 0 && { grants }),
+    ...(isLimited && { isLimited }),
     ...('parent' in origin ? { parent: origin.parent } : isSavedLogin({ label }) && origin),
   });
-  return { text: await signed.sign({ kind: 'token', name, id: token.id, turn: 0, expiresAt }), token };
+  const kind = rights.operations.length === 0 ? 'scoped' : 'token';
+  return { text: await signed.sign({ kind, name, id: token.id, turn: 0, expiresAt }), token };
+}
+
+/** Whether the creator will have every right that a later grant could give the account. */
+async function getsLaterGrants(store: Accounts['accountStore'], creator: Principal, name: string): Promise<boolean> {
+  if (dataOperations.every((each) => creator.operations.has(each))) return true;
+  if (name !== creator.name) return false;
+  return creator.session?.kind !== 'token' || (await store.token(name, creator.session.id))?.grants === 'account';
+}
+
+/** What a new token gets of the rights that both its account and its creator have. Throws if the request exceeds them. */
+export function tokenRights(
+  name: string,
+  account: Rights,
+  creator: Rights,
+  { operations: requested, grants: scope }: Pick<TokenRequest, 'operations' | 'grants'>,
+): { readonly operations: Operation[]; readonly grants: Grant[] } {
+  const both = {
+    operations: new Set(operations.filter((each) => account.operations.has(each) && creator.operations.has(each))),
+    grants: commonGrants(ownRights(account), ownRights(creator)),
+  };
+  const refusal = (what: string) =>
+    new CairnError(
+      'permission_denied',
+      `cannot grant ${what} to a token of ${name}: the account or the caller lacks that permission`,
+    );
+  if (scope === undefined) {
+    const isWanted = (operation: Operation) => requested.length === 0 || requested.includes(operation);
+    const lacking = requested.find((each) => !allowsAnywhere(both, each as DataOperation));
+    if (lacking !== undefined) throw refusal(lacking);
+    const grants = both.grants.map((grant) => ({ ...grant, operations: grant.operations.filter(isWanted) }));
+    return { operations: [...both.operations].filter(isWanted), grants: mergeGrants(grants) };
+  }
+  if (scope.length === 0) throw new CairnError('invalid_argument', 'a scoped token must have at least one grant');
+  const grants = checkedGrants(scope).map(({ namespace, operations: wanted }) => {
+    const allowed = dataOperations.filter((each) => allows(both, each, namespace));
+    const lacking = allowed.length === 0 ? (wanted[0] ?? 'anything') : wanted.find((each) => !allowed.includes(each));
+    if (lacking !== undefined) throw refusal(`${lacking} in ${JSON.stringify(namespace)}`);
+    return { namespace, operations: wanted.length === 0 ? allowed : wanted };
+  });
+  return { operations: [], grants: mergeGrants(grants) };
 }
 
 /** When the creator last presented the password, or else the token's parent and its expiry. Unix milliseconds. */

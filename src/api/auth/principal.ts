@@ -1,7 +1,9 @@
-// The permission model. An account has roles, each role grants operations, and a token may be limited to some of them.
-// `authorize` makes the decision for all protocols.
+// The permission model. An account has roles, which allow operations on the whole store, and grants, which allow them in
+// namespaces. A token may have less. `authorize` and `authorizeName` make the decisions for all protocols.
 
 import { CairnError } from '../../base/errors.js';
+import { matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
+import { allows, allowsAnywhere, type DataOperation, type Grant, namespacesOf } from './grants.js';
 
 /** `admin` covers managing accounts and the server. `node` covers calls between the nodes of a cluster. */
 export const operations = ['read', 'write', 'delete', 'admin', 'node'] as const;
@@ -17,8 +19,21 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
   node: ['read', 'write', 'delete', 'node'],
 };
 
-/** What a method or route requires of its caller: an operation, any account, or nothing. */
-export type Permission = Operation | 'account' | 'public';
+/**
+ * What a method or route requires of its caller: an operation on the whole store, any account, or nothing. With a suffix,
+ * the operation in any namespace is enough:
+ *
+ * - `:blob` reaches blobs only by their full digests.
+ * - `:name` reaches names. Its handler must call `authorizeName` for each, or list only what `namespacesOf` allows.
+ * - `:report` is like `:name`, but is expensive or open-ended, so it needs credentials even for a public namespace.
+ */
+export type Permission =
+  | Operation
+  | `${DataOperation}:name`
+  | `${'read' | 'write'}:blob`
+  | 'read:report'
+  | 'account'
+  | 'public';
 
 /** The revocable login or token with which a principal authenticated. */
 export interface Session {
@@ -27,10 +42,17 @@ export interface Session {
 }
 
 export interface Principal {
-  /** The account's name; empty for the unrestricted and the anonymous principal. */
+  /** The account's name, or `oidc:` and the subject. Empty for a caller without credentials. */
   readonly name: string;
   readonly roles: readonly Role[];
+  /** The operations on the whole store. */
   readonly operations: ReadonlySet<Operation>;
+  /** What the caller may do in namespaces, in addition. */
+  readonly grants?: readonly Grant[] | undefined;
+  /** The fallbacks and write-once settings that concern the caller, by name. They reach workers and tiers this way. */
+  readonly settings?: readonly NamespaceSettings[] | undefined;
+  /** Identifies the issuer of an OIDC caller, and its settings. */
+  readonly issuerStamp?: string;
   /** Undefined for a caller that presented a password or a certificate. */
   readonly session: Session | undefined;
   /** The caller presented a token that was restricted to some operations, and `admin` is not among them. */
@@ -63,9 +85,61 @@ export function operationsOf(held: readonly Role[]): Operation[] {
   return operations.filter((operation) => granted.has(operation));
 }
 
-/** Throws `permission_denied` unless the principal has the permission. */
-export function authorize({ name, roles, operations: granted }: Principal, permission: Permission): void {
-  if (permission === 'public' || permission === 'account' || granted.has(permission)) return;
-  const holder = operationsOf(roles).includes(permission) ? 'this token of ' : '';
-  throw new CairnError('permission_denied', `${holder}${JSON.stringify(name)} lacks the "${permission}" permission`);
+const operationsOfPermissions = {
+  ...{ 'read:blob': 'read', 'read:name': 'read', 'read:report': 'read' },
+  ...{ 'write:blob': 'write', 'write:name': 'write', 'delete:name': 'delete' },
+} as const;
+
+const isForNamespaces = (permission: Permission) => permission in operationsOfPermissions;
+
+/** The permission without its suffix. */
+export function operationOf(permission: Permission): Operation | 'account' | 'public' {
+  return (operationsOfPermissions as Record<string, DataOperation>)[permission] ?? (permission as Operation);
+}
+
+/** Whether the caller presented no credentials to a server with accounts. */
+export function isAnonymous({ name, operations: granted }: Principal): boolean {
+  return name === '' && granted.size === 0;
+}
+
+/** Throws `permission_denied` unless the principal has the permission, or `unauthenticated` if it is anonymous. */
+export function authorize(principal: Principal, permission: Permission): void {
+  const operation = operationOf(permission);
+  if (operation === 'public' || (operation !== 'account' && principal.operations.has(operation))) return;
+  const needsCredentials = permission === 'account' || permission === 'read:report';
+  if (needsCredentials && isAnonymous(principal)) throw noCredentials();
+  if (operation === 'account') return;
+  const isGranted = allowsAnywhere(principal, operation as DataOperation);
+  if (isGranted && isForNamespaces(permission)) return;
+  throw refusal(principal, operation, isGranted ? ' for the whole store' : '');
+}
+
+/** Like `authorize`, for an operation on one name. */
+export function authorizeName(principal: Principal, operation: DataOperation, name: string): void {
+  if (!needsName(principal, operation)) return;
+  if (!allows(principal, operation, name)) throw refusal(principal, operation, ` for ${JSON.stringify(name)}`);
+  if (operation !== 'delete' || principal.operations.has('admin')) return;
+  if (!principal.settings?.some((each) => each.isWriteOnce && matchedNamespace(each, name) !== undefined)) return;
+  const message = `${JSON.stringify(name)} is in a write-once namespace, where only an admin can delete`;
+  throw new CairnError('permission_denied', message, { subject: { kind: 'account', id: principal.name } });
+}
+
+/** Whether `authorizeName` may refuse. If not, the name need not be looked up. */
+export function needsName({ operations: granted, settings }: Principal, operation: DataOperation): boolean {
+  return !granted.has(operation) || (operation === 'delete' && settings !== undefined);
+}
+
+export function noCredentials(): CairnError {
+  return new CairnError('unauthenticated', 'this server requires credentials');
+}
+
+function refusal(principal: Principal, operation: Operation, target: string): CairnError {
+  // Many clients send their credentials only when they are challenged.
+  if (isAnonymous(principal)) return noCredentials();
+  const { name, roles } = principal;
+  const holder = operationsOf(roles).includes(operation) ? 'this token of ' : '';
+  const own = target === '' ? [] : namespacesOf(principal, operation as DataOperation)!;
+  const hint = own.length === 0 ? '' : `; it has that only in ${own.join(', ')}`;
+  const message = `${holder}${JSON.stringify(name)} lacks the "${operation}" permission${target}${hint}`;
+  return new CairnError('permission_denied', message, { subject: { kind: 'account', id: name } });
 }

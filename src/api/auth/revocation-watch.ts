@@ -57,7 +57,9 @@ export class RevocationWatch {
         continue;
       }
       const { principal, permission } = call;
-      const key = `${principal.name} ${principal.session?.id ?? principal.accountStamp} ${permission}`;
+      const { name, session, accountStamp, issuerStamp, expiresAt, operations, grants } = principal;
+      const credentials = session?.id ?? accountStamp ?? [issuerStamp, expiresAt];
+      const key = JSON.stringify([name, credentials, permission, [...operations], grants]);
       const check = checks.get(key) ?? this.readmit(principal, permission);
       checks.set(key, check);
       check.then(

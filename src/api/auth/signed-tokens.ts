@@ -1,6 +1,6 @@
 // Signs and verifies JSON Web Tokens (RFC 7519) with HMAC-SHA256 and the store's signing key. A token names its
 // account, its kind, and its login or token record. It is valid only while that record exists, which the authenticator
-// checks. Node tokens have no record.
+// checks. Node tokens, links and exchanged tokens have no record.
 
 import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';
 import { type Clock, dateAt } from '../../base/clock.js';
@@ -8,8 +8,11 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { SigningKeys } from './signing-keys.js';
 
-/** `access` and `refresh` belong to a login, `token` is a long-lived token, and `node` identifies a node. */
-export type TokenKind = 'access' | 'refresh' | 'token' | 'node';
+/**
+ * `access` and `refresh` belong to a login, `token` is a long-lived token, and `node` identifies a node. `scoped` is a
+ * `token` with only grants, which 0.2.0 rejects as an unknown kind. `exchanged` was created with an OIDC token.
+ */
+export type TokenKind = 'access' | 'refresh' | 'token' | 'scoped' | 'node' | 'link' | 'exchanged';
 
 export interface TokenClaims {
   readonly kind: TokenKind;
@@ -21,6 +24,8 @@ export interface TokenClaims {
   readonly turn: number;
   /** Seconds since the Unix epoch; undefined if the token never expires. */
   readonly expiresAt: number | undefined;
+  /** JSON that a token without a record carries. Its holder can read it. */
+  readonly data?: unknown;
 }
 
 const issuer = 'cairn';
@@ -29,12 +34,13 @@ const algorithm = 'HS256';
 /** The keys, or a function that fetches them on each use. */
 export type KeySource = SigningKeys | (() => Promise<SigningKeys>);
 
-/** Whether the text has the form of a token that some Cairn server issued. It may still be invalid. */
-export function hasTokenForm(text: string): boolean {
+/** Whose JSON Web Token the text claims to be: some Cairn server's or another issuer's. Undefined if it is none. */
+export function tokenFormOf(text: string): 'own' | 'foreign' | undefined {
   try {
-    return decodeJwt(text).iss === issuer;
+    const { iss } = decodeJwt(text);
+    return iss === undefined ? undefined : iss === issuer ? 'own' : 'foreign';
   } catch {
-    return false;
+    return undefined;
   }
 }
 
@@ -51,9 +57,9 @@ export class SignedTokens {
     this.#keys = keys;
   }
 
-  async sign({ kind, name, id, turn, expiresAt }: TokenClaims): Promise<string> {
+  async sign({ kind, name, id, turn, expiresAt, data }: TokenClaims): Promise<string> {
     const { current } = await this.#presentKeys();
-    const jwt = new SignJWT({ kind, sid: id, ...(kind === 'refresh' && { turn }) })
+    const jwt = new SignJWT({ kind, sid: id, data, ...(kind === 'refresh' && { turn }) })
       .setProtectedHeader({ alg: algorithm, typ: 'JWT' })
       .setIssuer(issuer)
       .setSubject(name)
@@ -84,11 +90,11 @@ export class SignedTokens {
   async #verifyBy(key: Uint8Array, text: string, kinds: readonly TokenKind[]): Promise<TokenClaims | undefined> {
     try {
       const options = { issuer, algorithms: [algorithm], currentDate: dateAt(this.#clock.now()) };
-      const { sub, kind, sid, turn = 0, exp } = (await jwtVerify(text, key, options)).payload;
+      const { sub, kind, sid, turn = 0, exp, data } = (await jwtVerify(text, key, options)).payload;
       const known = kinds.find((each) => each === kind);
       if (known === undefined || typeof sub !== 'string' || typeof sid !== 'string') throw invalidToken();
       if (typeof turn !== 'number') throw invalidToken();
-      return { kind: known, name: sub, id: sid, turn, expiresAt: exp };
+      return { kind: known, name: sub, id: sid, turn, expiresAt: exp, ...(data !== undefined && { data }) };
     } catch (error) {
       if (error instanceof errors.JWSSignatureVerificationFailed) return undefined;
       if (error instanceof errors.JWTExpired) throw new CairnError('unauthenticated', 'the token has expired');

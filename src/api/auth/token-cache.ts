@@ -22,7 +22,7 @@ interface Entry {
 }
 
 export class TokenCache {
-  /** By Authorization header, oldest first. */
+  /** By Authorization header, oldest first. The reader of public namespaces has an empty one. */
   readonly #entries = new Map<string, Entry>();
 
   constructor(private readonly deps: TokenCacheDeps) {}
@@ -30,8 +30,9 @@ export class TokenCache {
   /** Same contract as `Authorizer.admit` on a server with accounts. Synchronous on a cache hit. */
   admit(caller: Caller, permission: Permission): Principal | Promise<Principal> {
     const { admit, generation, clock } = this.deps;
-    const { authorization = '' } = caller;
-    if (permission === 'public' || !/^bearer /i.test(authorization)) return admit(caller, permission);
+    const { authorization = '', certificateName } = caller;
+    const hasNothing = caller.authorization === undefined && certificateName === undefined;
+    if (permission === 'public' || !(hasNothing || /^bearer /i.test(authorization))) return admit(caller, permission);
     // Read before the call, so that a change during the call voids its result.
     const current = generation();
     const entry = this.#entries.get(authorization);

@@ -3,6 +3,17 @@
 import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
+/** `account` covers passwords, grants, tokens and the settings of namespaces. */
+export type AuditEvent = 'login' | 'refused' | 'account' | 'cluster' | 'delete' | 'link';
+
+/** What a handler adds to the record of a call that is audited. Details must never include secrets. */
+export interface AuditMark {
+  readonly event: AuditEvent;
+  /** The caller, if the call was refused before it was admitted. */
+  readonly account?: string | undefined;
+  readonly details: Readonly<Record<string, unknown>>;
+}
+
 /** A finished RPC. */
 export interface CallRecord {
   readonly id: string;
@@ -19,6 +30,8 @@ export interface CallRecord {
   readonly bytesIn: number;
   readonly bytesOut: number;
   readonly milliseconds: number;
+  /** Set if the call belongs in the audit log. */
+  readonly audit?: AuditMark | undefined;
 }
 
 /** For HTTP, `method` is the HTTP method and the route, as in `PUT /blobs/{hash}`. */
@@ -45,7 +58,7 @@ export interface SlowCallLogger {
 /** Logs every call at debug level. */
 export function callLogger(logger: DebugLogger): CallObserver {
   return (call) => {
-    if (logger.isLevelEnabled('debug')) logger.debug(call, 'call');
+    if (logger.isLevelEnabled('debug')) logger.debug({ ...call, audit: undefined }, 'call');
   };
 }
 
@@ -59,7 +72,7 @@ export function slowCallLogger(logger: SlowCallLogger, milliseconds: number): Ca
     if (call.milliseconds <= milliseconds) return;
     const transferMilliseconds = (1000 * (call.bytesIn + call.bytesOut)) / limits.slowTransferBytes;
     if (call.milliseconds - transferMilliseconds > milliseconds && !longCalls.test(call.method)) {
-      logger.info(call, 'slow call');
+      logger.info({ ...call, audit: undefined }, 'slow call');
     }
   };
 }

@@ -128,7 +128,8 @@ const pathlessMessages: Partial<Record<ErrorCode, string>> = {
 /** The message of an error in a form that is safe to send to clients. */
 export function publicMessage(error: unknown): string {
   if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
-  const pathless = error.message.includes('/') ? pathlessMessages[error.code] : undefined;
+  const mayHavePath = error.message.includes('/') && error.subject?.kind !== 'namespace';
+  const pathless = mayHavePath ? pathlessMessages[error.code] : undefined;
   return error.publicMessage ?? pathless ?? shortened(error.message);
 }
 

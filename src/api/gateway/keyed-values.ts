@@ -1,9 +1,14 @@
 // Key-value storage for the HTTP gateways. A value is a blob, and a reference maps the build tool's cache key to it.
 
-import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type Reference, type ReferenceName, readReference } from '../../names/cache-key/reference.js';
+import {
+  type LiveReference,
+  type Reference,
+  type ReferenceName,
+  readReference,
+} from '../../names/cache-key/reference.js';
+import { authorizeKey, keysToRead } from '../auth/key-access.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
@@ -13,7 +18,7 @@ import { uploadedValue } from './uploaded-value.js';
 interface ValueView {
   headersOf?(details: Reference['details']): ResponseHeaders;
   /** Whether the blobs that the value refers to exist. If not, the lookup is a miss. */
-  isUsable?(value: Digest): Promise<boolean>;
+  isUsable?(reference: LiveReference): Promise<boolean>;
 }
 
 /** Throws `invalid_argument` for a name that is empty or too long. */
@@ -32,18 +37,31 @@ export async function readValue(
   name: ReferenceName,
   { headersOf = () => ({}), isUsable = async () => true }: ValueView = {},
 ): Promise<HttpResponse> {
-  return countedLookup(deps, exchange, name.namespace, async () => {
-    const reference = await readReference(deps.keyRecords, checkedName(name));
-    if (reference === undefined || !(await isUsable(reference.blob))) {
-      throw new CairnError('not_found', 'key not found');
-    }
+  const keys = keysToRead(exchange.principal, checkedName(name));
+  const serve = async (key: ReferenceName): Promise<HttpResponse> => {
+    const reference = await readReference(deps.keyRecords, key);
+    if (reference === undefined || !(await isUsable(reference))) throw new CairnError('not_found', 'key not found');
     return serveBlob({ store: deps.blobs, random: deps.random }, exchange, reference.blob.hash, {
       contentType: 'application/octet-stream',
       // The key may be overwritten.
       headers: { 'cache-control': 'no-cache', ...headersOf(reference.details) },
       size: undefined,
     });
-  });
+  };
+  return countedLookup(deps, exchange, name.namespace, () => firstFound(keys, serve));
+}
+
+/** Tries the keys of `keysToRead` until one is not `not_found`. */
+export async function firstFound<T>(
+  keys: readonly ReferenceName[],
+  find: (key: ReferenceName) => Promise<T>,
+): Promise<T> {
+  try {
+    return await find(keys[0]!);
+  } catch (error) {
+    if (keys.length === 1 || errorCode(error) !== 'not_found') throw error;
+    return firstFound(keys.slice(1), find);
+  }
 }
 
 /** Counts a GET as a hit or a miss. */
@@ -71,7 +89,7 @@ export async function writeValue(
   name: ReferenceName,
   details: Reference['details'] = {},
 ): Promise<void> {
-  checkedName(name);
+  authorizeKey(exchange.principal, 'write', checkedName(name));
   const { size, pieces } = uploadedValue(exchange);
   await references.put(name, pieces, { signal: exchange.signal, size, details });
 }

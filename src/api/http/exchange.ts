@@ -6,10 +6,12 @@ import type { Protection } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { refusalMark } from '../audit/audit-entry.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { protectionFor } from '../auth/blob-protection.js';
 import { challengeFor } from '../auth/challenge.js';
-import { anonymousPrincipal, authorize, type Permission, type Principal } from '../auth/principal.js';
+import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
+import type { AuditMark } from '../common/call-log.js';
 import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
@@ -41,11 +43,15 @@ export class Exchange {
   code: ErrorCode | 'ok' = 'ok';
   /** For the request's lookups, once it is admitted. */
   protection: Protection | undefined;
+  /** The name of what the path identifies by id, for the audit log. */
+  subjectName: string | undefined;
   /** The cause, if the server was at fault. */
   fault: unknown;
   /** Builds the body of an error, except in the file API. */
   describeError = describeErrorAsJson;
-  #principal = anonymousPrincipal;
+  principal = anonymousPrincipal;
+  /** Set if the request was refused. */
+  refusal: AuditMark | undefined;
   #search = '';
   #query: URLSearchParams | undefined;
   #cancelTimeout: (() => void) | undefined;
@@ -83,18 +89,13 @@ export class Exchange {
   /** Records the admitted caller, and aborts the exchange if it loses the permission. */
   admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
-    this.#principal = principal;
+    this.principal = principal;
     this.protection = protectionFor(principal, (name) => this.header(name));
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {
       this.#fail('unauthenticated');
       this.abortResponse();
     });
-  }
-
-  /** For a permission that depends on the request's body. Throws `permission_denied` if the caller lacks it. */
-  require(permission: Permission): void {
-    authorize(this.#principal, permission);
   }
 
   /** Turns this exchange into a GET of the URL. */
@@ -178,6 +179,7 @@ export class Exchange {
     const { cause: error, headers, status } = reason instanceof Refusal ? reason : { cause: reason };
     const code = errorCode(error);
     this.#fail(code);
+    this.refusal ??= refusalMark(error);
     if (isServerFault(code)) this.fault = error;
     if (this.response.headersSent) {
       this.abortResponse();

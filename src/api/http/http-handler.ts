@@ -8,12 +8,13 @@ import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-request
 import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
 import { connectionOf } from '../auth/connection.js';
-import { anonymousPrincipal } from '../auth/principal.js';
-import type { CallObserver } from '../common/call-log.js';
+import { anonymousPrincipal, operationOf, type Permission } from '../auth/principal.js';
+import type { AuditMark, CallObserver } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { Exchange, type ExchangeDeps } from './exchange.js';
+import { withoutLink } from './link-routes.js';
 import { servePlainGet } from './plain-get.js';
 import { wantsWholeBlob } from './read-blob.js';
 import type { HttpResponse } from './response.js';
@@ -55,7 +56,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
   function run(
     exchange: Exchange,
     { peer, address }: Connection,
-    { name, handle }: Pick<Found, 'name' | 'handle'>,
+    { name, need, handle }: Pick<Found, 'name' | 'need' | 'handle'>,
   ): void {
     const started = deps.clock.monotonic();
     const id = deps.nextCallId();
@@ -64,7 +65,8 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
       const { account, code, bytesIn, bytesOut, fault } = exchange;
       if (fault !== undefined) deps.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
       const milliseconds = deps.clock.monotonic() - started;
-      deps.onCall({ id, peer, account, protocol: 'http', method: name, code, bytesIn, bytesOut, milliseconds });
+      const audit = auditMarkOf(exchange, need);
+      deps.onCall({ id, peer, account, protocol: 'http', method: name, code, bytesIn, bytesOut, milliseconds, audit });
     });
     inFlight.add(call);
   }
@@ -92,6 +94,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
       const connection = connectionOf(request.socket);
       run(exchange, connection, {
         name,
+        need,
         async handle() {
           const { address, certificateName } = connection;
           const authorization = exchange.header('authorization');
@@ -114,6 +117,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
       const exchange = new Exchange(request, response, deps);
       run(exchange, connectionOf(request.socket), {
         name: 'refused',
+        need: 'public',
         handle() {
           throw error;
         },
@@ -123,6 +127,14 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
       await Promise.all(inFlight);
     },
   };
+}
+
+/** Refusals, deletions and the changes that need an admin belong in the audit log. */
+function auditMarkOf({ refusal, method, path, subjectName }: Exchange, need: Permission): AuditMark | undefined {
+  const isDeletion = operationOf(need) === 'delete' || (method === 'DELETE' && need !== 'public');
+  const event =
+    refusal?.event ?? (isDeletion ? 'delete' : need === 'admin' && method !== 'GET' ? 'cluster' : undefined);
+  return event && { ...refusal, event, details: { path: withoutLink(path), name: subjectName, ...refusal?.details } };
 }
 
 /** Runs the handler, and resolves when the response is closed. Never rejects. */

@@ -66,7 +66,7 @@ function admit({ authorizer }: PlainGetDeps, { authorization }: PlainGet, socket
   if (authorization === undefined || !bearer.test(authorization)) return undefined;
   const { address, certificateName } = connectionOf(socket);
   try {
-    return authorizer.admit({ authorization, address, certificateName }, 'read');
+    return authorizer.admit({ authorization, address, certificateName }, 'read:blob');
   } catch {
     return undefined;
   }
@@ -158,7 +158,7 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, pool, body 
     socket.destroy();
   };
   const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, abortWith('timeout'));
-  const cancelWatch = authorizer.watch(principal, 'read', abortWith('unauthenticated'));
+  const cancelWatch = authorizer.watch(principal, 'read:blob', abortWith('unauthenticated'));
   stopWatching = () => {
     cancelTimeout();
     cancelWatch();

@@ -1,7 +1,9 @@
 // The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
+import { namespacesOf } from '../auth/grants.js';
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
+import { metricsWithin } from '../metrics/namespace-metrics.js';
 import { readBlob } from './read-blob.js';
 import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
 import { jsonResponse } from './response.js';
@@ -25,29 +27,29 @@ export function routes(deps: RoutesDeps): Route[] {
     {
       path: '/blobs/{hash}',
       accept: sliceType,
-      methods: { GET: { need: 'read', handle: (exchange, hash) => readSlice(deps, exchange, hash) } },
+      methods: { GET: { need: 'read:blob', handle: (exchange, hash) => readSlice(deps, exchange, hash) } },
     },
     {
       path: '/blobs/{hash}',
       methods: {
-        GET: { need: 'read', handle: (exchange, hash) => readBlob(deps, exchange, hash) },
-        PUT: { need: 'write', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
+        GET: { need: 'read:blob', handle: (exchange, hash) => readBlob(deps, exchange, hash) },
+        PUT: { need: 'write:blob', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
         DELETE: { need: 'delete', isConditional: true, handle: (exchange, hash) => deleteBlob(store, exchange, hash) },
       },
     },
-    { path: '/blobs', methods: { POST: { need: 'write', handle: (exchange) => postBlob(deps, exchange) } } },
+    { path: '/blobs', methods: { POST: { need: 'write:blob', handle: (exchange) => postBlob(deps, exchange) } } },
     {
       path: '/trees/{tree}.tar',
-      methods: { GET: { need: 'read', handle: (exchange, tree) => serveTreeArchive(deps, exchange, tree) } },
+      methods: { GET: { need: 'read:name', handle: (exchange, tree) => serveTreeArchive(deps, exchange, tree) } },
     },
     {
       path: '/trees/{tree}',
-      methods: { GET: { need: 'read', handle: (exchange, tree) => serveTree(deps, exchange, tree, '') } },
+      methods: { GET: { need: 'read:name', handle: (exchange, tree) => serveTree(deps, exchange, tree, '') } },
     },
     {
       path: '/trees/{tree}/{path...}',
       methods: {
-        GET: { need: 'read', handle: (exchange, tree, path) => serveTree(deps, exchange, tree, `/${path}`) },
+        GET: { need: 'read:name', handle: (exchange, tree, path) => serveTree(deps, exchange, tree, `/${path}`) },
       },
     },
     {
@@ -80,10 +82,11 @@ export function routes(deps: RoutesDeps): Route[] {
       methods: {
         // Metrics reveal storage use and call rates, so they are not public.
         GET: {
-          need: 'read',
-          async handle() {
+          need: 'read:report',
+          async handle({ principal }) {
             const headers = { 'content-type': metrics.contentType, 'cache-control': 'no-store' };
-            return { status: 200, headers, body: Buffer.from(await metrics.render()) };
+            const text = metricsWithin(await metrics.render(), namespacesOf(principal, 'read'));
+            return { status: 200, headers, body: Buffer.from(text) };
           },
         },
       },

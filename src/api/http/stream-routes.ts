@@ -9,6 +9,7 @@ import type { Random } from '../../base/random.js';
 import type { LiveStreams, StreamRange } from '../../names/stream/live-streams.js';
 import type { StreamRow } from '../../names/stream/stream-rows.js';
 import type { StreamWriter } from '../../names/stream/stream-writer.js';
+import { authorizeName } from '../auth/principal.js';
 import { unsatisfiedRange } from './byte-ranges.js';
 import type { Exchange } from './exchange.js';
 import { passivePage } from './passive-page.js';
@@ -30,13 +31,13 @@ export function streamRoutes(deps: StreamRoutesDeps): Route[] {
     {
       path: '/streams/{key...}',
       methods: {
-        GET: { need: 'read', handle: (exchange, key) => readStream(deps, exchange, decodePart(key!)) },
+        GET: { need: 'read:name', handle: (exchange, key) => readStream(deps, exchange, decodePart(key!)) },
         POST: {
-          need: 'write',
+          need: 'write:name',
           handle: async (exchange, key) => published(await publishBody(deps, exchange, decodePart(key!))),
         },
         PUT: {
-          need: 'write',
+          need: 'write:name',
           async handle(exchange, key) {
             const writer = await publishBody(deps, exchange, decodePart(key!));
             await deps.streams.stop(decodePart(key!), writer.left);
@@ -50,6 +51,7 @@ export function streamRoutes(deps: StreamRoutesDeps): Route[] {
 
 async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: string): Promise<HttpResponse> {
   const { streams, store, random } = deps;
+  authorizeName(exchange.principal, 'read', key);
   const stream = await streams.find(key);
   const contentType = stream.contentType || 'application/octet-stream';
   if (stream.blob !== undefined) {
@@ -112,6 +114,7 @@ function resolveStreamRange(
 
 /** Appends each piece of the body as a record when it arrives. */
 async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamWriter> {
+  authorizeName(exchange.principal, 'write', key);
   const contentType = exchange.header('content-type');
   const writer = await streams.publish(key, { contentType });
   async function* records() {

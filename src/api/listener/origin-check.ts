@@ -3,8 +3,8 @@
 // passwords. A cross-site request is recognized by Origin, or by Sec-Fetch-Site if it has none (an embedded image); DNS
 // rebinding is recognized by Host. Clients other than browsers pass.
 
-import ipaddr from 'ipaddr.js';
 import { CairnError } from '../../base/errors.js';
+import { isLoopback } from '../../base/loopback.js';
 import { cachedHostCheck } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
@@ -66,12 +66,6 @@ function originCheck(corsOrigins: readonly string[]) {
     if (corsOrigins.includes(origin) || isSameOrigin(origin, host)) return undefined;
     return new CairnError('permission_denied', `requests from origin ${origin} are not allowed`);
   };
-}
-
-/** Whether a listening address is reachable only from this machine. */
-export function isLoopback(host: string): boolean {
-  if (/^(.*\.)?localhost\.?$/i.test(host)) return true;
-  return ipaddr.isValid(host) && ipaddr.process(host).range() === 'loopback';
 }
 
 function isOurs(name: string | undefined, ours: ReadonlySet<string>): boolean {

@@ -28,6 +28,8 @@ export interface LmofCall {
   readonly method: string;
   readonly code: ErrorCode | 'ok';
   readonly fault: unknown;
+  /** Set for a DELETE. */
+  readonly deletedFileId?: string | undefined;
   readonly bytesIn: number;
   readonly bytesOut: number;
   readonly milliseconds: number;
@@ -174,6 +176,8 @@ export class LmofConnection {
       method: action ?? 'unknown',
       code: failure === undefined ? 'ok' : errorCode(failure),
       fault: failure,
+      deletedFileId:
+        'value' in request && request.value.action === 'DELETE' ? request.value.request.file_id : undefined,
       bytesIn: headerBytes + Number(header.length) - body.remaining,
       bytesOut,
       milliseconds: clock.monotonic() - started,

@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Logger } from '../../base/logger.js';
+import { refusalMark } from '../audit/audit-entry.js';
 import type { AnonymousRequests } from '../auth/anonymous-requests.js';
 import { connectionOf } from '../auth/connection.js';
 import type { CallObserver } from '../common/call-log.js';
@@ -30,12 +31,14 @@ export function lmofHandler(deps: LmofHandlerDeps): (socket: Socket) => LmofConn
       budget,
       session,
       enterAnonymous: (evict) => deps.anonymous.enter(connection.address, evict),
-      onCall({ fault, method, code, ...call }) {
+      onCall({ fault, method, code, deletedFileId: fileId, ...call }) {
         const id = nextCallId();
         if (code !== 'ok' && isServerFault(code)) {
           logger.error({ err: fault, code, method: `LMOF ${method}`, call: id }, 'call failed');
         }
-        onCall({ ...call, id, peer: connection.peer, account: session.account, protocol: 'lmof', method, code });
+        const deleted = fileId === undefined ? undefined : ({ event: 'delete', details: { file_id: fileId } } as const);
+        const audit = refusalMark(fault, deleted?.details) ?? deleted;
+        onCall({ ...call, audit, id, peer: connection.peer, account: session.account, protocol: 'lmof', method, code });
       },
     });
   };

@@ -10,7 +10,9 @@ import type { Cluster } from '../../cluster/cluster.js';
 import type { FileService } from '../../names/file/file-service.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
-import type { Permission } from '../auth/principal.js';
+import { authorizeFile, openFileAs } from '../auth/file-access.js';
+import { namespacesOf } from '../auth/grants.js';
+import { anonymousPrincipal, authorizeName, isAnonymous, type Permission } from '../auth/principal.js';
 import { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
 import type { LmofSession } from './lmof-connection.js';
 import type { AnyRequest, AnyResponse, AuthRequest, Replica, Requests, Responses } from './lmof-messages.js';
@@ -23,11 +25,11 @@ export interface LmofSessionDeps {
   readonly clock: Clock;
 }
 
-const permissions: Readonly<Record<Action, Permission>> = {
-  UPLOAD: 'write',
-  DOWNLOAD: 'read',
-  DELETE: 'delete',
-  LIST: 'read',
+export const lmofPermissions: Readonly<Record<Action, Permission>> = {
+  UPLOAD: 'write:name',
+  DOWNLOAD: 'read:name',
+  DELETE: 'delete:name',
+  LIST: 'read:name',
   HEARTBEAT: 'public',
   AUTH: 'public',
 };
@@ -36,20 +38,23 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
   const { files, cluster, authorizer, clock } = deps;
   /** The credentials of the last successful AUTH, as an HTTP `Authorization` value. */
   let authorization: string | undefined;
-  let account = '';
+  /** As of the last request that was admitted. */
+  let caller = anonymousPrincipal;
   let stopWatching = () => {};
   const admit = async (need: Permission, presented = authorization) => {
     const principal = await authorizer.admit({ ...connection, authorization: presented }, need);
     if (need === 'public') return principal;
-    account = principal.name;
+    caller = principal;
     stopWatching();
-    if (!socket.destroyed) stopWatching = authorizer.watch(principal, 'account', () => socket.destroy());
+    if (!socket.destroyed)
+      stopWatching = authorizer.watch(principal, isAnonymous(principal) ? need : 'account', () => socket.destroy());
     return principal;
   };
   socket.once('close', () => stopWatching());
 
   const actions: { [A in Action]: (request: Requests[A], signal: AbortSignal) => Promise<Responses[A]> } = {
     async UPLOAD({ file_name, file_size, isSizeExact, content_type, if_exists, content }, signal) {
+      authorizeName(caller, 'write', file_name);
       const stored = await files.upload(file_name, content, {
         ifExists: ifExistsOf(if_exists),
         contentType: content_type,
@@ -61,7 +66,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
       return { ...storedFileData(stored), chunks };
     },
     async DOWNLOAD({ file_id, offset = 0, length, version }, signal) {
-      const { info, bytes } = await files.open(file_id, { version });
+      const { info, bytes } = await openFileAs(files, caller, file_id, { version });
       if (offset > info.size) {
         throw new CairnError('out_of_range', `offset ${offset} is beyond the file's size of ${info.size} bytes`);
       }
@@ -76,11 +81,12 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
       };
     },
     async DELETE({ file_id }) {
+      await authorizeFile(files, caller, 'delete', file_id);
       await files.delete(file_id);
       return {};
     },
     async LIST({ page, page_size: pageSize, prefix }) {
-      const found = await files.list({ page, pageSize, prefix });
+      const found = await files.list({ page, pageSize, prefix, within: namespacesOf(caller, 'read') });
       return { ...pageOf(found), files: found.items.map(listedFileData) };
     },
     async HEARTBEAT({ node_id }) {
@@ -100,11 +106,11 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
 
   return {
     get account() {
-      return account;
+      return caller.name;
     },
-    isAnonymous: () => authorization === undefined && account === '' && !authorizer.isOpen(),
+    isAnonymous: () => authorization === undefined && caller.name === '' && !authorizer.isOpen(),
     async admit(action) {
-      await admit(permissions[action]);
+      await admit(lmofPermissions[action]);
     },
     async perform({ action, request }: AnyRequest, signal) {
       const perform = actions[action] as (request: unknown, signal: AbortSignal) => Promise<unknown>;

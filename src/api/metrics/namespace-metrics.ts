@@ -2,6 +2,7 @@
 
 import type { MetricObject, MetricObjectWithValues, MetricValue } from 'prom-client';
 import { limits } from '../../base/limits.js';
+import { isWithin } from '../../base/namespace.js';
 import { type NamespacesUsage, otherNamespaces } from '../../names/cache-key/namespace-tally.js';
 import { metric } from './counters.js';
 
@@ -83,4 +84,19 @@ export function namespaceMetrics({ namespaces }: NamespacesUsage): MetricObject[
       'bytes',
     ),
   ];
+}
+
+/** Keeps the samples of these namespaces from metrics in Prometheus's text format. Undefined keeps everything. */
+export function metricsWithin(text: string, within: readonly string[] | undefined): string {
+  if (within === undefined) return text;
+  const isVisible = (line: string) => {
+    // A label is a gateway, a slash and a name. Escapes in it can only follow the namespace, which has none.
+    const name = /^\w+\{namespace="\w+\/((?:[^"\\]|\\.)*)"/.exec(line)?.[1];
+    return name !== undefined && isWithin(within, name);
+  };
+  const families = text.split(/^(?=# HELP )/m).map((family) => family.split('\n'));
+  return families
+    .filter((lines) => lines.some(isVisible))
+    .map((lines) => `${lines.filter((line) => line.startsWith('#') || isVisible(line)).join('\n')}\n`)
+    .join('');
 }

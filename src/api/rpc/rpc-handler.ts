@@ -2,13 +2,14 @@
 // an invalid Host header, destroys requests that get an early response, and writes to the console.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Interceptor } from '@connectrpc/connect';
+import type { Interceptor, StreamRequest, UnaryRequest } from '@connectrpc/connect';
 import { Code, ConnectError, createConnectRouter, createContextValues } from '@connectrpc/connect';
 import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/connect/protocol';
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from '@connectrpc/connect-node';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
+import { auditedMethod, auditMarkOf } from '../audit/audited-methods.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { connectionOf } from '../auth/connection.js';
@@ -211,14 +212,29 @@ function callInterceptor(deps: RpcDeps): Interceptor {
     }
     if (call.refusal !== undefined) throw call.refusal;
     try {
-      const response = await next(request);
+      const isAudited = auditedMethod(request.method) !== undefined;
+      const response = await next(isAudited ? marked(call, request) : request);
       if (response.stream) return { ...response, message: translating(response.message) };
+      if (isAudited && !request.stream) call.audit = auditMarkOf(request.method, request.message, response.message);
       call.code = 'ok';
       return response;
     } catch (error) {
       throw refuse(error);
     }
   };
+}
+
+/** Marks the call for the audit log as soon as its request message is known. */
+function marked(call: CallState, request: UnaryRequest | StreamRequest): UnaryRequest | StreamRequest {
+  async function* marking(messages: StreamRequest['message']) {
+    for await (const message of messages) {
+      call.audit = auditMarkOf(request.method, message);
+      yield message;
+    }
+  }
+  if (request.stream) return { ...request, message: marking(request.message) };
+  call.audit = auditMarkOf(request.method, request.message);
+  return request;
 }
 
 /** Aborts a streaming call when its caller loses the permission. */

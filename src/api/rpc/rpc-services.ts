@@ -1,6 +1,7 @@
 // The list of Cairn's own RPC services.
 
 import { limits } from '../../base/limits.js';
+import { AccessService } from '../../gen/cairn/v1/access_service_pb.js';
 import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
@@ -32,6 +33,7 @@ import { type RpcService, rpcService } from './call/rpc-service.js';
 import type { AssembleDeps } from './delta/assemble.js';
 import { deltaService } from './delta/delta-service.js';
 import { type EventDeps, eventService } from './events/event-service.js';
+import { type AccessServiceDeps, accessService } from './services/access-service.js';
 import { type AccountServiceDeps, accountService } from './services/account-service.js';
 import { type AgentDeps, agentService } from './services/agent-service.js';
 import { blockService } from './services/block-service.js';
@@ -53,6 +55,7 @@ import { treeService } from './services/tree-service.js';
 export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServiceDeps {
   readonly serving: ServingState;
   readonly accounts?: Pick<AccountServiceDeps, 'accounts' | 'signIn'> | undefined;
+  readonly access?: AccessServiceDeps | undefined;
   readonly kv?: KvStore | undefined;
   readonly cluster?: ClusterDeps | undefined;
   readonly events?: EventDeps | undefined;
@@ -83,6 +86,7 @@ export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[]
     deps.delta && rpcService(DeltaService, deltaService({ ...deps, ...deps.delta })),
     rpcService(TreeService, treeService(deps), asText),
     accounts && rpcService(AccountService, accountService({ ...accounts, clock: deps.clock }), asText),
+    deps.access && rpcService(AccessService, accessService(deps.access), asText),
     kv && rpcService(MetaService, metaService({ ...deps, kv }), asText),
     cluster && rpcService(ClusterService, clusterService({ ...deps, ...cluster }), asText),
     events && rpcService(EventService, eventService({ ...deps, ...events }), asText),

@@ -18,8 +18,8 @@ export const accountsLimits = {
   /** Password length. The maximum allows a passphrase and adds no noticeable hashing cost. */
   passwordCharactersMin: 8,
   passwordCharactersMax: 1024,
-  /** Longest accepted `Authorization` header. Cairn's own tokens have about 250 characters. */
-  credentialCharactersMax: 4096,
+  /** Longest accepted `Authorization` header. Cairn's own tokens have about 250 characters, OIDC tokens 2,000. */
+  credentialCharactersMax: 8192,
   /** Size and TTL of the cache of verified credentials. */
   credentialCacheCountMax: 4096,
   credentialCacheMilliseconds: 300_000,

@@ -70,6 +70,8 @@ export const commandLimits = {
   statusMillisecondsMax: 20_000,
   /** Its timeout if the server is not ready: longer than the server's health report waits for other nodes. */
   unreadyStatusMillisecondsMax: 6000,
+  /** How long it waits for the caller's rights before it sends requests that those may not allow. */
+  statusCallerMilliseconds: 1000,
   /** Lines per lookup batch of `cairn missing`. */
   missingLinesCountMax: 8192,
 

@@ -9,7 +9,7 @@ import { addClientCommand, type CommandContext, withContext } from '../command/c
 import { addCommand } from '../command/help.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 
-const namespaceHelp = 'namespace as "cache ls" prints it, such as bazel/main or http/gradle';
+const namespaceHelp = 'gateway and namespace, such as bazel/main, http/gradle or http/web/pr/7';
 
 function withRetention<Args extends unknown[]>(
   work: (retention: RetentionClient, context: CommandContext, ...args: Args) => Promise<void>,

@@ -38,6 +38,8 @@ async function du(context: CommandContext): Promise<void> {
     await output.ready();
   }
   show(context, { kind: 'total', name: '', bytes: next.value + (cache?.totalBytes ?? 0), aloneBytes });
+  // A caller with grants sees only its namespaces.
+  if (!(await (await client.accounts()).self(signal)).operations.includes('read')) return;
   const { bytes = 0, storedBytes = cache?.limitBytes && bytes } = await client.usage({ signal });
   if (storedBytes === undefined) return;
   const text = `${formatBytes(bytes)}\t${formatBytes(storedBytes)}\tstore\tall blobs, and the space that they take`;

@@ -1,24 +1,22 @@
 // cairn token: manages long-lived API tokens. A token's secret is printed only when it is created.
 
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
-import type { OperationName, TokenInfo } from '../../client/services/account-client.js';
+import type { TokenInfo } from '../../client/services/account-client.js';
 import { parseDuration } from '../command/duration.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
 import { formatPath } from '../terminal/format.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
+import { addNamespaceOption, formatRights, type GrantFlags, grantsOf, parseAllow } from './grant-flags.js';
 
 interface TokenFlags extends AccountFlags {
   readonly account?: string;
 }
 
-interface CreateFlags extends TokenFlags {
+interface CreateFlags extends TokenFlags, GrantFlags {
   readonly label?: string;
-  readonly allow?: readonly OperationName[];
   readonly expires?: number;
 }
-
-const operationNames: readonly OperationName[] = ['read', 'write', 'delete', 'admin', 'node'];
 
 export function addTokenCommand(program: Command): void {
   const token = addCommand(program, 'token', {
@@ -30,26 +28,39 @@ export function addTokenCommand(program: Command): void {
       '--account <name>',
       'account that owns the tokens; for admins and with --data (default: your own)',
     );
-  add('create', {
+  const create = add('create', {
     summary: 'create a token and print it',
-    details: ['The token is shown only once.'],
-    examples: ['cairn token create --label ci --allow read,write --expires 90d'],
-  })
+    details: [
+      'The token is shown only once. A caller with an OIDC token gets one with the same grants that lasts a build.',
+    ],
+    examples: [
+      'cairn token create --label ci --allow read,write --expires 90d',
+      'cairn token create --account ci --namespace web/main=read --namespace web/pr=read,write',
+    ],
+  });
+  addNamespaceOption(create, 'restrict the token to this namespace, with these operations or those of --allow')
     .option('--label <text>', 'description shown by "token list"')
     .option(
       '--allow <operations>',
       'restrict the token to a comma-separated list of: read, write, delete, admin, node',
-      parseOperations,
+      parseAllow,
     )
     .option('--expires <time>', 'lifetime, such as 90d, 12h, 30m or 60s (default: until revoked)', parseDuration)
     .action((flags: CreateFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json, log }) => {
         const { account, label, allow, expires } = flags;
-        const made = await admin.createToken({ account, label, operations: allow, seconds: expires });
+        const grants = grantsOf(flags);
+        const made = await admin.createToken({
+          account,
+          label,
+          grants,
+          operations: grants ? [] : allow,
+          seconds: expires,
+        });
         if (json) output.line(JSON.stringify({ ...tokenJson(made), token: made.token }));
         else {
           output.line(made.token);
-          log(`token ${made.id}`);
+          log(made.id === '' ? `valid until ${formatTime(made.expiresAt!)}` : `token ${made.id}`);
           if (made.parentId !== undefined) {
             const latest = made.expiresAt === undefined ? '' : `, at the latest on ${formatTime(made.expiresAt)}`;
             log(
@@ -96,21 +107,12 @@ function addRotateKey(token: Command): void {
     );
 }
 
-function tokenJson({ id, label, operations, createdAt, expiresAt, parentId }: TokenInfo) {
+function tokenJson({ id, label, operations, grants, createdAt, expiresAt, parentId }: TokenInfo) {
   const ends = expiresAt !== undefined && { expires_at: formatTime(expiresAt) };
-  return { id, label, operations, created_at: formatTime(createdAt), ...ends, parent_id: parentId };
+  return { id, label, operations, grants, created_at: formatTime(createdAt), ...ends, parent_id: parentId };
 }
 
-function line({ id, label, operations, expiresAt }: TokenInfo): string {
+function line({ id, label, operations, grants, expiresAt }: TokenInfo): string {
   const end = expiresAt === undefined ? 'never' : formatTime(expiresAt);
-  return [id, operations.join(',') || '-', end, formatPath(label)].join(' ').trimEnd();
-}
-
-function parseOperations(text: string): OperationName[] {
-  return text.split(',').map((name) => {
-    const found = operationNames.find((each) => each === name.trim());
-    if (found === undefined)
-      throw new InvalidArgumentError(`${JSON.stringify(name)} is not one of ${operationNames.join(', ')}`);
-    return found;
-  });
+  return [id, formatRights(operations, grants), end, formatPath(label)].join(' ').trimEnd();
 }

@@ -3,15 +3,23 @@
 import { Argument, type Command, Option } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { AccountInfo, RoleName } from '../../client/services/account-client.js';
+import type { AccountInfo, GrantInfo, RoleName } from '../../client/services/account-client.js';
 import type { ConnectionFlags } from '../command/connection.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
 import { formatPath } from '../terminal/format.js';
 import { readNewPassword, readOwnPassword } from '../terminal/secret-input.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
+import {
+  addNamespaceOption,
+  formatRights,
+  type GrantFlags,
+  grantOperations,
+  grantsOf,
+  parseGrant,
+} from './grant-flags.js';
 
-interface AddFlags extends AccountFlags {
-  readonly role: RoleName;
+interface AddFlags extends AccountFlags, GrantFlags {
+  readonly role?: RoleName;
   readonly email?: string;
   readonly password: boolean;
 }
@@ -24,25 +32,31 @@ export function addUserCommand(program: Command): void {
     examples: ['cairn user add ann --role admin'],
   });
   const add = (name: string, help: CommandHelp) => addAccountOptions(addCommand(user, name, help));
-  add('add', {
+  const create = add('add', {
     summary: 'create an account',
     details: ['Prompts for the password, or reads it from standard input. The first account must be an admin.'],
-    examples: ['cairn user add ann --role admin', 'cairn user add ci --role writer --no-password'],
-  })
+    examples: ['cairn user add ann --role admin', 'cairn user add ci --namespace web --no-password'],
+  });
+  addNamespaceOption(create, 'grant these operations in this namespace (default: read,write,delete)')
     .argument('<name>', 'account name: lower-case letters, digits and . _ @ -')
-    .addOption(new Option('--role <role>', 'role of the account').choices(roleNames).default('reader'))
+    .addOption(
+      new Option('--role <role>', 'role on the whole store (default: reader, or none with --namespace)').choices(
+        roleNames,
+      ),
+    )
     .option('--email <address>', 'contact address')
     .option('--no-password', 'set no password; the account uses only tokens and client certificates')
     .action((name: string, flags: AddFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
         const password = flags.password ? await readNewPassword(name) : undefined;
-        const { role, email } = flags;
-        output.line(line(await admin.addAccount({ name, roles: [role], password, email }), json));
+        const grants = grantsOf(flags, grantOperations);
+        const { role = grants ? undefined : 'reader', email } = flags;
+        output.line(line(await admin.addAccount({ name, roles: role ? [role] : [], grants, password, email }), json));
       }),
     );
   add('list', {
     summary: 'list the accounts',
-    details: ['Prints "name roles created email" for each account.'],
+    details: ['Prints "name rights created email" for each account. The rights are its roles and grants.'],
     examples: ['cairn user list'],
   }).action((_flags: object, command: Command) =>
     runAccountCommand(command, async (admin, { output, json }) => {
@@ -58,10 +72,42 @@ export function addUserCommand(program: Command): void {
     examples: ['cairn user role ann writer'],
   })
     .argument('<name>', 'account name')
-    .addArgument(new Argument('<role>', 'new role').choices(roleNames))
-    .action((name: string, role: RoleName, _flags: object, command: Command) =>
+    .addArgument(new Argument('<role>', 'new role; none leaves only the grants').choices([...roleNames, 'none']))
+    .action((name: string, role: RoleName | 'none', _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
-        output.line(line(await admin.setRoles(name, [role]), json));
+        output.line(line(await admin.setRoles(name, role === 'none' ? [] : [role]), json));
+      }),
+    );
+  add('grant', {
+    summary: 'allow an account operations in a namespace',
+    details: [
+      'Replaces its earlier grant for that namespace, and takes effect immediately. Its role still applies everywhere.',
+    ],
+    examples: ['cairn user grant ann web', 'cairn user grant ann mobile=read'],
+  })
+    .argument('<name>', 'account name')
+    .argument(
+      '<namespace[=operations]>',
+      'namespace, and a list of operations (default: read,write,delete)',
+      parseGrant,
+    )
+    .action((name: string, grant: GrantInfo, _flags: object, command: Command) =>
+      runAccountCommand(command, async (admin, { output, json, log }) => {
+        const account = await admin.setGrant(name, grantsOf({ namespace: [grant] }, grantOperations)![0]!);
+        output.line(line(account, json));
+        if (account.roles.length === 0) return;
+        log(`its role still applies to the whole store; "cairn user role ${name} none" leaves only the grants`);
+      }),
+    );
+  add('revoke', {
+    summary: 'remove the grant of an account for a namespace',
+    examples: ['cairn user revoke ann mobile'],
+  })
+    .argument('<name>', 'account name')
+    .argument('<namespace>', 'namespace, as "user list" prints it')
+    .action((name: string, namespace: string, _flags: object, command: Command) =>
+      runAccountCommand(command, async (admin, { output, json }) => {
+        output.line(line(await admin.setGrant(name, { namespace, operations: [] }), json));
       }),
     );
   add('remove', { summary: 'delete an account with its logins and tokens', examples: ['cairn user remove ann'] })
@@ -93,9 +139,9 @@ export function addUserCommand(program: Command): void {
     );
 }
 
-function line({ name, roles, email, createdAt }: AccountInfo, json: boolean): string {
+function line({ name, roles, grants, email, createdAt }: AccountInfo, json: boolean): string {
   const made = formatTime(createdAt);
   return json
-    ? JSON.stringify({ name, roles, email, created_at: made })
-    : [name, roles.join(','), made, formatPath(email)].join(' ').trimEnd();
+    ? JSON.stringify({ name, roles, grants, email, created_at: made })
+    : [name, formatRights(roles, grants), made, formatPath(email)].join(' ').trimEnd();
 }

@@ -41,10 +41,17 @@ export async function blobsOf(
 async function findByDigits({ client, signal }: Client, digits: string): Promise<BlobHash | undefined> {
   const found: Digest[] = [];
   const firstCount = limits.digestCandidatesCountMax + 1;
-  for await (const digest of client.list({ after: hashBefore(digits), firstCount, signal })) {
-    if (!hashHex(digest.hash).startsWith(digits)) break;
-    found.push(digest);
-    if (found.length === firstCount) break;
+  try {
+    for await (const digest of client.list({ after: hashBefore(digits), firstCount, signal })) {
+      if (!hashHex(digest.hash).startsWith(digits)) break;
+      found.push(digest);
+      if (found.length === firstCount) break;
+    }
+  } catch (cause) {
+    if (!(cause instanceof CairnError) || cause.code !== 'permission_denied') throw cause;
+    throw new CairnError(cause.code, `give the full digest, or look up the prefix with a role: ${cause.message}`, {
+      cause,
+    });
   }
   // The empty blob always exists but is never listed.
   if (hashHex(emptyDigest.hash).startsWith(digits)) found.push(emptyDigest);

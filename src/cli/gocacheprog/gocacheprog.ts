@@ -6,6 +6,7 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { isNamespace } from '../../base/namespace.js';
 import { systemRandom as random } from '../../base/random.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
@@ -40,8 +41,11 @@ export function addGocacheprogCommand(program: Command): void {
 
 async function gocacheprog(context: CommandContext, { namespace, dir, maxSize, upload }: GoFlags): Promise<void> {
   const { connection, clock, signal, output, log } = context;
-  if (!/^\w[\w.-]*$/.test(namespace)) {
-    throw new CairnError('invalid_argument', '--namespace must consist of letters, digits, "_", "." and "-"');
+  if (!isNamespace(namespace)) {
+    throw new CairnError(
+      'invalid_argument',
+      '--namespace must consist of letters, digits, "_", "." and "-", with "/" between segments',
+    );
   }
   const cacheUrl = connection.urls.find((url) => /[^/]\/cache\/[^/]/.test(url));
   if (cacheUrl !== undefined) {

@@ -25,7 +25,7 @@ interface Setting {
 export function applyConfigFile(command: Command, path: string): void {
   const options = command.options.filter(({ long }) => long !== '--config');
   const wrong: string[] = [];
-  for (const { name, value, line } of readSettings(path)) {
+  for (const { name, value, line } of settingsOf(readToml(path))) {
     const option = options.find(({ long }) => long === `--${name}`);
     try {
       if (option === undefined) throw unknownName(options, name);
@@ -43,7 +43,8 @@ export function applyConfigFile(command: Command, path: string): void {
   if (wrong.length > 0) throw new CairnError('invalid_argument', wrong.join('\n'));
 }
 
-function readSettings(path: string): Setting[] {
+/** Returns the text of a valid TOML file. Throws `invalid_argument` with the cause. */
+export function readToml(path: string): string {
   let text: string;
   try {
     text = decodeText(readFileSync(path));
@@ -63,7 +64,7 @@ function readSettings(path: string): Setting[] {
     const [reason] = cause.message.split('\n');
     throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}`, { cause });
   }
-  return settingsOf(text);
+  return text;
 }
 
 /** The TOML parser reports no line numbers for keys. The file has no tables, so each setting is parsed separately. */

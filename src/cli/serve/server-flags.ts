@@ -22,11 +22,13 @@ import { addRenamedOption } from '../command/help.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { parseCount } from '../terminal/format.js';
 import { applyConfigFile, RepeatableOption } from './config-file.js';
+import { readOidcFile } from './oidc-file.js';
 import { parseUpstream, type UpstreamFlags, upstreamSettings } from './upstream-flags.js';
 
 /** The options that need translation, as commander returns them. The others have the name and value of a setting. */
 interface ServeFlags extends RaftFlags, UpstreamFlags {
   allowRegistration?: NonNullable<ServerConfig['registrationRole']>;
+  oidc?: string;
   tlsCert?: string;
   tlsKey?: string;
   tlsClientCa?: string;
@@ -165,6 +167,11 @@ export function addServerFlags(command: Command): void {
       .choices(['reader', 'writer'])
       .preset('reader'),
   );
+  command.option('--oidc <file>', 'accept the OIDC tokens of CI jobs, with the issuers and rules in this TOML file');
+  command.option(
+    '--audit-log <file>',
+    'append logins, refusals, deletions and changes of access to this file, as JSON lines',
+  );
   repeated(
     '--cors-origin <origin>',
     'allow cross-origin requests from this origin, or * for any; repeatable',
@@ -296,6 +303,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...settingsAmong(flags),
     raft,
     ...(allowRegistration && { registrationRole: allowRegistration }),
+    ...(flags.oidc !== undefined && { issuers: readOidcFile(flags.oidc) }),
     ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa } }),
     ...(gateway && { gateways: gateway }),
     ...(corsOrigin && { corsOrigins: corsOrigin }),

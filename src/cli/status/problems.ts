@@ -3,7 +3,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Condition } from '../../base/health.js';
 import { escapeControls } from '../terminal/escape-controls.js';
-import type { Readiness, ServerState } from './server-state.js';
+import { isScoped, type Readiness, type ServerState } from './server-state.js';
 
 /** Ordered by severity, worst first. Empty if the server is healthy. */
 export function problemsOf(state: ServerState, credentialsAdvice: string | undefined): Condition[] {
@@ -14,6 +14,7 @@ export function problemsOf(state: ServerState, credentialsAdvice: string | undef
   for (const result of [health, caller, leader, stored, totals]) {
     // An HTTP-only port does not serve the account RPCs.
     if (!(result instanceof CairnError) || result.code === 'unimplemented') continue;
+    if (result.code === 'permission_denied' && isScoped(state)) continue;
     if (isExplained && silent.has(result.code)) continue;
     const problem = ofError(result, credentialsAdvice);
     if (!found.some(({ code }) => code === problem.code)) found.push(problem);

@@ -1,7 +1,7 @@
 // Collects a server's state from /healthz, /metrics and its APIs. Each request may fail separately: an unauthenticated
 // caller gets only /healthz, and some requests block while there is no leader.
 
-import { systemClock } from '../../base/clock.js';
+import { sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { HealthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
@@ -93,17 +93,24 @@ export async function readServerState({ url, options }: Connection, signal: Abor
     // Without its metadata a server blocks some requests for a long time, so use a deadline.
     const isReady = readiness.status === 'serving';
     systemClock.after(isReady ? limits.statusMillisecondsMax : limits.unreadyStatusMillisecondsMax, stopWaiting);
+    const self = orError(rpc.accounts().then((accounts) => accounts.self(waiting.signal)));
+    const early = isReady
+      ? await Promise.race([self, sleep(systemClock, limits.statusCallerMilliseconds, waiting.signal)])
+      : undefined;
+    // The audit log would record each refused request.
+    const refused = early && isScoped({ caller: early }) && new CairnError('permission_denied', 'it needs a role');
     const [version, health, caller, stored, leader] = await Promise.all([
       text('/api/v1/openapi.json').then((document) => (JSON.parse(document) as OpenApi).info.version),
-      orError(data<HealthReport>('/api/v1/health')),
-      orError(rpc.accounts().then((accounts) => accounts.self(waiting.signal))),
+      refused || orError(data<HealthReport>('/api/v1/health')),
+      self,
       orError(text('/metrics').then(parseStored)),
-      orError(data<RaftStatus>('/api/v1/raft/status').then(({ leader_id }) => leader_id)),
+      refused || orError(data<RaftStatus>('/api/v1/raft/status').then(({ leader_id }) => leader_id)),
     ]);
     const hasLeader = typeof leader === 'string' && leader !== '';
     const totals = hasLeader ? await orError(data<ClusterStatus>('/api/v1/cluster/status').then(totalsOf)) : undefined;
     return { readiness, health, version, caller, stored, leader, totals };
   } finally {
+    stopWaiting();
     http.close();
     rpc.close();
   }
@@ -179,4 +186,9 @@ async function orError<T>(result: Promise<T>): Promise<T | CairnError> {
     if (error instanceof CairnError) return error;
     throw error;
   }
+}
+
+/** Whether the caller has grants, and cannot read the state of the whole store. */
+export function isScoped({ caller }: Pick<ServerState, 'caller'>): boolean {
+  return !(caller instanceof CairnError) && caller.grants !== undefined && !caller.operations.includes('read');
 }

@@ -11,7 +11,7 @@ import { defaultServer } from '../command/connection.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines, problemsOf } from './problems.js';
-import { readServerState, type ServerState } from './server-state.js';
+import { isScoped, readServerState, type ServerState } from './server-state.js';
 
 export function addStatusCommand(program: Command): void {
   addClientCommand(program, 'status', {
@@ -53,13 +53,15 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
   const lines = [`server  ${url}${version === undefined ? '' : `, version ${version}`}`];
   const known = totals instanceof CairnError ? undefined : totals;
   if (!(caller instanceof CairnError)) {
-    const { account, operations } = caller;
+    const { account, operations, grants = [] } = caller;
+    const scoped = grants.map((grant) => `${grant.operations.join(', ')} in ${grant.namespace}`);
+    const rights = [operations.join(', '), ...scoped].filter((part) => part !== '').join('; ');
     const isOpen = account === undefined;
     lines.push(
-      `you     ${isOpen ? 'anonymous: the server has no accounts' : `${formatPath(account.name)}: ${operations.join(', ')}`}`,
+      `you     ${isOpen ? 'anonymous: the server has no accounts' : `${formatPath(account.name)}: ${rights}`}`,
     );
   }
-  if (!(stored instanceof CairnError)) {
+  if (!(stored instanceof CairnError) && !isScoped(state)) {
     const taken = stored.stored_bytes === stored.bytes ? '' : ` in ${formatBytes(stored.stored_bytes)}`;
     const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}${taken}`];
     if (known !== undefined) {
@@ -78,7 +80,11 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
       if (isReadOnly) lines.push('        the tier is read-only: its token may not write upstream');
     }
   }
-  if (problems.length === 0) return [...lines, 'all is well'];
+  if (problems.length === 0)
+    return [
+      ...lines,
+      isScoped(state) ? 'the server is serving; its health report needs the reader role' : 'all is well',
+    ];
   return [...lines, ...conditionLines(problems, known?.nodes !== 1)];
 }
 
@@ -89,8 +95,12 @@ function toJson(state: ServerState, url: string, problems: readonly Condition[])
     version,
     ...readiness,
     ...(!(health instanceof CairnError) && { parts: health.parts }),
-    ...(!(caller instanceof CairnError) && { user: caller.account?.name ?? '', operations: caller.operations }),
-    ...(!(stored instanceof CairnError) && stored),
+    ...(!(caller instanceof CairnError) && {
+      user: caller.account?.name ?? '',
+      operations: caller.operations,
+      grants: caller.grants,
+    }),
+    ...(!(stored instanceof CairnError) && !isScoped(state) && stored),
     ...(totals !== undefined &&
       !(totals instanceof CairnError) && { files: totals.files, free_bytes: totals.freeBytes }),
     ...(!(leader instanceof CairnError) && { leader }),

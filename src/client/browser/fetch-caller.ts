@@ -10,7 +10,7 @@ import type { FileCalls, HttpCall } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
 import { responseError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
-import { type Address, addressOf } from '../transport/address.js';
+import { type Address, addressOf, urlOf } from '../transport/address.js';
 import { Attempts, needsOtherServer } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
@@ -34,6 +34,8 @@ export interface FetchResponse {
 type Body = Uint8Array | Blob;
 
 export class FetchCaller implements FileCalls {
+  /** The first server's URL. */
+  readonly url: string;
   readonly #attempts: Attempts<Address>;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #idleMilliseconds: number;
@@ -45,6 +47,7 @@ export class FetchCaller implements FileCalls {
     const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
       options;
     this.#attempts = new Attempts(urls.map(addressOf), { retryCount, retryIntervalMilliseconds }, clock, random);
+    this.url = urlOf(addressOf(urls[0]!));
     const authorization = authorizationOf(options);
     this.#headers = { ...options.headers, ...(authorization !== undefined && { authorization }) };
     this.#idleMilliseconds = options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds;

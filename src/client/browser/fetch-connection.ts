@@ -37,6 +37,7 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
   };
 
   return {
+    url: caller.url,
     call,
     open: (streamed) => openStream(caller, streamed),
     async upload(digest, source, { signal, onSent, copiesMin, asParts }) {

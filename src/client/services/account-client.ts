@@ -2,8 +2,11 @@
 // with `permission_denied` if they lack the permission.
 
 import type { Client } from '@connectrpc/connect';
+import { CairnError } from '../../base/errors.js';
 import {
   type AccountService,
+  type CreateTokenResponse,
+  type Grant,
   type Token,
   type User,
   Operation as WireOperation,
@@ -16,9 +19,17 @@ export type RoleName = Lowercase<Exclude<keyof typeof WireRole, 'UNSPECIFIED'>>;
 /** `read`, `write`, `delete`, `admin`, `node`. */
 export type OperationName = Lowercase<Exclude<keyof typeof WireOperation, 'UNSPECIFIED'>>;
 
+/** Allows operations on the names in a namespace: `read`, `write` or `delete`. */
+export interface GrantInfo {
+  readonly namespace: string;
+  readonly operations: readonly string[];
+}
+
 export interface AccountInfo {
   readonly name: string;
   readonly roles: readonly string[];
+  /** What it allows in namespaces, in addition. Absent if there is nothing. */
+  readonly grants?: readonly GrantInfo[] | undefined;
   readonly email: string;
   /** In Unix milliseconds. */
   readonly createdAt: number;
@@ -28,8 +39,10 @@ export interface AccountInfo {
 export interface Caller {
   /** Undefined on a server that has no accounts. */
   readonly account: AccountInfo | undefined;
-  /** The operations that the credentials allow. */
+  /** The operations that the credentials allow on the whole store. */
   readonly operations: readonly string[];
+  /** What they allow in namespaces, in addition. Absent if there is nothing. */
+  readonly grants?: readonly GrantInfo[] | undefined;
 }
 
 export interface TokenInfo {
@@ -37,6 +50,8 @@ export interface TokenInfo {
   readonly id: string;
   readonly label: string;
   readonly operations: readonly string[];
+  /** What it allows in namespaces, in addition. Absent if there is nothing. */
+  readonly grants?: readonly GrantInfo[] | undefined;
   readonly createdAt: number;
   /** Undefined if the token lasts until it is revoked. */
   readonly expiresAt: number | undefined;
@@ -47,6 +62,8 @@ export interface TokenInfo {
 export interface NewAccount {
   readonly name: string;
   readonly roles: readonly RoleName[];
+  /** An account needs a role or a grant. */
+  readonly grants?: readonly GrantInfo[] | undefined;
   /** Without a password, the account can only use tokens and client certificates. */
   readonly password?: string | undefined;
   readonly email?: string | undefined;
@@ -58,6 +75,8 @@ export interface NewToken {
   readonly label?: string | undefined;
   /** The allowed operations. Defaults to those that both the account and the caller are allowed. */
   readonly operations?: readonly OperationName[] | undefined;
+  /** Limits the token to these namespaces, in place of `operations`. A grant without operations gets all that it can. */
+  readonly grants?: readonly GrantInfo[] | undefined;
   /** The lifetime in seconds. By default the token lasts until it is revoked. */
   readonly seconds?: number | undefined;
 }
@@ -67,6 +86,8 @@ export interface AccountAdmin {
   addAccount(account: NewAccount): Promise<AccountInfo>;
   accounts(): AsyncIterable<AccountInfo>;
   setRoles(name: string, roles: readonly RoleName[]): Promise<AccountInfo>;
+  /** Replaces the account's grant for a namespace, or removes it if it has no operations. */
+  setGrant(name: string, grant: GrantInfo): Promise<AccountInfo>;
   removeAccount(name: string): Promise<void>;
   createToken(token: NewToken): Promise<TokenInfo & { readonly token: string }>;
   tokens(account: string | undefined): AsyncIterable<TokenInfo>;
@@ -84,14 +105,15 @@ export class AccountClient implements AccountAdmin {
   }
 
   async self(signal?: AbortSignal): Promise<Caller> {
-    const { user, operations } = await this.#call((service) => service.getUser({}, signal && { signal }));
-    return { account: user && fromUser(user), operations: operations.map(fromWireOperation) };
+    const { user, operations, grants } = await this.#call((service) => service.getUser({}, signal && { signal }));
+    return { account: user && fromUser(user), operations: operations.map(fromWireOperation), ...withGrants(grants) };
   }
 
-  async addAccount({ name, roles, password, email = '' }: NewAccount): Promise<AccountInfo> {
+  async addAccount({ name, roles, grants = [], password, email = '' }: NewAccount): Promise<AccountInfo> {
     const request = {
       username: name,
       roles: roles.map(toWireRole),
+      grants: grants.map(toWireGrant),
       email,
       ...(password !== undefined && { password }),
     };
@@ -113,6 +135,11 @@ export class AccountClient implements AccountAdmin {
     return fromUser((await this.#call((service) => service.setRoles(request))).user);
   }
 
+  async setGrant(name: string, grant: GrantInfo): Promise<AccountInfo> {
+    const request = { username: name, grant: toWireGrant(grant) };
+    return fromUser((await this.#call((service) => service.setGrant(request))).user);
+  }
+
   async removeAccount(name: string): Promise<void> {
     await this.#call((service) => service.deleteUser({ username: name }));
   }
@@ -122,14 +149,16 @@ export class AccountClient implements AccountAdmin {
     await this.#call((service) => service.setPassword({ username: name ?? '', password, oldPassword }));
   }
 
-  async createToken({ account = '', label = '', operations = [], seconds = 0 }: NewToken) {
-    const request = {
-      username: account,
-      label,
-      operations: operations.map(toWireOperation),
-      expiresIn: BigInt(seconds),
-    };
-    const { accessToken, token } = await this.#call((service) => service.createToken(request));
+  async createToken({ account = '', label = '', operations = [], grants, seconds = 0 }: NewToken) {
+    if (grants !== undefined && operations.length > 0) {
+      throw new CairnError('invalid_argument', 'a token has operations or grants, not both');
+    }
+    const request = { username: account, label, expiresIn: BigInt(seconds) };
+    const { accessToken, token } = await this.#call<Pick<CreateTokenResponse, 'accessToken' | 'token'>>((service) =>
+      grants === undefined
+        ? service.createToken({ ...request, operations: operations.map(toWireOperation) })
+        : service.createScopedToken({ ...request, grants: grants.map(toWireGrant) }),
+    );
     return { ...fromToken(token), token: accessToken };
   }
 
@@ -174,10 +203,25 @@ function fromWireOperation(operation: WireOperation): string {
   return String(WireOperation[operation]).toLowerCase();
 }
 
+function toWireGrant({ namespace, operations }: GrantInfo) {
+  return {
+    namespace,
+    operations: operations.map((name) => toWireOperation(name as OperationName) ?? WireOperation.UNSPECIFIED),
+  };
+}
+
+export function withGrants(grants: readonly Grant[] = []): { readonly grants?: GrantInfo[] } {
+  if (grants.length === 0) return {};
+  return {
+    grants: grants.map(({ namespace, operations }) => ({ namespace, operations: operations.map(fromWireOperation) })),
+  };
+}
+
 function fromUser(user: User | undefined): AccountInfo {
   return {
     name: user?.username ?? '',
     roles: (user?.roles ?? []).map((role) => String(WireRole[role]).toLowerCase()),
+    ...withGrants(user?.grants),
     email: user?.email ?? '',
     createdAt: Number(user?.createdAtMs ?? 0n),
   };
@@ -188,6 +232,7 @@ function fromToken(token: Token | undefined): TokenInfo {
     id: token?.id ?? '',
     label: token?.label ?? '',
     operations: (token?.operations ?? []).map(fromWireOperation),
+    ...withGrants(token?.grants),
     createdAt: Number(token?.createdAtMs ?? 0n),
     expiresAt: token?.expiresAtMs === undefined ? undefined : Number(token.expiresAtMs),
     ...(token?.parentId && { parentId: token.parentId }),

@@ -5,9 +5,12 @@ import type { Durability } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
+import type { NamespaceSettings } from '../../base/namespace.js';
 import { TierService } from '../../gen/cairn/v1/tier_service_pb.js';
 import { called } from '../transport/called.js';
 import { codeOfName } from '../transport/error-codes.js';
+import { fromSettingsMessage } from './access-client.js';
+import { type GrantInfo, withGrants } from './account-client.js';
 
 /** See `GetUpstreamInfoResponse`. */
 export interface UpstreamInfo {
@@ -19,6 +22,7 @@ export interface UpstreamInfo {
   readonly leaseSeconds: number;
   readonly durability: Durability;
   readonly isCutOff: boolean;
+  readonly hasPublicNamespaces: boolean;
 }
 
 /** See `GetCallerResponse`. */
@@ -26,6 +30,8 @@ export interface UpstreamCaller {
   readonly account: string;
   readonly roles: readonly string[];
   readonly operations: readonly string[];
+  readonly grants?: readonly GrantInfo[];
+  readonly settings?: readonly NamespaceSettings[];
   /** Undefined for a password. */
   readonly session: { readonly kind: 'login' | 'token'; readonly id: string } | undefined;
   /** In Unix milliseconds. */
@@ -55,7 +61,11 @@ export class TierClient {
     if (found.refusalCode !== '') return new CairnError(codeOfName(found.refusalCode), found.refusalMessage);
     const { account, roles, operations, sessionKind: kind, sessionId: id } = found;
     const session = kind === 'login' || kind === 'token' ? ({ kind, id } as const) : undefined;
-    return { account, roles, operations, session, expiresAt: Number(found.expiresAtMs) || undefined };
+    return {
+      ...{ account, roles, operations, session, expiresAt: Number(found.expiresAtMs) || undefined },
+      ...withGrants(found.grants),
+      ...(found.settings.length > 0 && { settings: found.settings.map(fromSettingsMessage) }),
+    };
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` keys. A record whose blob is missing counts as absent. */

@@ -28,3 +28,7 @@ export function addressOf(text: string): Address {
   }
   return { origin, host, isTls: protocol === 'https:', prefix: pathname.replace(/\/+$/, '') };
 }
+
+export function urlOf({ origin, prefix }: Address): string {
+  return origin + prefix;
+}

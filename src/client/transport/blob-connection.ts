@@ -39,6 +39,8 @@ export interface Deltas<Calls extends DeltaCalls = DeltaCalls> {
 }
 
 export interface BlobConnection {
+  /** The first server's URL, on which links are built. */
+  readonly url?: string | undefined;
   readonly call: Call;
   /** Undefined in browsers and between nodes. */
   readonly deltas?: Deltas | undefined;

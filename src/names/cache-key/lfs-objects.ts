@@ -5,6 +5,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
+import { noWriteRules, type WriteRules } from '../../base/namespace.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { decodeLfsObject, encodeLfsObject, lfsKeys } from './lfs-rows.js';
@@ -16,6 +17,8 @@ export interface LfsObjectsDeps {
   readonly keyRecords: KeyRecordStore;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly retention: Pick<Retention, 'commitRoot'>;
+  /** Default: none. */
+  readonly rules?: WriteRules | undefined;
 }
 
 export class LfsObjects {
@@ -28,7 +31,7 @@ export class LfsObjects {
 
   /** Durably records the blob stored under this SHA-256. Throws `conflict` if that blob is missing. */
   async add(repository: string, oid: BlobHash): Promise<void> {
-    const { store, keyRecords, retention } = this.deps;
+    const { store, keyRecords, retention, rules = noWriteRules } = this.deps;
     const gone = () => new CairnError('conflict', `object ${hashHex(oid)} was deleted during the push: push it again`);
     const [blob] = await findAliased(keyRecords, [oid]);
     if (blob === undefined) throw gone();
@@ -37,7 +40,9 @@ export class LfsObjects {
       if (stat === undefined) throw gone();
     };
     const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];
-    await retention.commitRoot(checkBlobs, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] }));
+    await rules.charge(repository, blob.size, () =>
+      retention.commitRoot(checkBlobs, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] })),
+    );
   }
 
   /** Writes the alias of a recorded object again if it was lost or damaged. Returns whether it did. */

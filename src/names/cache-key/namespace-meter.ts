@@ -34,10 +34,13 @@ export class NamespaceMeter {
     return this.#latest;
   }
 
-  async measure(signal: AbortSignal): Promise<NamespacesUsage> {
+  /** `within` is as in `Namespaces.measure`. Such a measurement is not remembered. */
+  async measure(signal: AbortSignal, within?: readonly string[]): Promise<NamespacesUsage> {
     this.#callersCount++;
     try {
-      return await this.#measure(signal, () => nextTurn());
+      const pause = () => nextTurn();
+      if (within === undefined) return await this.#measure(signal, pause);
+      return await this.#lock.run(() => this.deps.namespaces.measure({ signal, pause }, within));
     } finally {
       this.#callersCount--;
     }

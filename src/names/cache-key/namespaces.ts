@@ -6,11 +6,20 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashHex, toDigest } from '../../base/digest.js';
 import type { KeyRecordStore, ListedKeyRecord } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import { isWithin } from '../../base/namespace.js';
 import { type NamespacesUsage, NamespaceTally } from './namespace-tally.js';
-import { decodeReference, encodeReference, type LiveReference, referenceKey } from './reference.js';
+import {
+  asKeyOf,
+  decodeReference,
+  encodeReference,
+  type LiveReference,
+  nameOfKey,
+  type ReferenceName,
+  referenceKey,
+} from './reference.js';
 
 export interface NamespacesDeps {
   readonly keyRecords: Pick<KeyRecordStore, 'write'> & {
@@ -35,27 +44,40 @@ export class Namespaces {
   /** Yields the keys of a namespace whose values exist, in no useful order. A page may be empty. */
   async *keys(namespace: string, options: ScanOptions = {}): AsyncGenerator<LiveReference[]> {
     for await (const page of this.#pages(options)) {
-      yield await this.#withValues(page.filter((reference) => reference.namespace === namespace));
+      const own = page.flatMap((reference) => asKeyOf(namespace, reference) ?? []);
+      yield await this.#withValues(own);
     }
   }
 
-  /** Takes about 80 bytes of memory per blob. */
-  async measure(options: ScanOptions = {}): Promise<NamespacesUsage> {
-    const { store, outputsOf } = this.deps;
+  /** Returns the selected keys whose values exist. */
+  async find(isSelected: (key: ReferenceName) => boolean, options: ScanOptions = {}): Promise<LiveReference[]> {
+    const found: LiveReference[] = [];
+    for await (const page of this.#pages(options)) found.push(...(await this.#withValues(page.filter(isSelected))));
+    return found;
+  }
+
+  /** The key's value, and the existing blobs that it names, each once. */
+  async blobsOf(reference: LiveReference): Promise<Digest[]> {
+    const blobs = [reference.blob];
+    const outputs = await this.deps.outputsOf(reference);
+    for (let at = 0; at < outputs.length; at += limits.lookupSliceCountMax) {
+      const slice = outputs.slice(at, at + limits.lookupSliceCountMax);
+      const stats = await this.deps.store.stat(slice);
+      for (const [index, stat] of stats.entries()) if (stat) blobs.push(toDigest(slice[index]!, stat.size));
+    }
+    return blobs.length === 1 ? blobs : [...new Map(blobs.map((blob) => [hashHex(blob.hash), blob])).values()];
+  }
+
+  /** Takes about 80 bytes of memory per blob. `within` limits it to the keys in those namespaces. */
+  async measure(options: ScanOptions = {}, within?: readonly string[]): Promise<NamespacesUsage> {
     const tally = new NamespaceTally();
     const reads = new Semaphore(limits.namespaceReadsCountMax);
     const add = async (reference: LiveReference) => {
-      const { namespace, blob } = reference;
-      tally.addKey(namespace);
-      tally.addBlob(namespace, blob.hash, blob.size);
-      const outputs = await outputsOf(reference);
-      for (let at = 0; at < outputs.length; at += limits.lookupSliceCountMax) {
-        const slice = outputs.slice(at, at + limits.lookupSliceCountMax);
-        const stats = await store.stat(slice);
-        for (const [index, stat] of stats.entries()) if (stat) tally.addBlob(namespace, slice[index]!, stat.size);
-      }
+      tally.addKey(reference.namespace);
+      for (const { hash, size } of await this.blobsOf(reference)) tally.addBlob(reference.namespace, hash, size);
     };
-    for await (const page of this.#pages(options)) {
+    for await (const all of this.#pages(options)) {
+      const page = all.filter((reference) => isWithin(within, nameOfKey(reference)));
       await allDone((await this.#withValues(page)).map((reference) => reads.run(() => add(reference))));
     }
     return tally.read();
@@ -66,29 +88,35 @@ export class Namespaces {
    * The keys are gone for all servers once the generator has finished. Keys that are written meanwhile may stay.
    */
   async *clear(namespace: string, options: ScanOptions = {}): AsyncGenerator<number> {
-    const { keyRecords, clock } = this.deps;
     let count = 0;
     for await (const page of this.#pages(options)) {
       // A key without a value is deleted too, because an upload of the same bytes would revive it.
-      const doomed = page.filter((reference) => reference.namespace === namespace);
+      const doomed = page.filter((reference) => asKeyOf(namespace, reference) !== undefined);
       count += (await this.#withValues(doomed)).length;
-      const tombstones = doomed.map(({ key, writtenAt }) => {
-        const tombstone = {
-          namespace,
-          key,
-          blob: undefined,
-          details: {},
-          writtenAt: Math.max(clock.now(), writtenAt + 1),
-        };
-        return { key: referenceKey(tombstone), bytes: encodeReference(tombstone) };
-      });
-      const writes: Promise<void>[] = [];
-      for (let at = 0; at < tombstones.length; at += limits.keyRecordsInResponseCountMax) {
-        writes.push(keyRecords.write(tombstones.slice(at, at + limits.keyRecordsInResponseCountMax)));
-      }
-      await allDone(writes);
+      await this.delete(doomed);
       yield count;
     }
+  }
+
+  async delete(references: readonly LiveReference[]): Promise<void> {
+    const { keyRecords, clock } = this.deps;
+    const tombstoneOf = ({ namespace, key, writtenAt }: LiveReference) => {
+      const tombstone = {
+        namespace,
+        key,
+        blob: undefined,
+        details: {},
+        writtenAt: Math.max(clock.now(), writtenAt + 1),
+      };
+      return { key: referenceKey(tombstone), bytes: encodeReference(tombstone) };
+    };
+    const writes = new Semaphore(limits.namespaceReadsCountMax);
+    const written: Promise<void>[] = [];
+    for (let at = 0; at < references.length; at += limits.keyRecordsInResponseCountMax) {
+      const some = references.slice(at, at + limits.keyRecordsInResponseCountMax);
+      written.push(writes.run(() => keyRecords.write(some.map(tombstoneOf))));
+    }
+    await allDone(written);
   }
 
   async #withValues(references: readonly LiveReference[]): Promise<LiveReference[]> {

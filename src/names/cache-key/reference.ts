@@ -99,3 +99,29 @@ export async function readReference(
   const reference = await findReference(keyRecords, name);
   return reference?.blob && (reference as LiveReference);
 }
+
+/**
+ * The name that rights and settings see. A key's own namespace is its gateway and what the tool calls an instance or a
+ * team. The `http` gateway takes only one segment for that, so there the key continues the name.
+ */
+export function nameOfKey({ namespace, key }: ReferenceName): string {
+  const name = namespace.slice(namespace.indexOf('/') + 1);
+  return namespace.startsWith('http/') ? `${name}/${key}` : name;
+}
+
+/** The key of the same gateway that has this name. */
+export function keyNamed({ namespace, key }: ReferenceName, name: string): ReferenceName {
+  const gateway = namespace.slice(0, namespace.indexOf('/') + 1);
+  if (gateway !== 'http/') return { namespace: gateway + name, key };
+  const [first, ...rest] = name.split('/');
+  return { namespace: gateway + first, key: rest.join('/') };
+}
+
+/** The key as a listing of the namespace shows it, if it is in there: `pr/7/k` of `http/web` is `k` of `http/web/pr/7`. */
+export function asKeyOf<Key extends ReferenceName>(namespace: string, reference: Key): Key | undefined {
+  if (reference.namespace === namespace) return reference;
+  if (!namespace.startsWith('http/') || !namespace.startsWith(`${reference.namespace}/`)) return undefined;
+  const folder = `${namespace.slice(reference.namespace.length + 1)}/`;
+  if (!reference.key.startsWith(folder)) return undefined;
+  return { ...reference, namespace, key: reference.key.slice(folder.length) };
+}

@@ -2,15 +2,26 @@
 // A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
 import { allDone } from '../../base/async/all-done.js';
+import { NameLocks } from '../../base/async/name-locks.js';
 import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { type Digest, formatHash } from '../../base/digest.js';
+import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
+import { overwriteRefusal, type WriteRules } from '../../base/namespace.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
-import { encodeReference, findReference, type Reference, type ReferenceName, referenceKey } from './reference.js';
+import {
+  encodeReference,
+  findReference,
+  type LiveReference,
+  nameOfKey,
+  type Reference,
+  type ReferenceName,
+  readReference,
+  referenceKey,
+} from './reference.js';
 
 export interface ReferencesDeps {
   readonly keyRecords: KeyRecordStore;
@@ -27,6 +38,14 @@ export interface ReferencesDeps {
   /** Throws while the store refuses all writes. */
   readonly refuseWrites?: (() => void) | undefined;
   readonly clock: Pick<Clock, 'now'>;
+  readonly rules?: KeyRules | undefined;
+}
+
+/** What the settings of namespaces demand of cache keys. */
+export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
+  /** Whether a lookup would hit. A write-once key that misses can be written again, or it would miss forever. */
+  isHit(reference: LiveReference): Promise<boolean>;
+  onWritten(reference: LiveReference): void;
 }
 
 type PutOptions = Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>>;
@@ -38,6 +57,8 @@ export class References {
   #isRefusing = false;
   /** The number of writes in flight, by name. */
   readonly #writers = new Map<string, number>();
+  /** Serializes the writes of a write-once key. */
+  readonly #locks = new NameLocks();
 
   constructor(private readonly deps: ReferencesDeps) {}
 
@@ -75,7 +96,7 @@ export class References {
    * a miss. A key that has a record, or another writer, is written only after its value is durable.
    */
   async #putWhole(name: ReferenceName, bytes: Uint8Array, details: Reference['details'], collectable?: true) {
-    const { store, keyRecords, retention, sharesLog } = this.deps;
+    const { store, keyRecords, retention, sharesLog, rules } = this.deps;
     const digest = digestBlob(bytes);
     const writeValue = async () => {
       const [result] = await store.writeMany([{ digest, bytes }], { collectable, areVerified: true, packs: true });
@@ -86,7 +107,7 @@ export class References {
     try {
       const known = await findReference(keyRecords, name);
       const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
-      if (!isNew || this.#isRefusing || !sharesLog?.()) {
+      if (!isNew || rules?.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) {
         await writeValue();
         return await this.set(name, digest, details);
       }
@@ -98,14 +119,25 @@ export class References {
         () => this.#checkBlob(digest),
         () => keyRecords.keep([record]),
       );
+      this.#onWritten(name, digest);
     } finally {
       release();
     }
   }
 
-  /** Resolves when the reference is durable. Throws `not_found` if the blob is missing. */
+  /** Resolves when the reference is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
   set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
-    return this.#counted(name, () => this.#set(name, blob, details));
+    const set = () => this.#set(name, blob, details).then(() => this.#onWritten(name, blob));
+    if (!this.deps.rules?.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
+    return this.#locks.hold(textOf(name), async () => {
+      const known = await readReference(this.deps.keyRecords, name);
+      if (known === undefined || !(await this.deps.rules!.isHit(known))) await this.#counted(name, set);
+      else if (!hashesEqual(known.blob.hash, blob.hash)) throw overwriteRefusal('the key');
+    });
+  }
+
+  #onWritten({ namespace, key }: ReferenceName, blob: Digest): void {
+    this.deps.rules?.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
   }
 
   async #set(name: ReferenceName, blob: Digest, details: Reference['details']): Promise<void> {

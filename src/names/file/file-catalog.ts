@@ -6,9 +6,11 @@ import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
+import { noWriteRules, overwriteRefusal, type WriteRules } from '../../base/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
+import type { KeyValue } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
-import type { FileCounts, FileInfo, PageOf, PageRequest } from './file-info.js';
+import { type FileCounts, type FileInfo, fileNotFound, type PageOf, type PageRequest } from './file-info.js';
 import { FileRemover } from './file-remover.js';
 import { manifestsReferrer } from './file-roots.js';
 import {
@@ -20,6 +22,7 @@ import {
   type FileRow,
   fileInfo,
   fileKeys,
+  fileNamesWithin,
   noFiles,
   type VersionRow,
 } from './file-rows.js';
@@ -29,12 +32,19 @@ import { readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';
 import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderDeps } from './version-adder.js';
 
+export interface FileCatalogDeps extends VersionAdderDeps {
+  /** Default: none. */
+  readonly rules?: WriteRules | undefined;
+}
+
 export class FileCatalog {
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
+  readonly #rules: WriteRules;
   readonly #cursors = new ListCursors();
 
-  constructor(private readonly deps: VersionAdderDeps) {
+  constructor(private readonly deps: FileCatalogDeps) {
+    this.#rules = deps.rules ?? noWriteRules;
     this.#adder = new VersionAdder(deps);
     this.#remover = new FileRemover({
       ...{ kv: deps.kv, adder: this.#adder },
@@ -44,23 +54,38 @@ export class FileCatalog {
   }
 
   add(added: NewVersion): Promise<FileInfo> {
-    return this.#adder.add(added);
+    const { name, manifest, when } = added;
+    return this.#rules.charge(name, manifest.bytes, () =>
+      this.#adder.add({ ...added, when: this.#condition(name, when) }),
+    );
   }
 
   /** Fails early if `add` would fail now, before the client uploads anything. */
-  checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
-    return this.#adder.checkNew(added);
+  async checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>, size = 0): Promise<void> {
+    await this.#adder.checkNew({ ...added, when: this.#condition(added.name, added.when) });
+    await this.#rules.checkQuota(added.name, size);
+  }
+
+  /** Adds the rule of a write-once namespace to a precondition. */
+  #condition(name: string, when: Condition | undefined): Condition | undefined {
+    if (!this.#rules.isWriteOnce(name)) return when;
+    return (current) => {
+      when?.(current);
+      if (current !== undefined) throw overwriteRefusal(`the file ${JSON.stringify(name)}`);
+    };
   }
 
   /** Adds a version with the content of an earlier one. Throws `not_found` if there is no such file or version. */
   async restore(fileId: string, version: number, when?: Condition): Promise<FileInfo> {
     return this.#adder.change(async () => {
       const found = await this.#readById(fileId);
-      when?.(fileInfo(found.row, found.row.latest));
+      this.#condition(found.row.name, when)?.(fileInfo(found.row, found.row.latest));
       const { manifest, contentType } = await this.#version(found.row, version);
       const row = nextVersion(this.deps.clock, found.row, { manifest, contentType });
       const { kv } = this.deps;
-      const { succeeded } = await putVersions(kv, kv, [{ before: found, row }]);
+      const { succeeded } = await this.#rules.charge(row.name, manifest.bytes, () =>
+        putVersions(kv, kv, [{ before: found, row }]),
+      );
       return succeeded ? fileInfo(row, row.latest) : undefined;
     });
   }
@@ -79,19 +104,26 @@ export class FileCatalog {
 
   /**
    * Lists files sorted by the bytes of their names. The first call for a prefix counts all matching names and scans the
-   * earlier pages. Later calls resume from cached cursors, until any file changes.
+   * earlier pages. Later calls resume from cached cursors, until any file changes, unless `within` limits the namespaces.
    */
-  async list(prefix: string, request: PageRequest): Promise<PageOf<FileInfo>> {
+  async list(prefix: string, request: PageRequest, within?: readonly string[]): Promise<PageOf<FileInfo>> {
     const { page, pageSize, skip } = resolvePage(request);
-    const { kv } = this.deps;
+    const kv = fileNamesWithin(this.deps.kv, within);
     const range = prefixRange(fileKeys.byName(prefix));
+    const infoOf = ({ value }: KeyValue) => {
+      const row = decodeFileRow(value);
+      return fileInfo(row, row.latest);
+    };
+    if (within !== undefined) {
+      const [rows, total] = await Promise.all([readPage(kv, range, { page, pageSize, skip }), kv.count(range)]);
+      return { items: rows.map(infoOf), total, page, pageSize };
+    }
     const { revision, counts } = await this.#allCounts();
     this.#cursors.setRevision(revision);
     const total = prefix === '' ? counts.files : (this.#cursors.total(prefix) ?? (await kv.count(range)));
     const found = await readPage(kv, range, { page, pageSize, skip }, this.#cursors.nearest(prefix, skip));
     this.#cursors.remember(revision, prefix, total, skip + found.length, found.at(-1)?.key);
-    const items = found.map(({ value }) => decodeFileRow(value)).map((row) => fileInfo(row, row.latest));
-    return { items, total, page, pageSize };
+    return { items: found.map(infoOf), total, page, pageSize };
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */
@@ -194,7 +226,7 @@ export class FileCatalog {
 
   async #readById(fileId: string): Promise<FoundFile> {
     const found = isFileId(fileId) ? await this.#read(fileKeys.byId(fileId)) : undefined;
-    if (found === undefined) throw notFound(`file ${JSON.stringify(fileId)} not found`, fileId);
+    if (found === undefined) throw fileNotFound(fileId);
     return found;
   }
 

@@ -1,6 +1,7 @@
 // The descriptions of files that protocol handlers receive. Times are milliseconds since the Unix epoch.
 
 import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 
 /** One version of a file, by default the latest. */
@@ -52,4 +53,10 @@ export interface FileCounts {
   readonly versions: number;
   readonly chunks: number;
   readonly bytes: number;
+}
+
+export function fileNotFound(fileId: string): CairnError {
+  return new CairnError('not_found', `file ${JSON.stringify(fileId)} not found`, {
+    subject: { kind: 'file', id: fileId },
+  });
 }

@@ -6,6 +6,7 @@ import { assert } from '../../base/errors.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
+import { type ListedRows, namespaceRanges, withinRanges } from '../../meta/within-ranges.js';
 import type { FileCounts, FileInfo } from './file-info.js';
 
 export interface VersionRow {
@@ -39,6 +40,14 @@ export const fileKeys = {
   counts: () => textKey('file/count/'),
   countsOf: (fileId: string) => textKey(`file/count/${countsRowOf(fileId)}`),
 };
+
+/** The rows by name of the files in some namespaces. Undefined stands for all. */
+export function fileNamesWithin(kv: ListedRows, within: readonly string[] | undefined): ListedRows {
+  return withinRanges(
+    kv,
+    within?.flatMap((namespace) => namespaceRanges(fileKeys.byName, namespace)),
+  );
+}
 
 /** The counters are sharded over 256 rows, so that concurrent uploads rarely conflict. */
 export function countsRowOf(fileId: string): string {

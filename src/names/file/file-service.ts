@@ -12,6 +12,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
+import type { Within } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
@@ -25,6 +26,7 @@ import { FileCatalog } from './file-catalog.js';
 import type { FileCounts, FileInfo, PageOf, PageRequest, StoredFile } from './file-info.js';
 import { checkContentType, checkFileName } from './file-name.js';
 import { builderReferrer, manifestsReferrer } from './file-roots.js';
+import { fileNamesWithin } from './file-rows.js';
 import { chunksPage, firstChunksOfNew, listChunks } from './list-chunks.js';
 import { type FolderPage, type FolderRequest, listFolder } from './list-folder.js';
 import { MinReplicasStore } from './min-replicas-store.js';
@@ -89,7 +91,7 @@ export class FileService {
   ): Promise<StoredFile> {
     checkFileName(name);
     checkContentType(contentType);
-    await this.#catalog.checkNew({ name, ifExists, when });
+    await this.#catalog.checkNew({ name, ifExists, when }, expectedSize);
     const { retention } = this.deps;
     const store = copiesMin ? new MinReplicasStore(this.deps.store, copiesMin) : this.deps.store;
     const { deletedCount } = retention;
@@ -186,9 +188,10 @@ export class FileService {
   /** Lists each file's latest version, sorted by UTF-8 name. Later pages cost more, as earlier names are scanned. */
   async list({
     prefix = '',
+    within,
     ...page
-  }: PageRequest & { readonly prefix?: string | undefined } = {}): Promise<PageOf<FileInfo>> {
-    return this.#catalog.list(prefix, page);
+  }: PageRequest & Within & { readonly prefix?: string | undefined } = {}): Promise<PageOf<FileInfo>> {
+    return this.#catalog.list(prefix, page, within);
   }
 
   /** Lists the files and folders directly under a prefix, with the same page sizes as `list`. */
@@ -196,8 +199,13 @@ export class FileService {
     prefix,
     after,
     pageSize,
-  }: Pick<FolderRequest, 'prefix' | 'after'> & Pick<PageRequest, 'pageSize'>): Promise<FolderPage> {
-    return listFolder(this.deps.kv, { prefix, after, limit: resolvePage({ pageSize }).pageSize });
+    within,
+  }: Pick<FolderRequest, 'prefix' | 'after'> & Within & Pick<PageRequest, 'pageSize'>): Promise<FolderPage> {
+    return listFolder(fileNamesWithin(this.deps.kv, within), {
+      prefix,
+      after,
+      limit: resolvePage({ pageSize }).pageSize,
+    });
   }
 
   /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */

@@ -4,8 +4,10 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { noWriteRules, type Within, type WriteRules } from '../../base/namespace.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
+import { type ListedRows, withinRanges } from '../../meta/within-ranges.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { checkName } from '../tree/tree-reference.js';
 import { pinReferrer } from './pin-roots.js';
@@ -16,9 +18,11 @@ export interface PinsDeps {
   readonly retention: Retention;
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
+  /** Default: none. */
+  readonly rules?: WriteRules | undefined;
 }
 
-export interface ListPinsOptions {
+export interface ListPinsOptions extends Within {
   /** Only pins of this name. */
   readonly name?: string | undefined;
   /** Only pins that come after this one. */
@@ -32,26 +36,32 @@ export class Pins {
   /** Adds a pin durably. Idempotent. `checkBlobs` must throw unless every blob that the pin references is present. */
   async add(added: Omit<Pin, 'addedAt'>, checkBlobs: () => Promise<void>): Promise<Pin> {
     checkName('pin', added.name);
-    const { kv, clock, retention } = this.deps;
+    const { kv, clock, retention, rules = noWriteRules } = this.deps;
     const key = pinKeys.pin(added.name, added.blob);
     return retention.commitRoot(checkBlobs, async (writer) => {
       const found = await kv.get(key);
       if (found !== undefined) return decodePin(found.value);
       const pin = { ...added, addedAt: clock.now() };
-      await writer.txn({ success: [{ kind: 'put', key, value: encodePin(pin) }] });
+      await rules.charge(pin.name, pin.bytes ?? 0, () =>
+        writer.txn({ success: [{ kind: 'put', key, value: encodePin(pin) }] }),
+      );
       return pin;
     });
   }
 
   /** Sorted by the bytes of the name, then by digest. */
-  async list({ name, after, limit }: ListPinsOptions): Promise<Pin[]> {
+  async list({ name, after, limit, within }: ListPinsOptions): Promise<Pin[]> {
     const from = after && pinKeys.pin(after.name, after.blob);
-    const { items } = await this.deps.kv.range(this.#rangeOf(name), { after: from, limit });
+    const { items } = await this.#rows(within).range(this.#rangeOf(name), { after: from, limit });
     return items.map(({ value }) => decodePin(value));
   }
 
-  count(name: string | undefined): Promise<number> {
-    return this.deps.kv.count(this.#rangeOf(name));
+  count(name: string | undefined, { within }: Within = {}): Promise<number> {
+    return this.#rows(within).count(this.#rangeOf(name));
+  }
+
+  #rows(within: Within['within']): ListedRows {
+    return withinRanges(this.deps.kv, within?.flatMap(pinKeys.within));
   }
 
   /** Removes a pin, or all pins of the name. Throws `not_found` if there is none. */
@@ -78,6 +88,8 @@ export class Pins {
   }
 
   #rangeOf(name: string | undefined) {
+    // As a key, such a name would select the pins of the name with `/` in its place.
+    if (name?.includes('@')) throw noPin(name);
     return prefixRange(name === undefined ? pinKeys.all() : pinKeys.named(name));
   }
 }

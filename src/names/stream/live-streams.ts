@@ -5,6 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { noWriteRules, type Within, type WriteRules } from '../../base/namespace.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import { type AppendDeps, appendRecords } from './append-records.js';
@@ -31,6 +32,8 @@ export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pi
   standsInFor(nodeId: string): boolean;
   /** Called when settling an ended stream (merging it into one blob) fails. It is retried later. */
   onFailed(error: unknown): void;
+  /** Default: none. */
+  readonly rules?: WriteRules | undefined;
 }
 
 export interface StreamStatus {
@@ -94,7 +97,7 @@ export class LiveStreams {
   /** Creates a stream or resumes a live one, fencing off any previous publisher. */
   async publish(key: string, options: PublishOptions = {}): Promise<StreamWriter> {
     const known = await this.#catalog.takeOver(key, options);
-    return new StreamWriter({ ...this.#appending, leaving: this.#leaving.signal }, known);
+    return new StreamWriter({ ...this.#appending, rules: this.deps.rules, leaving: this.#leaving.signal }, known);
   }
 
   /** Appends the records atomically, and returns the tail. Throws `conflict` if `at` is given and is not the end. */
@@ -116,7 +119,9 @@ export class LiveStreams {
       }
       if (records.length === 0) return known;
       // Clear the publisher's name, so that it gets `conflict` if it tries to resume.
-      return appendRecords(this.#appending, { ...known, tail: { ...known.tail, publisher: undefined } }, records);
+      const unclaimed = { ...known, tail: { ...known.tail, publisher: undefined } };
+      const { rules = noWriteRules } = this.deps;
+      return rules.charge(key, bytes, () => appendRecords(this.#appending, unclaimed, records));
     });
     return tail;
   }
@@ -145,8 +150,8 @@ export class LiveStreams {
     return this.#catalog.list(options);
   }
 
-  count(): Promise<number> {
-    return this.#catalog.count();
+  count(options?: Within): Promise<number> {
+    return this.#catalog.count(options);
   }
 
   /** The ranges for a reader that joins now: the latest metadata record, if any, then all future records. */

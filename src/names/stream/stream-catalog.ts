@@ -3,10 +3,12 @@
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Within } from '../../base/namespace.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
+import { type ListedRows, namespaceRanges, withinRanges } from '../../meta/within-ranges.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { addedRate } from './bit-rate.js';
 import {
@@ -169,14 +171,25 @@ export class StreamCatalog {
   }
 
   /** Sorted by key. */
-  async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
+  async list({
+    after,
+    limit,
+    within,
+  }: Within & { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
     const last = after === undefined ? undefined : streamKeys.stream(after);
-    const { items } = await this.deps.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
+    const { items } = await this.#rows(within).range(prefixRange(streamKeys.streams()), { after: last, limit });
     return items.map(({ value }) => decodeStream(value));
   }
 
-  count(): Promise<number> {
-    return this.deps.kv.count(prefixRange(streamKeys.streams()));
+  count({ within }: Within = {}): Promise<number> {
+    return this.#rows(within).count(prefixRange(streamKeys.streams()));
+  }
+
+  #rows(within: Within['within']): ListedRows {
+    return withinRanges(
+      this.deps.kv,
+      within?.flatMap((namespace) => namespaceRanges(streamKeys.stream, namespace)),
+    );
   }
 
   async #begin(key: string, { contentType = '', publisher }: PublishOptions): Promise<KnownTail | undefined> {

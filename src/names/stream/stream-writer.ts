@@ -3,6 +3,7 @@
 // it, the writer fails and appends nothing more.
 
 import { limits } from '../../base/limits.js';
+import { noWriteRules, type WriteRules } from '../../base/namespace.js';
 import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
 import { takenOver } from './stream-catalog.js';
 import { checkRecord, type StreamRecord } from './stream-record.js';
@@ -12,6 +13,8 @@ import type { KnownTail } from './stream-tails.js';
 export interface StreamWriterDeps extends AppendDeps {
   /** Aborts with a `CairnError` when this server stops, so that the publisher resumes on another. */
   readonly leaving: AbortSignal;
+  /** Default: none. */
+  readonly rules?: WriteRules | undefined;
 }
 
 export class StreamWriter {
@@ -78,7 +81,7 @@ export class StreamWriter {
     let next = this.#storeNext(this.known.tail);
     try {
       for (let stored = await next; stored !== undefined; stored = await next) {
-        const written = stored.commit(this.known.revision).finally(stored.release);
+        const written = this.#commit(stored).finally(stored.release);
         next = this.#storeNext(stored.tail, written);
         const known = await written;
         if (known === undefined) throw takenOver(this.known.tail.key);
@@ -94,6 +97,13 @@ export class StreamWriter {
         () => {},
       );
     }
+  }
+
+  #commit(stored: StoredRecords): Promise<KnownTail | undefined> {
+    const { tail, revision } = this.known;
+    return (this.deps.rules ?? noWriteRules).charge(tail.key, stored.tail.end - tail.end, () =>
+      stored.commit(revision),
+    );
   }
 
   /** Stops storing, and wakes everything that waits for queue space or records. */

@@ -4,6 +4,7 @@
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
+import { keySegment, segmentRanges } from './tree-reference.js';
 
 /** One version of a named tree. */
 export interface NamedTree {
@@ -31,8 +32,9 @@ export const treeNameKeys = {
   names: () => textKey('tree/name/'),
   name: (name: string) => textKey(`tree/name/${name}`),
   allVersions: () => textKey('tree/version/'),
-  versions: (name: string) => textKey(`tree/version/${name}/`),
-  version: (name: string, version: number) => textKey(`tree/version/${name}/${descending(version)}`),
+  versions: (name: string) => textKey(`tree/version/${keySegment(name)}/`),
+  versionsWithin: (namespace: string) => segmentRanges('tree/version/', namespace),
+  version: (name: string, version: number) => textKey(`tree/version/${keySegment(name)}/${descending(version)}`),
 };
 
 /** 16 hex digits that sort higher versions first. */

@@ -14,10 +14,12 @@ import {
   versionsToPrune,
 } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
+import { noWriteRules, overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';
+import { type ListedRows, namespaceRanges, rowsIn, withinRanges } from '../../meta/within-ranges.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import {
@@ -38,6 +40,8 @@ export interface TreeNamesDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly random: Random;
+  /** Default: none. */
+  readonly rules?: WriteRules | undefined;
 }
 
 export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt'> {
@@ -45,7 +49,7 @@ export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt'> {
   readonly expectedVersion?: number | undefined;
 }
 
-export interface ListNamesOptions {
+export interface ListNamesOptions extends Within {
   /** Only names that come after this one. */
   readonly after?: string | undefined;
   readonly limit: number;
@@ -76,7 +80,7 @@ export class TreeNames {
   }
 
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
-    const { kv, clock } = this.deps;
+    const { kv, clock, rules = noWriteRules } = this.deps;
     const { name, tree } = added;
     return untilCommitted(this.deps, async () => {
       const found = await kv.get(treeNameKeys.name(name));
@@ -85,15 +89,18 @@ export class TreeNames {
       if (expectedVersion !== undefined && expectedVersion !== newest)
         throw otherVersion(name, expectedVersion, newest);
       if (row !== undefined && hashesEqual(row.latest.tree, tree)) return row.latest;
+      if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
       const version = (row?.last ?? 0) + 1;
       const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
-      const { succeeded } = await writer.txn({
-        compares: [unchanged(treeNameKeys.name(name), found)],
-        success: [
-          { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last: version }) },
-          { kind: 'put', key: treeNameKeys.version(name, version), value: encodeVersion(latest) },
-        ],
-      });
+      const { succeeded } = await rules.charge(name, added.fileBytes, () =>
+        writer.txn({
+          compares: [unchanged(treeNameKeys.name(name), found)],
+          success: [
+            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last: version }) },
+            { kind: 'put', key: treeNameKeys.version(name, version), value: encodeVersion(latest) },
+          ],
+        }),
+      );
       return succeeded ? latest : undefined;
     });
   }
@@ -118,14 +125,21 @@ export class TreeNames {
   }
 
   /** Lists the newest version of each name, sorted by the bytes of the name. */
-  async list({ after, limit }: ListNamesOptions): Promise<NamedTree[]> {
+  async list({ after, limit, within }: ListNamesOptions): Promise<NamedTree[]> {
     const from = after === undefined ? undefined : treeNameKeys.name(after);
-    const { items } = await this.deps.kv.range(prefixRange(treeNameKeys.names()), { after: from, limit });
+    const { items } = await this.#names(within).range(prefixRange(treeNameKeys.names()), { after: from, limit });
     return items.map(({ value }) => decodeTreeName(value).latest);
   }
 
-  count(): Promise<number> {
-    return this.deps.kv.count(prefixRange(treeNameKeys.names()));
+  count({ within }: Within = {}): Promise<number> {
+    return this.#names(within).count(prefixRange(treeNameKeys.names()));
+  }
+
+  #names(within: Within['within']): ListedRows {
+    return withinRanges(
+      this.deps.kv,
+      within?.flatMap((namespace) => namespaceRanges(treeNameKeys.name, namespace)),
+    );
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such name. */
@@ -249,13 +263,7 @@ export class TreeNames {
   }
 
   async *#versionsIn(range: KeyRange): AsyncGenerator<NamedTree> {
-    let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
-      const page = await this.deps.kv.range(range, { after });
-      for (const { value } of page.items) yield decodeVersion(value);
-      after = page.items.at(-1)?.key;
-      more = page.more;
-    }
+    for await (const { value } of rowsIn(this.deps.kv, range)) yield decodeVersion(value);
   }
 }
 

@@ -1,10 +1,12 @@
 // Parses references to named trees: `docs` is the newest version, `docs@3` is version 3, and `docs@2026-01-05` is the
-// newest at the end of that day (UTC). A name never looks like a path or a digest, so one argument can accept either.
+// newest at the end of that day (UTC). A name never looks like a digest, so one argument can accept either.
 
 import { formatTime, parseTime } from '../../base/clock.js';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { prefixRange, textKey } from '../../meta/keys.js';
+import type { KeyRange } from '../../meta/kv.js';
 
 export interface TreeReference {
   readonly name: string;
@@ -41,8 +43,25 @@ export function checkName(kind: 'tree' | 'pin', name: string): void {
   const what = `${kind} name`;
   if (name === '') throw refusal(`${what} must not be empty`);
   if (isHashText(name)) throw refusal(`${JSON.stringify(name)} looks like a digest and cannot be a ${what}`);
-  if (/[/@]/.test(name)) throw refusal(`${what} must not contain "/" or "@", got ${JSON.stringify(name)}`);
+  if (name.includes('@')) throw refusal(`${what} must not contain "@", got ${JSON.stringify(name)}`);
+  // This catches most paths that are given in place of a name.
+  if (name.includes('/') && name.split('/').some((segment) => ['', '.', '..'].includes(segment))) {
+    throw refusal(`${what} must not have an empty, "." or ".." segment, got ${JSON.stringify(name)}`);
+  }
   refuseUnprintable(name, what, limits.namedTreeNameBytesMax);
+}
+
+/**
+ * A name as it stands in a key before a further segment. A slash becomes `@`, which no name contains, so that the keys of
+ * `a/b` are not among those of `a`.
+ */
+export function keySegment(name: string): string {
+  return name.replaceAll('/', '@');
+}
+
+/** The keys `PREFIX/SEGMENT/…` of the names in a namespace. */
+export function segmentRanges(prefix: string, namespace: string): KeyRange[] {
+  return ['/', '@'].map((next) => prefixRange(textKey(prefix + keySegment(namespace) + next)));
 }
 
 /** Throws `invalid_argument` for an invalid host name. Clients may leave it empty. */

@@ -27,15 +27,20 @@ export interface CacheKeysComposition extends CacheKeys {
   usage(): NamespacesUsage | undefined;
 }
 
-export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
-  const { config, logger, clock, keyRecords, references, refuseWrites, metrics, background, scansAll } = deps;
-  const { store } = forReading({ store: deps.backend.blobs }, 'none');
+/** Scans the cache keys below the store stack, so that a scan leases nothing. */
+export function keyScanner({ config, clock, backend }: Foundation, keyRecords: BackendKeyRecords): Namespaces {
+  const { store } = forReading({ store: backend.blobs }, 'none');
   const reading = {
     blobs: store,
     sha256: new Sha256Store({ store, keyRecords, durability: config.durability }),
     keyRecords,
   };
-  const namespaces = new Namespaces({ keyRecords, store, clock, outputsOf: (value) => outputsOfValue(reading, value) });
+  return new Namespaces({ keyRecords, store, clock, outputsOf: (value) => outputsOfValue(reading, value) });
+}
+
+export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
+  const { config, logger, clock, keyRecords, references, refuseWrites, metrics, background, scansAll } = deps;
+  const namespaces = keyScanner(deps, keyRecords);
   const meter = new NamespaceMeter({
     ...{ namespaces, clock },
     throttle() {

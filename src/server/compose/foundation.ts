@@ -1,5 +1,6 @@
 // What the main thread has built once its backend is open. The later steps of the composition all depend on it.
 
+import type { RecordAudit } from '../../api/audit/audit-entry.js';
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Backend } from '../backend/backend.js';
@@ -11,6 +12,7 @@ import type { NodeView } from '../open/follow-nodes.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Tier } from '../tier/open-tier.js';
+import type { NamespacesComposition } from './namespaces.js';
 
 export interface Foundation extends Runtime {
   readonly config: ServerConfig;
@@ -21,6 +23,9 @@ export interface Foundation extends Runtime {
   readonly kv: KvStore;
   readonly nodeView: NodeView;
   readonly backend: Backend;
+  readonly namespaces: NamespacesComposition;
+  /** Undefined without an audit log. */
+  readonly audit: RecordAudit | undefined;
   /** Undefined unless the server has an upstream. */
   readonly tier: Tier | undefined;
   /** Receives the cleanup of what a step opens. */

@@ -2,6 +2,7 @@
 
 import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
+import { isHit } from '../../api/gateway/is-hit.js';
 import { packingStore } from '../../api/gateway/packing-store.js';
 import { AllUploads, OpenUploads } from '../../api/gateway/remote-execution/open-uploads.js';
 import type { Route } from '../../api/http/router.js';
@@ -19,6 +20,7 @@ import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
+import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Savings } from '../../savings/savings.js';
 import { capacityOf } from '../../store/gc/evictor.js';
 import type { ServerConfig } from '../config/config.js';
@@ -30,6 +32,7 @@ export const keepsKeyValues = 'keeps-key-values';
 
 export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared' | 'retention'> {
   readonly keyRecords: KeyRecordStore;
+  readonly keyQuotas: KeyQuotas | undefined;
   /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
@@ -75,7 +78,8 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     config.cache === undefined && nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const wholeBlobs = new WholeBlobs(deps.budget);
   const sharesLog = () => deps.backend.disk !== undefined && deps.backend.replication === undefined;
-  const references = new References({
+  const { rules } = deps.namespaces;
+  const references: References = new References({
     keyRecords,
     store,
     retention,
@@ -85,6 +89,11 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     clock,
     valuesAreCollectable,
     wholeBlobs,
+    rules: {
+      isWriteOnce: (name) => rules.isWriteOnce(name),
+      isHit: (reference) => isHit(gatewayDeps, reference),
+      onWritten: (reference) => deps.keyQuotas?.onWritten(reference),
+    },
   });
   const uploads = { own: openUploads(config, clock), all: new AllUploads() };
   uploads.all.add(uploads.own);
@@ -98,7 +107,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
       deps.tier || config.cache === undefined
         ? limits.blobBytesMax
         : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
-    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
+    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv, rules }),
     lfsLocks: new LfsLocks({ kv: deps.kv, clock, random }),
     chunks: gatewayChunks(deps),
     random,

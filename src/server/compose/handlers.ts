@@ -2,13 +2,16 @@
 // the memory budgets and one shutdown signal.
 
 import { setMaxListeners } from 'node:events';
+import { auditObserver } from '../../api/audit/audit-entry.js';
 import type { Accounts } from '../../api/auth/accounts.js';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
+import { Links } from '../../api/auth/links.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
+import { linkRoutes } from '../../api/http/link-routes.js';
 import { createCors } from '../../api/listener/cors.js';
 import { createDispatcher } from '../../api/listener/dispatcher.js';
 import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
@@ -30,6 +33,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { ListenAddress } from '../config/config.js';
@@ -55,6 +59,7 @@ export interface HandlersDeps extends Foundation {
   readonly retentionCalls: RetentionCalls;
   readonly files: NamesComposition;
   readonly gateways: Gateways | undefined;
+  readonly keyQuotas: KeyQuotas | undefined;
   readonly tiers: ServiceDeps['tiers'];
 }
 
@@ -84,6 +89,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
       callLogger(logger),
       slowCallLogger(logger, config.slowCallMilliseconds),
       ...(tracer === undefined ? [] : [tracer.callFinished]),
+      ...(deps.audit === undefined ? [] : [auditObserver(deps.audit)]),
     ]),
   };
 
@@ -94,17 +100,25 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const { tier } = deps;
   const blobs = { store, outboards, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
 
+  const links = new Links({ accounts, clock });
   const http = httpHandler({
     ...{ ...blobs, ...calls, treeNames, authorizer, clock, budget, random, logger, metrics, serving },
     guardRoute: tier && ((route) => tier.guard.route(route)),
-    apiRoutes: [...apiRoutes, ...(deps.gateways?.routes ?? [])],
+    apiRoutes: [
+      ...apiRoutes,
+      ...linkRoutes({ ...blobs, links, authorizer, files, random }),
+      ...(deps.gateways?.routes ?? []),
+    ],
   });
   const lmof = lmofHandler({
     ...{ ...calls, files, cluster: cluster.cluster, clock, logger },
     authorizer: tier?.guard.lmof(authorizer) ?? authorizer,
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
-  const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
+  const { catalog, rules: nameQuotas } = deps.namespaces;
+  const keyUsage = async () => deps.keyQuotas?.usage();
+  const access = { catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
+  const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, access, shutdown: shutdown.signal };
   const services = rpcServices(rpcDeps, deps.gateways?.services(rpcDeps));
   const methods = [...ownMethods(rpcDeps), ...(deps.gateways?.fastPathMethods(rpcDeps) ?? [])];
   const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;

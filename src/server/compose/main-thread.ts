@@ -16,16 +16,18 @@ import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { type Closers, closingOnFailure } from '../open/closers.js';
+import { openAuditLog } from '../open/open-audit-log.js';
 import { openCache } from '../open/open-cache.js';
 import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
-import { type CacheKeysComposition, composeCacheKeys } from './cache-keys.js';
+import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache-keys.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
 import { composeNames } from './names.js';
+import { openNamespaces } from './namespaces.js';
 import { composeRetention } from './retention.js';
 import { encodesBlobs } from './savings.js';
 import { composeTierCalls } from './tier-calls.js';
@@ -65,6 +67,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const tier = deps.config.upstream && (await openTier(deps.config, deps.config.upstream, deps));
   closers.add(() => tier?.upstream.close());
   const config = tier?.config ?? deps.config;
+  const auditLog = config.auditLog === undefined ? undefined : await openAuditLog(config.auditLog, deps);
+  closers.add(() => auditLog?.close());
+  const audit = auditLog?.record.bind(auditLog);
   const serving = new ServingState();
   const common = { config, logger, clock, random, tracer, serving };
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
@@ -89,14 +94,18 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const stackClosers = closers.reserve();
   closers.add(() => metadata.close());
 
-  // Accounts, and the keys that sign the tokens of users and nodes.
+  // Namespaces, accounts, and the keys that sign the tokens of users and nodes.
+  const namespaces = await openNamespaces({ ...common, kv }, closers);
   const ownAccounts = await openAccounts({
-    ...{ kv, clock, random, logger, passwordCost },
+    ...{ kv, clock, random, logger, passwordCost, audit, issuers: config.issuers },
+    namespaces: () => namespaces.catalog.all,
     onExist: () => Atomics.store(numbers.accountsExist, 0, 1),
     onInvalidate: () => Atomics.add(numbers.credentialGeneration, 0, 1),
     onKeysRead: () => Atomics.add(numbers.keyGeneration, 0, 1),
   });
   closers.add(() => ownAccounts.close());
+  namespaces.onChange(() => ownAccounts.authenticator.forgetAll());
+  if (config.issuers.length > 0 && !ownAccounts.exist()) logger.warn('--oidc has no effect until an account exists');
   const accounts = {
     ...ownAccounts,
     ...(tier && { authorizer: tier.authorizer, exist: () => !tier.authorizer.isOpen() }),
@@ -113,7 +122,20 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => replication?.close());
   const refuseWrites = () =>
     replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
-  const base = { ...common, monitor, numbers, metadata, kv, nodeView, backend, tier, closers, refuseWrites };
+  const base = {
+    ...common,
+    monitor,
+    numbers,
+    metadata,
+    kv,
+    nodeView,
+    backend,
+    tier,
+    closers,
+    refuseWrites,
+    namespaces,
+    audit,
+  };
 
   // Scrubbing, health and metrics.
   const background = new BackgroundTime(clock);
@@ -138,7 +160,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
 
   // The store stack.
-  const retention = await composeRetention({ ...base, metrics, background, cache });
+  const { keyRecords } = backend;
+  const keyQuotas = keyRecords && namespaces.openKeyQuotas({ keys: keyScanner(base, keyRecords), refuseWrites });
+  closers.add(() => keyQuotas?.close());
+  const retention = await composeRetention({ ...base, metrics, background, cache, keyQuotas });
   const { store, retaining } = retention;
   voter.attach(retention);
   stackClosers.add(() => retaining.close());
@@ -155,11 +180,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const collectorCalls = retention.startCollector(scansAll);
 
   // The protocol handlers.
-  const { keyRecords } = backend;
   const gateways =
     keyRecords &&
     composeGateways({
-      ...{ ...base, keyRecords, store, budget, retention: retaining, savings: retention.savings },
+      ...{ ...base, keyRecords, keyQuotas, store, budget, retention: retaining, savings: retention.savings },
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });
@@ -171,7 +195,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => keyRecords?.cleaner?.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...{ ...base, metrics, tokens, budget, accounts, scrub },
-    ...{ retention, retentionCalls, files, gateways },
+    ...{ retention, retentionCalls, files, gateways, keyQuotas },
     tiers: gateways && (await composeTierCalls(base, gateways, accounts.authorizer)),
   });
 
@@ -191,7 +215,14 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...{ accounts, serving, http, shutdown, listenersFor },
     sharing: backend.disk && {
       ...{ store: backend.disk, retaining, numbers, maintenance: cluster.cluster, files: files.files },
-      ...{ authorizer: accounts.authorizer, admit, verifyNode, gateways: gateways?.shared, unrecord: cache?.unrecord },
+      ...{
+        authorizer: accounts.authorizer,
+        admit,
+        verifyNode,
+        audit,
+        gateways: gateways?.shared,
+        unrecord: cache?.unrecord,
+      },
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     async join(url) {

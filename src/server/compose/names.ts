@@ -54,11 +54,12 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
   const { nodeView, connections, health } = deps;
   const staging = await openStaging(config);
-  const catalog = new FileCatalog({ store, retention, kv, clock, random });
+  const { rules } = deps.namespaces;
+  const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
   const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
   const files = new FileService(fileDeps);
   const streams = new LiveStreams({
-    ...{ store, retention, kv, clock, random, nodeId: config.nodeId },
+    ...{ store, retention, kv, clock, random, rules, nodeId: config.nodeId },
     rows: await FollowedRows.open({
       ...{ kv, clock, prefix: streamKeys.tailsPrefix },
       onFailed: (err) => logger.warn({ err }, 'watching live streams failed; retrying'),
@@ -94,7 +95,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   return {
     cluster,
     files,
-    treeNames: new TreeNames({ store, retention, kv, clock, random }),
+    treeNames: new TreeNames({ store, retention, kv, clock, random, rules }),
     numberedFiles: new NumberedFiles({ store, retention, kv, clock, random }),
     streams,
     apiRoutes: [
@@ -102,7 +103,16 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
       ...(document === undefined ? [] : webUiRoutes({ document, readFile: readUiFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
-      ...apiV1Routes({ cluster: cluster.cluster, health, kv, files, uploads, random, version }),
+      ...apiV1Routes({
+        cluster: cluster.cluster,
+        health,
+        kv,
+        files,
+        uploads,
+        random,
+        version,
+        isAudited: deps.audit !== undefined,
+      }),
     ],
   };
 }

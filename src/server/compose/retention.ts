@@ -11,6 +11,7 @@ import { CairnError } from '../../base/errors.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withReferences } from '../../names/cache-key/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
+import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Pins } from '../../names/pin/pins.js';
 import { collectAndSave } from '../../savings/collect-and-save.js';
 import { evictWithChunks } from '../../savings/evict-chunked.js';
@@ -33,6 +34,7 @@ export interface RetentionDeps extends Foundation {
   readonly background: BackgroundTime;
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
+  readonly keyQuotas: KeyQuotas | undefined;
 }
 
 export interface RetentionComposition {
@@ -107,6 +109,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     await cache.start({
       ...{ store: gc.evictable, retaining },
       protectedBlobs: () => guard.verify().then(() => unclassified.find()),
+      reservedBlobs: async () => deps.keyQuotas?.reserved(),
       evictCollectable: async (candidates) =>
         candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),
       ...(chunked && { withChunks: (...batch) => evictWithChunks({ ...chunked, retaining, clock }, ...batch) }),
@@ -119,7 +122,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const calls: Omit<RetentionCalls, 'collect'> = {
     listNotes,
     unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
-    pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
+    pins: new Pins({ store: blobs, retention: retaining, kv, clock, rules: deps.namespaces.rules }),
     usage: new UsageMeter({ kv, store: blobs, kinds }),
     async referrersOf(blob) {
       const root = await retaining.referrersOf(blob);

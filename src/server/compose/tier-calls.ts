@@ -8,7 +8,7 @@ import type { Foundation } from './foundation.js';
 import type { Gateways } from './gateways.js';
 
 export async function composeTierCalls(
-  { config, kv, random, numbers, tier }: Foundation,
+  { config, kv, random, numbers, tier, namespaces }: Foundation,
   { keys }: Gateways,
   authorizer: Authorizer,
 ): Promise<TierServiceDeps> {
@@ -27,6 +27,10 @@ export async function composeTierCalls(
   };
   // The generation starts from 0 in each process.
   const run = uniqueName(random);
-  const describe = () => ({ ...fixed, credentialsVersion: `${run}/${Atomics.load(numbers.credentialGeneration, 0)}` });
+  const describe = () => ({
+    ...fixed,
+    hasPublicNamespaces: namespaces.catalog.all.some(({ isPublic }) => isPublic),
+    credentialsVersion: `${run}/${Atomics.load(numbers.credentialGeneration, 0)}`,
+  });
   return { ...common, describe };
 }

@@ -3,6 +3,7 @@
 // other requests to the main thread.
 
 import { setMaxListeners } from 'node:events';
+import { auditObserver } from '../../api/audit/audit-entry.js';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { permissionOfMethod } from '../../api/auth/method-permissions.js';
@@ -111,6 +112,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     callLogger(logger),
     slowCallLogger(logger, config.slowCallMilliseconds),
     ...(tracer === undefined ? [] : [tracer.callFinished]),
+    ...(config.auditLog === undefined ? [] : [auditObserver(channel.notifier('audit').record)]),
   ]);
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();

@@ -2,6 +2,7 @@
 // parses settings from text.
 
 import { availableParallelism } from 'node:os';
+import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import type { Role } from '../../api/auth/principal.js';
 import type { GatewayName } from '../../api/gateway/gateway-deps.js';
 import type { BlobStore, Durability } from '../../base/blob-store.js';
@@ -147,6 +148,10 @@ export interface ServerConfig {
   readonly tls: TlsFiles | undefined;
   /** The role of self-registered accounts. If undefined, registration is disabled. */
   readonly registrationRole: Role | undefined;
+  /** The OIDC issuers whose tokens the server accepts. */
+  readonly issuers: readonly IssuerSettings[];
+  /** The file of the audit log. If undefined, there is none. */
+  readonly auditLog: string | undefined;
   /** Allows serving non-loopback addresses without accounts, and peers without TLS. */
   readonly insecure: boolean;
   readonly ui: boolean;
@@ -203,6 +208,8 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     allowedHosts: [],
     tls: undefined,
     registrationRole: undefined,
+    issuers: [],
+    auditLog: undefined,
     insecure: false,
     ui: true,
     logLevel: 'info',

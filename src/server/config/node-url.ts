@@ -1,7 +1,7 @@
 // The URL at which the other nodes of the cluster reach this one.
 
 import { hostname } from 'node:os';
-import { isLoopback } from '../../api/listener/origin-check.js';
+import { isLoopback } from '../../base/loopback.js';
 import type { Protocol, ServerConfig } from './config.js';
 
 interface Listening {

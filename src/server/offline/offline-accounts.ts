@@ -1,8 +1,9 @@
 // Account administration on a data directory that no server has open. This is how the first admin is created, and how a
 // locked-out admin regains access. Write access to the directory is the only authorization.
 
-import type { Account } from '../../api/auth/account-store.js';
+import type { Account, LongLivedToken } from '../../api/auth/account-store.js';
 import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
+import { checkedGrants } from '../../api/auth/grants.js';
 import { mintToken } from '../../api/auth/mint-token.js';
 import { refuseWeak } from '../../api/auth/password-check.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
@@ -14,6 +15,7 @@ import { systemRandom } from '../../base/random.js';
 import type {
   AccountAdmin,
   AccountInfo,
+  GrantInfo,
   NewAccount,
   NewToken,
   RoleName,
@@ -70,9 +72,9 @@ async function withAccounts<T>(data: string, work: (admin: AccountAdmin) => Prom
 class OfflineAccounts implements AccountAdmin {
   constructor(private readonly deps: Accounts) {}
 
-  async addAccount({ name, roles, password, email = '' }: NewAccount): Promise<AccountInfo> {
+  async addAccount({ name, roles, grants, password, email = '' }: NewAccount): Promise<AccountInfo> {
     const passwordHash = password === undefined ? undefined : await this.#hash(password);
-    return this.deps.accountStore.add({ name, roles, passwordHash, email });
+    return this.deps.accountStore.add({ name, roles, grants: checkedGrants(grants ?? []), passwordHash, email });
   }
 
   async *accounts(): AsyncGenerator<AccountInfo> {
@@ -88,6 +90,10 @@ class OfflineAccounts implements AccountAdmin {
     return this.deps.accountStore.setRoles(name, roles);
   }
 
+  setGrant(name: string, grant: GrantInfo): Promise<AccountInfo> {
+    return this.deps.accountStore.setGrant(name, checkedGrants([grant])[0]!);
+  }
+
   removeAccount(name: string): Promise<void> {
     return this.deps.accountStore.remove(name, { evenTheLast: true });
   }
@@ -96,15 +102,15 @@ class OfflineAccounts implements AccountAdmin {
     await this.deps.accountStore.setPassword(required(name), await this.#hash(password));
   }
 
-  async createToken({ account, label = '', operations = [], seconds = 0 }: NewToken) {
-    const request = { name: required(account), label, operations, seconds };
+  async createToken({ account, label = '', operations = [], grants, seconds = 0 }: NewToken) {
+    const request = { name: required(account), label, operations, grants: grants && checkedGrants(grants), seconds };
     const { text, token } = await mintToken(this.deps, systemClock, unrestrictedPrincipal, request);
-    return { ...token, expiresAt: token.expiresAt, token: text };
+    return { ...infoOf(token), token: text };
   }
 
   async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
     for (const token of await this.deps.accountStore.tokens(required(account))) {
-      yield { ...token, expiresAt: token.expiresAt, ...(token.parent && { parentId: token.parent.id }) };
+      yield infoOf(token);
     }
   }
 
@@ -120,6 +126,11 @@ class OfflineAccounts implements AccountAdmin {
     refuseWeak(password);
     return this.deps.hasher.hash(password);
   }
+}
+
+function infoOf({ grants, ...token }: LongLivedToken): TokenInfo {
+  const scope = grants !== undefined && grants !== 'account' && { grants };
+  return { ...token, ...scope, expiresAt: token.expiresAt, ...(token.parent && { parentId: token.parent.id }) };
 }
 
 /** Offline there is no logged-in account to default to. */

@@ -1,6 +1,7 @@
 // The protocol between the main thread and a request worker: the services that each exposes on their channel, and the main
 // thread's implementation of its side.
 
+import type { RecordAudit } from '../../api/audit/audit-entry.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { Caller } from '../../api/auth/credentials.js';
 import type { TokenClaims } from '../../api/auth/signed-tokens.js';
@@ -34,6 +35,8 @@ interface MainThreadServices {
   readonly store: StoreService;
   readonly files: FilesService;
   readonly auth: AuthService;
+  /** Exists only with an audit log. */
+  readonly audit: { record: RecordAudit };
   /** This and the next service exist only with gateways. */
   readonly values: { put(name: ReferenceName, value: Uint8Array): Promise<void> };
   readonly uploads: UploadHolder;
@@ -77,6 +80,7 @@ export interface Sharing {
   readonly files: SharedFiles;
   readonly authorizer: Authorizer;
   readonly admit: Admission;
+  readonly audit?: RecordAudit | undefined;
   /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
   readonly gateways: SharedGateways | undefined;
@@ -118,6 +122,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
     channel.expose('files', filesService(sharing.files));
     channel.expose('auth', authService(sharing));
+    if (sharing.audit !== undefined) channel.expose('audit', { record: sharing.audit });
     if (sharing.gateways !== undefined) {
       const { putValue, uploads } = sharing.gateways;
       channel.expose('values', { put: putValue });

@@ -2,9 +2,9 @@
 
 import { readFile } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
-import { isLoopback } from '../../api/listener/origin-check.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { isLoopback } from '../../base/loopback.js';
 import type { UpstreamInfo } from '../../client/services/tier-client.js';
 import { addressOf } from '../../client/transport/address.js';
 import { Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';

@@ -4,6 +4,7 @@
 
 import { join } from 'node:path';
 import { type Authorizer, createAuthorizer } from '../../api/auth/authorizer.js';
+import { operationOf } from '../../api/auth/principal.js';
 import { gatewayNames } from '../../api/gateway/gateway-deps.js';
 import type { KeptUntil } from '../../api/rpc/blobs/missing-digests.js';
 import { CairnError } from '../../base/errors.js';
@@ -114,8 +115,11 @@ function authorizerOf(upstream: Upstream, authenticator: UpstreamCallers, { cloc
       if (need !== 'public' && refusal !== undefined) {
         throw new CairnError('unavailable', `this tier refuses all requests: ${refusal}`);
       }
-      if (exceedsTier(upstream, need)) {
-        throw new CairnError('permission_denied', `the token of this tier lacks the "${need}" permission upstream`);
+      if (exceedsTier(upstream, operationOf(need))) {
+        throw new CairnError(
+          'permission_denied',
+          `the token of this tier lacks the "${operationOf(need)}" permission upstream`,
+        );
       }
       return authorizer.admit(caller, need);
     },

@@ -4,7 +4,7 @@
 
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { permissionOfMethod } from '../../api/auth/method-permissions.js';
-import type { Permission } from '../../api/auth/principal.js';
+import { operationOf, type Permission } from '../../api/auth/principal.js';
 import type { Exchange } from '../../api/http/exchange.js';
 import { Refusal } from '../../api/http/response.js';
 import type { Route, RouteMethod } from '../../api/http/router.js';
@@ -18,6 +18,7 @@ const servedMethods = new RegExp(
   `^(${[
     /(zako\.v1|grpc|build\.bazel|google\.bytestream)\..*/,
     /cairn\.v1\.(Blob|Scrub|Tier)Service\/.*/,
+    /cairn\.v1\.AccountService\/GetUser/,
     /cairn\.v1\.DeltaService\/Promote/,
     /cairn\.v1\.RetentionService\/ExtendLease/,
     /cairn\.v1\.TreeService\/(ListTree|StatTree|DiffTrees|CheckTree)/,
@@ -33,6 +34,7 @@ const bazelMethods = /^(build\.bazel|google\.bytestream)\./;
 const refusedPaths: readonly (readonly [path: RegExp, feature: string])[] = [
   [/^\/lfs\//, 'git-lfs'],
   [/^\/streams\//, 'live streams'],
+  [/^\/links\//, 'links'],
   [/^\/api\/v1\/(?!openapi|health$|cluster\/status$|raft\/status$)|^\/save$/, 'files or cluster operations'],
 ];
 
@@ -40,7 +42,7 @@ function notServed(feature: string): CairnError {
   return new CairnError('unimplemented', `this server is a tier, and does not serve ${feature}: use its upstream`);
 }
 
-const isChange = (need: Permission) => need === 'write' || need === 'delete';
+const isChange = (need: Permission) => ['write', 'delete'].includes(operationOf(need));
 
 export class TierGuard {
   constructor(private readonly upstream: Pick<Upstream, 'writeFailure'>) {}

@@ -5,7 +5,8 @@
 
 import { createHash } from 'node:crypto';
 import type { Caller } from '../../api/auth/credentials.js';
-import { type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
+import { dataOperations } from '../../api/auth/grants.js';
+import { noCredentials, type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -59,8 +60,8 @@ export class UpstreamCallers {
   }
 
   /** Throws `unauthenticated` as the upstream would, and `unavailable` for an unknown caller while it is away. */
-  authenticate({ authorization }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
-    if (authorization === undefined) throw new CairnError('unauthenticated', 'this server requires credentials');
+  authenticate({ authorization = '' }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
+    if (authorization === '' && !this.deps.upstream.contact.info.hasPublicNamespaces) throw noCredentials();
     if (authorization.length > limits.credentialCharactersMax) {
       throw new CairnError('unauthenticated', 'the Authorization header is too long');
     }
@@ -130,13 +131,18 @@ export class UpstreamCallers {
   }
 
   #remember(entry: Omit<Entry, 'principal'>): Principal {
-    const { account, session, expiresAt, ...granted } = entry.caller;
+    const { account, session, expiresAt, grants = [], settings = [], ...granted } = entry.caller;
     const isAllowed = (operation: Operation) =>
       granted.operations.includes(operation) && !exceedsTier(this.deps.upstream, operation);
     const principal: Principal = {
       ...{ name: account, session, ...(expiresAt !== undefined && { expiresAt }) },
       roles: roles.filter((role) => granted.roles.includes(role)),
       operations: new Set(operations.filter(isAllowed)),
+      grants: grants.map(({ namespace, operations: allowed }) => ({
+        namespace,
+        operations: dataOperations.filter((each) => allowed.includes(each) && !exceedsTier(this.deps.upstream, each)),
+      })),
+      ...(settings.length > 0 && { settings }),
     };
     this.#keys.set(principal, entry.key);
     this.#entries.delete(entry.key);

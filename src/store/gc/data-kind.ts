@@ -8,7 +8,17 @@ import { keyName } from '../../meta/keys.js';
 import type { KeyRange, KvStore } from '../../meta/kv.js';
 import type { Holder, RootKind } from './root.js';
 
-export type KindName = Holder['kind'] | 'blob' | 'upload' | 'lock' | 'key' | 'alias' | 'chunks' | 'account' | 'row';
+export type KindName =
+  | Holder['kind']
+  | 'blob'
+  | 'upload'
+  | 'lock'
+  | 'key'
+  | 'alias'
+  | 'chunks'
+  | 'namespace'
+  | 'account'
+  | 'row';
 
 export interface DataKind {
   readonly name: KindName;

@@ -30,6 +30,8 @@ export interface EvictionStores {
   readonly retaining: Pick<RetainingStore, 'sweep' | 'findEvictable'>;
   /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
   protectedBlobs?(): Promise<Pick<HashSet, 'has'>>;
+  /** Called before each round. Returns the blobs that quotas reserve. They count as referenced by names. */
+  reservedBlobs?(): Promise<Pick<HashSet, 'has'> | undefined>;
   /** Evicts and returns the unleased collectable blobs that only evictable data references. These predate the cache mode. */
   evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
@@ -59,6 +61,7 @@ interface Candidate extends Digest {
 export class EvictionScan {
   #cursor: BlobHash | undefined;
   #protected: Pick<HashSet, 'has'> | undefined;
+  #reserved: Pick<HashSet, 'has'> | undefined;
   #cutoff = 0;
 
   constructor(private readonly deps: EvictionScanDeps) {}
@@ -72,15 +75,20 @@ export class EvictionScan {
   /** Must precede the other calls of a round. Fails if eviction is unsafe. */
   async begin(): Promise<void> {
     this.#protected = await this.deps.protectedBlobs?.();
+    this.#reserved = await this.deps.reservedBlobs?.();
   }
 
   survey(): Promise<CacheSurvey> {
-    const findEvictable = (blobs: readonly BlobHash[]) => this.deps.retaining.findEvictable(blobs);
+    const findEvictable = (blobs: readonly BlobHash[]) => this.#findUnreferenced(blobs);
     return CacheSurvey.take({ ...this.deps, findEvictable, unclassified: this.#protected });
   }
 
   #findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
-    return this.deps.retaining.findEvictable(blobs.filter((hash) => !this.#protected?.has(hash)));
+    return this.#findUnreferenced(blobs.filter((hash) => !this.#protected?.has(hash)));
+  }
+
+  #findUnreferenced(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
+    return this.deps.retaining.findEvictable(blobs.filter((hash) => !this.#reserved?.has(hash)));
   }
 
   /** Evicts until the goal is reached, or nothing is left that it allows. */

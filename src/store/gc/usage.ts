@@ -5,8 +5,9 @@
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
+import { isWithin, type Within } from '../../base/namespace.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashNumbers } from './hash-set.js';
 import { CallbackMarks } from './marks.js';
@@ -41,27 +42,51 @@ export class UsageMeter {
   constructor(private readonly deps: UsageMeterDeps) {}
 
   /** Missing blobs count as zero bytes. Fails with `canceled` if the signal aborts. */
-  measure(signal?: AbortSignal): Promise<Usage> {
-    return this.#lock.run(() => this.#measure(signal));
+  measure(signal?: AbortSignal, { within }: Within = {}): Promise<Usage> {
+    return this.#lock.run(async () => {
+      const tally = new UsageTally(this.deps.store, signal);
+      for await (const { root, first } of this.#roots(within)) {
+        if (first !== undefined) tally.beginName(first);
+        await root.mark(tally.marks);
+        await tally.settle();
+      }
+      return tally.read();
+    });
   }
 
-  async #measure(signal: AbortSignal | undefined): Promise<Usage> {
-    const { kv, store, kinds } = this.deps;
-    const tally = new UsageTally(store, signal);
+  /** Describes a root in these namespaces that reaches the blob, by walking them all. Undefined if none does. */
+  referrerWithin(within: readonly string[], blob: BlobHash, signal: AbortSignal): Promise<string | undefined> {
+    return this.#lock.run(async () => {
+      let isReached = false;
+      const marks = new CallbackMarks((marked) => {
+        throwIfCanceled(signal);
+        isReached ||= hashesEqual(marked, blob);
+      });
+      for await (const { root } of this.#roots(within)) {
+        await root.mark(marks);
+        if (isReached) return root.describe(blob);
+      }
+      return undefined;
+    });
+  }
+
+  /** `first` is set for the first root of each name. Numbered files are in no namespace. */
+  async *#roots(within: Within['within']) {
+    const { kv, kinds } = this.deps;
     for (const kind of kinds) {
       if (kind.holder === undefined) continue;
       let latest: string | undefined;
+      let isIncluded = false;
       for await (const items of rootRows(kv, kind.prefix)) {
         for (const item of items) {
           const holder = kind.holder(item);
-          if (holder.id !== latest) tally.beginName({ kind: holder.kind, name: await holder.name() });
+          const first = holder.id === latest ? undefined : { kind: holder.kind, name: await holder.name() };
           latest = holder.id;
-          await kind.root(item).mark(tally.marks);
-          await tally.settle();
+          if (first) isIncluded = within === undefined || (first.kind !== 'blocks' && isWithin(within, first.name));
+          if (isIncluded) yield { root: kind.root(item), first };
         }
       }
     }
-    return tally.read();
   }
 }
 

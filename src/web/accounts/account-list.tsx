@@ -11,7 +11,7 @@ import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
 import { NewAccountForm } from './new-account-form.js';
-import { Tokens } from './tokens.js';
+import { grantsText, Tokens } from './tokens.js';
 
 const roles = ['reader', 'writer', 'admin'] as const;
 
@@ -36,7 +36,8 @@ export function AccountList() {
     if (name === shown) setShown(own!);
   };
   const roleOf = ({ name, roles: has }: AccountInfo) => {
-    const [role = 'reader'] = has;
+    const [role] = has;
+    if (role === undefined) return undefined;
     // Node accounts belong to other servers, so their role is not editable.
     if (!roles.some((each) => each === role)) return texts.accounts.roles[role as RoleName];
     return (
@@ -72,7 +73,9 @@ export function AccountList() {
                 {account.name}
               </button>
             </td>
-            <td>{roleOf(account)}</td>
+            <td>
+              {roleOf(account)} {grantsText(texts, account.grants)}
+            </td>
             <td class="minor">
               <Time at={account.createdAt} />
             </td>

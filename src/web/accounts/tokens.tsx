@@ -1,7 +1,7 @@
 // The tokens of one account. A new token's secret is shown only once.
 
 import { useState } from 'preact/hooks';
-import type { OperationName, TokenInfo } from '../../client/services/account-client.js';
+import type { GrantInfo, OperationName, TokenInfo } from '../../client/services/account-client.js';
 import { submitted } from '../components/form.js';
 import { Listing } from '../components/listing.js';
 import { Time } from '../components/time.js';
@@ -12,6 +12,13 @@ import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
 
 const daySeconds = 24 * 3600;
+
+export function grantsText(texts: ReturnType<typeof useTexts>, grants: readonly GrantInfo[] = []): string {
+  const described = grants.map(({ namespace, operations }) =>
+    texts.labelled(namespace, texts.list(operations.map((each) => texts.accounts.operations[each as OperationName]))),
+  );
+  return described.join('; ');
+}
 
 export function Tokens({ account }: { readonly account: string }) {
   const texts = useTexts();
@@ -57,7 +64,8 @@ export function Tokens({ account }: { readonly account: string }) {
           <>
             <td>{token.label || <code>{token.id}</code>}</td>
             <td class="minor">
-              {texts.list(token.operations.map((each) => texts.accounts.operations[each as OperationName]))}
+              {texts.list(token.operations.map((each) => texts.accounts.operations[each as OperationName]))}{' '}
+              {grantsText(texts, token.grants)}
             </td>
             <td>{token.expiresAt === undefined ? texts.accounts.forever : <Time at={token.expiresAt} />}</td>
             <td class="actions">

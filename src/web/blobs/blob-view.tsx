@@ -6,6 +6,7 @@ import { DigestText } from '../components/digest.js';
 import { Fact, Facts } from '../components/facts.js';
 import { Failure } from '../components/failure.js';
 import { PageHead } from '../components/page-head.js';
+import { ShareLink } from '../components/share-link.js';
 import { Time } from '../components/time.js';
 import { blobContent } from '../content/content.js';
 import { saveContent } from '../content/content-url.js';
@@ -68,6 +69,7 @@ export function BlobView({ text }: { readonly text: string }) {
             {texts.delete}
           </button>
         )}
+        <ShareLink target={{ blob: digest.hash }} />
         <button type="button" class="primary" onClick={() => attempt(() => saveContent(session, content))}>
           {texts.download}
         </button>

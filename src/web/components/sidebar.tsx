@@ -19,11 +19,13 @@ export function Sidebar({ section, session }: { readonly section: Section; reado
         Cairn
       </a>
       <nav aria-label={texts.navigation}>
-        {sections.map((name) => (
-          <a key={name} href={hrefTo(name)} aria-current={name === section ? 'page' : undefined}>
-            {texts.sections[name]}
-          </a>
-        ))}
+        {sections
+          .filter((name) => session.may('read') || (name !== 'blobs' && name !== 'cluster'))
+          .map((name) => (
+            <a key={name} href={hrefTo(name)} aria-current={name === section ? 'page' : undefined}>
+              {texts.sections[name]}
+            </a>
+          ))}
       </nav>
       <div class="choices">
         <a href="docs/README.md">{texts.documentation}</a>

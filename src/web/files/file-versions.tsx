@@ -56,7 +56,7 @@ export function FileVersions({ shown, onRestored }: FileVersionsProps) {
               {texts.download}
               <span class="hidden"> {texts.files.versionNumber(info.version)}</span>
             </button>
-            {info.version !== newest && session.may('write') && (
+            {info.version !== newest && session.may('write', info.file_name) && (
               <button type="button" class="link" onClick={() => attempt(() => restore(info.version))}>
                 {texts.files.restore}
               </button>

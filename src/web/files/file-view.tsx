@@ -6,6 +6,7 @@ import { DigestText } from '../components/digest.js';
 import { Fact, Facts } from '../components/facts.js';
 import { Failure } from '../components/failure.js';
 import { PageHead } from '../components/page-head.js';
+import { ShareLink } from '../components/share-link.js';
 import { Time } from '../components/time.js';
 import { versionContent } from '../content/content.js';
 import { saveContent } from '../content/content-url.js';
@@ -49,11 +50,12 @@ export function FileView({ fileId, version }: FileViewProps) {
   return (
     <>
       <PageHead title={lastName(name)} above={foldersAbove(name, texts.files.root)}>
-        {session.may('delete') && (
+        {session.may('delete', name) && (
           <button type="button" class="danger" onClick={() => attempt(remove)}>
             {texts.delete}
           </button>
         )}
+        <ShareLink target={{ file: fileId, version: info.version }} />
         <button type="button" class="primary" onClick={() => attempt(() => saveContent(session, content))}>
           {texts.download}
         </button>

@@ -36,7 +36,7 @@ export function FolderView({ folder }: { readonly folder: string }) {
     { name: texts.version, kind: 'minor number' },
     { name: texts.modified, kind: 'minor' },
   ];
-  const mayWrite = session.may('write');
+  const mayWrite = session.may('write', folder);
   return (
     <>
       <PageHead title={folder === '' ? texts.files.root : lastName(folder)} above={above}>
@@ -46,7 +46,7 @@ export function FolderView({ folder }: { readonly folder: string }) {
       {(list.isLoading || list.items.length > 0 || start !== '') && (
         <div class="tools">
           <SearchField label={texts.files.find} onSearch={setStart} />
-          {folder !== '' && list.items.length > 0 && session.may('delete') && <DeleteFolder folder={folder} />}
+          {folder !== '' && list.items.length > 0 && session.may('delete', folder) && <DeleteFolder folder={folder} />}
         </div>
       )}
       <Listing
@@ -97,14 +97,25 @@ function Row({ entry, folder }: { readonly entry: Entry; readonly folder: string
   );
 }
 
-async function* entriesBelow({ files }: Session, prefix: string): AsyncGenerator<Entry> {
+async function* entriesBelow({ files, namespaces }: Session, prefix: string): AsyncGenerator<Entry> {
+  const leading = new Set(foldersTowards(namespaces, prefix));
   let after: string | undefined;
   for (let isMore = true; isMore; ) {
     const { entries, more } = await files.folder({ prefix, after, pageSize: 100 });
+    for (const entry of entries) leading.delete(nameOf(entry));
     yield* entries;
     after = entries.length > 0 ? nameOf(entries.at(-1)!) : undefined;
     isMore = more;
   }
+  for (const name of leading) yield { folder_name: name };
+}
+
+/** The folders that lead to the account's namespaces. They are shown even while empty, or the account could not upload. */
+function foldersTowards(namespaces: readonly string[], prefix: string): string[] {
+  const below = namespaces
+    .map((namespace) => `${namespace}/`)
+    .filter((path) => path.startsWith(prefix) && path !== prefix);
+  return below.map((path) => path.slice(0, path.indexOf('/', prefix.length) + 1));
 }
 
 function nameOf(entry: Entry): string {

@@ -1,5 +1,6 @@
 // The login session and its API clients. Like `cairn login`, logging in creates an expiring token. All tabs share it.
 
+import { covers } from '../../base/namespace.js';
 import { type BlobClient, CairnError, connect, type ErrorCode, FileClient } from '../../client/browser.js';
 import { Cell, useCell } from './cell.js';
 import { ownLoginHeaders } from './own-login.js';
@@ -12,7 +13,10 @@ export interface Session {
   readonly account: string | undefined;
   /** Undefined if the server has no accounts. */
   readonly token: string | undefined;
-  may(operation: 'write' | 'delete' | 'admin'): boolean;
+  /** Without a name, whether the operation is allowed on the whole store. A folder's name ends with a slash. */
+  may(operation: 'read' | 'write' | 'delete' | 'admin', name?: string): boolean;
+  /** The namespaces of the account's grants. */
+  readonly namespaces: readonly string[];
 }
 
 export type SessionState =
@@ -47,14 +51,19 @@ export async function openSession(): Promise<void> {
   const login = savedLogin.read();
   const options = { token: login?.token, headers: ownLoginHeaders };
   try {
-    const { account, operations } = await findSelf(login?.token);
+    const { account, operations, grants = [] } = await findSelf(login?.token);
     const blobs = connect(serverUrl, options);
     const files = new FileClient({ addresses: [serverUrl], ...options });
     const session: Session = {
       ...{ blobs, files },
       account: account?.name || undefined,
       token: login?.token,
-      may: (operation) => operations.includes(operation),
+      namespaces: grants.map(({ namespace }) => namespace),
+      may: (operation, name) =>
+        operations.includes(operation) ||
+        grants.some(
+          (grant) => name !== undefined && grant.operations.includes(operation) && covers(grant.namespace, name),
+        ),
     };
     sessionState.value = { kind: 'open', session };
   } catch (error) {

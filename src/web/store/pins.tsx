@@ -53,7 +53,7 @@ export function Pins() {
               <Time at={pin.addedAt} />
             </td>
             <td class="actions">
-              {may('delete') && (
+              {may('delete', pin.name) && (
                 <button type="button" class="link" onClick={() => attempt(() => remove(pin))}>
                   {texts.remove}
                 </button>

@@ -17,9 +17,10 @@ const pollMilliseconds = 5000;
 export function StoreView() {
   const texts = useTexts();
   const format = useFormat();
-  const { blobs } = useSession();
+  const { blobs, may } = useSession();
   const { value, error, reload } = useLoaded(
     async (signal) => {
+      if (!may('read')) return { usage: undefined, scrub: undefined };
       // Not every server reports a scrubbing status.
       const scrubState = (await blobs.scrub()).state({ signal }).catch(() => undefined);
       return { usage: await blobs.usage({ signal }), scrub: await scrubState };

@@ -218,6 +218,16 @@ export const chinese: Texts = {
     lastMinutes: '最近五分钟',
   },
 
+  share: {
+    action: '分享',
+    title: '分享链接',
+    text: '任何持有此链接的人都可以读取此版本。',
+    textWithLogin: '任何持有此链接的人都可以读取此版本。退出登录后链接即失效；如需更长的有效期，请使用“cairn link”。',
+    lifetime: '有效期',
+    hours: (count: number) => `${count} 小时`,
+    url: '链接',
+  },
+
   accounts: {
     open: '还没有账户',
     openAdvice: '任何能访问此服务器的人都可以执行所有操作。第一个账户是管理员，建立后其他人便无法进入。',

@@ -234,6 +234,17 @@ export const english = {
     lastMinutes: 'last five minutes',
   },
 
+  share: {
+    action: 'Share',
+    title: 'Share a link',
+    text: 'Anyone with the link can read this version.',
+    textWithLogin:
+      'Anyone with the link can read this version. It ends earlier if you log out; "cairn link" makes longer ones.',
+    lifetime: 'Valid for',
+    hours: (count: number) => (count === 1 ? '1 hour' : `${count} hours`),
+    url: 'Link',
+  },
+
   accounts: {
     open: 'No accounts exist',
     openAdvice:

@@ -3,6 +3,7 @@
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { Failure } from '../components/failure.js';
 import { type Crumb, PageHead } from '../components/page-head.js';
+import { ShareLink } from '../components/share-link.js';
 import { confirmAction } from '../state/confirmations.js';
 import { useLoaded } from '../state/loaded.js';
 import { attempt } from '../state/notice.js';
@@ -48,7 +49,7 @@ export function TreeView({ name, version, path }: TreeViewProps) {
   return (
     <>
       <PageHead title={title} above={crumbsAbove(named, path, texts.sections.trees)}>
-        {path === '' && session.may('delete') && (
+        {path === '' && session.may('delete', name) && (
           <button
             type="button"
             class="danger"
@@ -57,6 +58,7 @@ export function TreeView({ name, version, path }: TreeViewProps) {
             {texts.trees.deleteName}
           </button>
         )}
+        {path === '' && <ShareLink target={{ tree: `${name}@${named.version}` }} />}
       </PageHead>
       <div class="split">
         {place === undefined && <p class="empty">{texts.trees.missing}</p>}

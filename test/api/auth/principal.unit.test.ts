@@ -17,7 +17,7 @@ const may = (principal: Principal) =>
       authorize(principal, permission);
       return true;
     } catch (error) {
-      expect(error).toMatchObject({ code: 'permission_denied' });
+      expect(error).toMatchObject({ code: principal === anonymousPrincipal ? 'unauthenticated' : 'permission_denied' });
       return false;
     }
   });
@@ -39,6 +39,6 @@ describe('authorize', () => {
 
   it('the unrestricted principal has every permission, and the anonymous one no operation', () => {
     expect(may(unrestrictedPrincipal)).toEqual(permissions);
-    expect(may(anonymousPrincipal)).toEqual(['public', 'account']);
+    expect(may(anonymousPrincipal)).toEqual(['public']);
   });
 });

@@ -192,7 +192,7 @@ it('authenticates once, and authorizes each call with those credentials', () =>
       isOpen: () => false,
       admit({ authorization }, need) {
         if (need === 'public') return unrestrictedPrincipal;
-        if (authorization === 'Bearer reader' && (need === 'read' || need === 'account')) {
+        if (authorization === 'Bearer reader' && (need === 'read:name' || need === 'account')) {
           return { ...unrestrictedPrincipal, name: 'ann', roles: ['reader'] };
         }
         const code = authorization === 'Bearer reader' ? 'permission_denied' : 'unauthenticated';

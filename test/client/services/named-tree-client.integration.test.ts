@@ -39,7 +39,7 @@ it('names a tree, and returns its details', async () => {
   expect(set.storedAt).toBeGreaterThanOrEqual(before);
   expect(await names.find('site@1')).toEqual(set);
   expect(await codeOf(names.set('site', tree, { expectedVersion: 0 }))).toBe('failed_precondition');
-  expect(await codeOf(names.set('a/b', tree))).toBe('invalid_argument');
+  expect(await codeOf(names.set('./a', tree))).toBe('invalid_argument');
 });
 
 it('refuses to name an incomplete tree', async () => {

@@ -74,6 +74,6 @@ it('adds pins idempotently, and rejects a pin of missing blobs', async () => {
     throw new Error('missing');
   };
   await expect(pins.add({ ...pin, name: 'b' }, missing)).rejects.toThrow('missing');
-  await expect(pins.add({ ...pin, name: 'a/b' }, present)).rejects.toMatchObject({ code: 'invalid_argument' });
+  await expect(pins.add({ ...pin, name: './a' }, present)).rejects.toMatchObject({ code: 'invalid_argument' });
   expect(await pins.count(undefined)).toBe(1);
 });

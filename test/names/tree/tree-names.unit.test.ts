@@ -79,7 +79,7 @@ it.each([
   ['a digest', 'f'.repeat(64)],
   ['a digest with its prefix', `blake3:${'F'.repeat(64)}`],
   ['what wants to be a digest', 'blake3:ea8f'],
-  ['a path', 'a/b'],
+  ['a relative path', './a'],
   ['a line break', 'a\nb'],
   ['letters that turn others round', 'a\u202eb'],
   ['half of a character', 'a\ud800'],

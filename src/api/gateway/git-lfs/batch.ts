@@ -6,6 +6,7 @@ import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { authorizeName } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type HttpResponse, Refusal } from '../../http/response.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -27,7 +28,7 @@ interface ObjectError {
 
 export async function serveBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<HttpResponse> {
   const { operation, transfers, objects, hash_algo: algorithm = 'sha256' } = await readLfsJson(exchange, Batch);
-  if (operation === 'upload') exchange.require('write');
+  if (operation === 'upload') authorizeName(exchange.principal, 'write', repository);
   if (objects.length > limits.lfsObjectsCountMax) {
     throw new CairnError('too_large', `a batch must have at most ${limits.lfsObjectsCountMax} objects`);
   }

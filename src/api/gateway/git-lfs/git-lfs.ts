@@ -10,10 +10,12 @@
 
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { DataOperation } from '../../auth/grants.js';
+import { authorizeName, operationOf } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
 import { consume } from '../../http/request-body.js';
 import type { HttpResponse } from '../../http/response.js';
-import type { Route } from '../../http/router.js';
+import type { Route, RouteMethod } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { serveIfPresent } from '../http-cache/hashed-blobs.js';
 import { uploadedValue } from '../uploaded-value.js';
@@ -26,24 +28,26 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
     ...lockRoutes(deps.lfsLocks),
     {
       path: '/lfs/{repository...}/objects/batch',
-      methods: { POST: { need: 'read', handle: (exchange, repository) => serveBatch(deps, exchange, repository) } },
+      methods: {
+        POST: { need: 'read:name', handle: (exchange, repository) => serveBatch(deps, exchange, repository) },
+      },
     },
     {
       path: '/lfs/{repository...}/objects/{oid}',
       methods: {
         GET: {
-          need: 'read',
+          need: 'read:name',
           handle: (exchange, repository, oid) => readObject(deps, exchange, repository, parseHash(oid)),
         },
         PUT: {
-          need: 'write',
+          need: 'write:name',
           async handle(exchange, repository, oid) {
             await writeObject(deps, exchange, repository, parseHash(oid));
             return { status: 200, headers: {} };
           },
         },
         DELETE: {
-          need: 'delete',
+          need: 'delete:name',
           async handle(_exchange, repository, oid) {
             if (await deps.lfsObjects.remove(repository, parseHash(oid))) return { status: 204, headers: {} };
             throw new CairnError('not_found', 'the repository has no such object');
@@ -52,7 +56,22 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
       },
     },
   ];
-  return routes.map((route) => ({ ...route, describeError: describeLfsError }));
+  return routes.map(({ path, methods }) => ({
+    path,
+    methods: Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, inRepository(method)])),
+    describeError: describeLfsError,
+  }));
+}
+
+/** The repository, which is the first part of every path, is the name that the caller needs the permission for. */
+function inRepository({ need, handle }: RouteMethod): RouteMethod {
+  return {
+    need,
+    handle(exchange, repository, ...parts) {
+      authorizeName(exchange.principal, operationOf(need) as DataOperation, repository);
+      return handle(exchange, repository, ...parts);
+    },
+  };
 }
 
 async function readObject(

@@ -13,6 +13,7 @@ import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { LfsLock, LfsLockPage, LfsLocks } from '../../../names/cache-key/lfs-locks.js';
+import { authorizeName } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
@@ -27,18 +28,18 @@ export function lockRoutes(locks: LfsLocks): Route[] {
     {
       path: '/lfs/{repository...}/locks',
       methods: {
-        GET: { need: 'read', handle: (exchange, repository) => list(locks, exchange, repository) },
-        POST: { need: 'write', handle: (exchange, repository) => create(locks, exchange, repository) },
+        GET: { need: 'read:name', handle: (exchange, repository) => list(locks, exchange, repository) },
+        POST: { need: 'write:name', handle: (exchange, repository) => create(locks, exchange, repository) },
       },
     },
     {
       path: '/lfs/{repository...}/locks/verify',
-      methods: { POST: { need: 'read', handle: (exchange, repository) => verify(locks, exchange, repository) } },
+      methods: { POST: { need: 'read:name', handle: (exchange, repository) => verify(locks, exchange, repository) } },
     },
     {
       path: '/lfs/{repository...}/locks/{id}/unlock',
       methods: {
-        POST: { need: 'write', handle: (exchange, repository, id) => unlock(locks, exchange, repository, id) },
+        POST: { need: 'write:name', handle: (exchange, repository, id) => unlock(locks, exchange, repository, id) },
       },
     },
   ];
@@ -79,7 +80,7 @@ async function unlock(locks: LfsLocks, exchange: Exchange, repository: string, i
   const lock = await locks.withId(repository, id);
   if (lock !== undefined && lock.owner !== exchange.account) {
     if (!force) throw new CairnError('permission_denied', `${lockedBy(lock)}: unlock it with --force`);
-    exchange.require('delete');
+    authorizeName(exchange.principal, 'delete', repository);
   }
   if (lock === undefined || !(await locks.unlock(lock))) throw new CairnError('not_found', 'there is no such lock');
   return lfsResponse(200, { lock: describeLock(lock) });

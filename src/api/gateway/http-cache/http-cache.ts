@@ -8,6 +8,7 @@
 
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { authorizeKey } from '../../auth/key-access.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -30,19 +31,24 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
       path: '/cache/{namespace}/{key...}',
       methods: {
         GET: {
-          need: 'read',
+          need: 'read:name',
           handle(exchange, namespace, key) {
             const name = nameOf(namespace, key);
             const hash = hashIn(key);
-            return hash === undefined
-              ? readValue(deps, exchange, name, { isUsable: (value) => hasNamedBlobs(deps, name, value, exchange) })
-              : countedLookup(deps, exchange, name.namespace, () => readHashed(deps, exchange, hash, name));
+            if (hash === undefined) {
+              return readValue(deps, exchange, name, {
+                isUsable: (key) => hasNamedBlobs(deps, key, key.blob, exchange),
+              });
+            }
+            authorizeKey(exchange.principal, 'read', name);
+            return countedLookup(deps, exchange, name.namespace, () => readHashed(deps, exchange, hash, name));
           },
         },
         PUT: {
-          need: 'write',
+          need: 'write:name',
           async handle(exchange, namespace, key) {
             const hash = hashIn(key);
+            if (hash !== undefined) authorizeKey(exchange.principal, 'write', nameOf(namespace, key));
             const written =
               hash === undefined
                 ? writeValue(deps, exchange, nameOf(namespace, key))
@@ -52,18 +58,19 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           },
         },
         DELETE: {
-          need: 'delete',
-          async handle(_exchange, namespace, key) {
+          need: 'delete:name',
+          async handle({ principal }, namespace, key) {
+            authorizeKey(principal, 'delete', nameOf(namespace, key));
             const existed = await deps.references.delete(nameOf(namespace, key));
             if (!existed) throw new CairnError('not_found', 'key not found');
             return { status: 204, headers: {} };
           },
         },
         PROPFIND: {
-          need: 'read',
+          need: 'read:name',
           handle: (exchange, namespace, key) => findProperties(deps, exchange, nameOf(namespace, key)),
         },
-        MKCOL: { need: 'write', handle: () => ({ status: 201, headers: {} }) },
+        MKCOL: { need: 'write:blob', handle: () => ({ status: 201, headers: {} }) },
       },
     },
   ];

@@ -4,9 +4,11 @@
 import { dateAt } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { GatewayReading } from '../gateway-deps.js';
+import { firstFound } from '../keyed-values.js';
 
 /** Serves PROPFIND. A path that ends with a slash is a folder. The response has the same properties for any request. */
 export async function findProperties(
@@ -20,11 +22,13 @@ export async function findProperties(
     }
     return multiStatus(exchange.path, 0, '<D:resourcetype><D:collection/></D:resourcetype>');
   }
-  const reference = await readReference(keyRecords, name);
-  const [stat] = reference === undefined ? [] : await blobs.stat([reference.blob.hash]);
-  if (reference === undefined || stat === undefined) throw new CairnError('not_found', 'key not found');
-  const properties = `<D:resourcetype/><D:getcontentlength>${stat.size}</D:getcontentlength>`;
-  return multiStatus(exchange.path, reference.writtenAt, properties);
+  return firstFound(keysToRead(exchange.principal, name), async (key) => {
+    const reference = await readReference(keyRecords, key);
+    const [stat] = reference === undefined ? [] : await blobs.stat([reference.blob.hash]);
+    if (reference === undefined || stat === undefined) throw new CairnError('not_found', 'key not found');
+    const properties = `<D:resourcetype/><D:getcontentlength>${stat.size}</D:getcontentlength>`;
+    return multiStatus(exchange.path, reference.writtenAt, properties);
+  });
 }
 
 function multiStatus(path: string, modifiedAt: number, properties: string): HttpResponse {

@@ -9,6 +9,7 @@
 
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
 import { readReference } from '../../../names/cache-key/reference.js';
+import { authorizeKey } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type DescribeError, describeErrorAsJson, type HttpResponse, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';
@@ -26,14 +27,15 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
     });
     return {
       GET: {
-        need: 'read',
+        need: 'read:name',
         handle: (exchange, ...path) =>
           reportedAs(exchange, 'not_found', 404, () => readValue(deps, exchange, nameOf(path))),
       },
       PUT: {
-        need: 'write',
+        need: 'write:name',
         handle: (exchange, ...path) =>
           reportedAs(exchange, 'permission_denied', 403, async () => {
+            authorizeKey(exchange.principal, 'write', nameOf(path));
             const reference = await readReference(deps.keyRecords, nameOf(path));
             const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { intent: 'hold' }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is already stored');
@@ -45,7 +47,7 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
   };
   return [
     { path: '/v1/cache/{hash}', methods: methodsFor(0), describeError },
-    { path: '/nx/{namespace}/v1/cache/{hash}', methods: methodsFor(1), describeError },
+    { path: '/nx/{namespace...}/v1/cache/{hash}', methods: methodsFor(1), describeError },
   ];
 }
 

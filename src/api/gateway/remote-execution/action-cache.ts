@@ -1,7 +1,7 @@
 // The action cache. A result is stored as a blob, including any unknown fields, and is a hit only if all its outputs exist.
 
 import { toBinary } from '@bufbuild/protobuf';
-import type { NamedBlob } from '../../../base/blob-store.js';
+import type { NamedBlob, NamedBlobs } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import {
@@ -10,7 +10,9 @@ import {
   type GetActionResultRequest,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { type LiveReference, type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { authorizeKey, keysToRead } from '../../auth/key-access.js';
+import type { Principal } from '../../auth/principal.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { namedDigests } from './named-digests.js';
@@ -29,33 +31,46 @@ function nameOf({ instanceName, actionDigest, digestFunction }: ActionKey): Refe
 export async function getActionResult(
   deps: Omit<GatewayReading, 'uploads' | 'putValue'>,
   request: GetActionResultRequest,
-  call?: Cancelable,
+  call: Cancelable & { readonly principal: Principal },
 ): Promise<Uint8Array> {
   const name = nameOf(request);
   const store = storeFor(deps, request.digestFunction);
-  const readComplete = async (blob: Digest) => {
-    try {
-      const result = await readEncoded(deps.blobs, 'ActionResult', blob);
-      return result && (await hasOutputs(store, namedDigests('ActionResult', result), call)) ? result : undefined;
-    } catch (error) {
-      // After a miss the client runs the action again, and replaces the result. An error would fail every build.
-      if (errorCode(error) !== 'invalid_argument' && errorCode(error) !== 'too_large') throw error;
-      return undefined;
-    }
-  };
-  const reference = await readReference(deps.keyRecords, name);
-  const result = reference && (await readComplete(reference.blob));
+  let result: Uint8Array | undefined;
+  for (const key of keysToRead(call.principal, name)) {
+    const reference = await readReference(deps.keyRecords, key);
+    result = reference && (await readComplete(deps.blobs, store, reference.blob, call));
+    if (result !== undefined) break;
+  }
   deps.countLookup(name.namespace, result !== undefined);
   if (result === undefined) throw new CairnError('not_found', 'action result not found');
   return result;
+}
+
+/** Whether a lookup of this key would hit. */
+export async function isCompleteResult(deps: Pick<GatewayReading, 'blobs' | 'sha256'>, { key, blob }: LiveReference) {
+  return (await readComplete(deps.blobs, storeFor(deps, Number.parseInt(key, 10)), blob)) !== undefined;
+}
+
+/** `outputs` has the blobs by the result's digest function. */
+async function readComplete(blobs: NamedBlobs, outputs: NamedBlobs, blob: Digest, call?: Cancelable) {
+  try {
+    const result = await readEncoded(blobs, 'ActionResult', blob);
+    return result && (await hasOutputs(outputs, namedDigests('ActionResult', result), call)) ? result : undefined;
+  } catch (error) {
+    // After a miss the client runs the action again, and replaces the result. An error would fail every build.
+    if (errorCode(error) !== 'invalid_argument' && errorCode(error) !== 'too_large') throw error;
+    return undefined;
+  }
 }
 
 /** Returns the encoded result. Throws `invalid_argument` for one that could never be a hit. */
 export async function updateActionResult(
   deps: Pick<GatewayReading, 'blobs' | 'sha256' | 'putValue'>,
   request: UpdateActionResultRequest,
+  principal: Principal,
 ): Promise<Uint8Array> {
   const name = nameOf(request);
+  authorizeKey(principal, 'write', name);
   const store = storeFor(deps, request.digestFunction);
   const { actionResult } = request;
   if (actionResult === undefined) throw new CairnError('invalid_argument', 'action_result is required');

@@ -15,6 +15,7 @@ import {
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { compressIfSmaller } from '../../../lib/zstd/compress-in-steps.js';
+import { allowsAnywhere } from '../../auth/grants.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
 import { type BatchReadDeps, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
 import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
@@ -41,7 +42,7 @@ export function blobStorageService(
     batchReadBlobs: (request, context) => batchReadBlobs(deps, rpc, request, batchCall(rpc, context)),
     getTree: (request, { signal }) => walkTree(storeFor(deps, request.digestFunction), request, signal),
     splitBlob: (request, { signal, values }) =>
-      splitBlob(deps, request, { signal, mayWrite: values.get(principalKey).operations.has('write') }),
+      splitBlob(deps, request, { signal, mayWrite: allowsAnywhere(values.get(principalKey), 'write') }),
     spliceBlob: (request, { signal }) => spliceBlob(deps, request, signal),
   };
 }

@@ -116,10 +116,10 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     const request = await messages.only('unary', readGetActionResult);
     return [envelopeOf(await getActionResult(deps, request, call))];
   };
-  const updateResult: Serve = async (_call, messages) => {
+  const updateResult: Serve = async (call, messages) => {
     // Copy the bytes, because inlined outputs are views of them.
     const request = await messages.only('unary', (bytes, cost) => readUpdateActionResult(new Uint8Array(bytes), cost));
-    return [envelopeOf(await updateActionResult(deps, request))];
+    return [envelopeOf(await updateActionResult(deps, request, call.principal))];
   };
   const storage = ContentAddressableStorage.method;
   return [

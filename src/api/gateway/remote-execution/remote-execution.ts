@@ -13,7 +13,8 @@ import {
   SymlinkAbsolutePathStrategy_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
-import { principalKey, protectionOf } from '../../rpc/call/call-state.js';
+import { allows } from '../../auth/grants.js';
+import { principalOf, protectionOf } from '../../rpc/call/call-state.js';
 import { dataMessage, limitEntries, type MessageLimitTable } from '../../rpc/call/message-limits.js';
 import { rpcService } from '../../rpc/call/rpc-service.js';
 import type { Gateway, GatewayDeps } from '../gateway-deps.js';
@@ -61,14 +62,22 @@ const decoded = (result: Uint8Array) => fromBinary(ActionResultSchema, result);
 export const remoteExecution: Gateway = {
   services: (deps, rpc) => [
     rpcService(Capabilities, {
-      getCapabilities: (_request, { values }) => capabilitiesOf(deps, values.get(principalKey).operations.has('write')),
+      getCapabilities: ({ instanceName }, context) =>
+        capabilitiesOf(deps, allows(principalOf(context), 'write', instanceName)),
     }),
     rpcService(
       ActionCache,
       {
         getActionResult: async (request, context) =>
-          decoded(await getActionResult(deps, request, { signal: context.signal, protection: protectionOf(context) })),
-        updateActionResult: async (request) => decoded(await updateActionResult(deps, request)),
+          decoded(
+            await getActionResult(deps, request, {
+              signal: context.signal,
+              protection: protectionOf(context),
+              principal: principalOf(context),
+            }),
+          ),
+        updateActionResult: async (request, context) =>
+          decoded(await updateActionResult(deps, request, principalOf(context))),
       },
       { messageLimits },
     ),

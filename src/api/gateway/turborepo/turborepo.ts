@@ -12,6 +12,7 @@ import { Type } from '@sinclair/typebox';
 import { hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import { type Reference, readReference } from '../../../names/cache-key/reference.js';
+import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
 import { type DescribeError, jsonBody, jsonResponse, type ResponseHeaders } from '../../http/response.js';
@@ -38,13 +39,13 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
   const routes: Route[] = [
     {
       path: '/v8/artifacts/status',
-      methods: { GET: { need: 'read', handle: () => jsonResponse(200, { status: 'enabled' }) } },
+      methods: { GET: { need: 'read:blob', handle: () => jsonResponse(200, { status: 'enabled' }) } },
     },
     {
       path: '/v8/artifacts/events',
       methods: {
         POST: {
-          need: 'read',
+          need: 'read:blob',
           async handle(exchange) {
             for await (const _piece of readBody(exchange));
             return jsonResponse(200, {});
@@ -56,10 +57,16 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
       path: '/v8/artifacts',
       methods: {
         POST: {
-          need: 'read',
+          need: 'read:name',
           async handle(exchange) {
             const { hashes } = await readJson(exchange, Hashes);
-            return jsonResponse(200, await describeMany(deps, hashes, (hash) => nameOf(exchange, hash)));
+            const described: Record<string, unknown> = Object.fromEntries(hashes.map((hash) => [hash, null]));
+            for (const { namespace } of keysToRead(exchange.principal, nameOf(exchange, ''))) {
+              const missing = hashes.filter((hash) => described[hash] === null);
+              const found = await describeMany(deps, missing, (key) => ({ namespace, key }));
+              for (const hash of missing) described[hash] = found[hash];
+            }
+            return jsonResponse(200, described);
           },
         },
       },
@@ -68,11 +75,11 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
       path: '/v8/artifacts/{hash}',
       methods: {
         GET: {
-          need: 'read',
+          need: 'read:name',
           handle: (exchange, hash) => readValue(deps, exchange, nameOf(exchange, hash), { headersOf }),
         },
         PUT: {
-          need: 'write',
+          need: 'write:name',
           async handle(exchange, hash) {
             const written = writeValue(deps, exchange, nameOf(exchange, hash), detailsOf(exchange));
             await written.catch(refuseWhenFull);

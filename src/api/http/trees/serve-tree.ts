@@ -12,6 +12,8 @@ import { resolvePath } from '../../../format/tree/resolve-path.js';
 import type { FileItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
+import { parseTreeReference } from '../../../names/tree/tree-reference.js';
+import { authorizeName } from '../../auth/principal.js';
 import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { respondToCondition } from '../content-response.js';
@@ -19,10 +21,11 @@ import type { Exchange } from '../exchange.js';
 import { passivePage } from '../passive-page.js';
 import { immutableHeaders, type ReadBlobDeps, serveBlob } from '../read-blob.js';
 import { type HttpResponse, jsonResponse, piecesOf, type ResponseHeaders } from '../response.js';
+import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
 import { archiveBytes, archiveItems, archiveVersion } from './tree-archive.js';
 import { listDirectory } from './tree-listing.js';
-import { parseName, parseTreePath } from './tree-path.js';
+import { parseTreePath } from './tree-path.js';
 
 export interface ServeTreeDeps extends ReadBlobDeps {
   /** Undefined on a server without a metadata store. */
@@ -38,16 +41,17 @@ interface ServedTree {
   readonly headers: ResponseHeaders;
 }
 
-/** `segment` is a digest, or `@` and a name, still percent-encoded. */
+/** `segment` is a digest, or `@` and a name, still percent-encoded, also its slashes. */
 async function findTree({ treeNames }: ServeTreeDeps, exchange: Exchange, segment: string): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
     const root = parseHash(segment);
     return { root, segment: hashHex(root), title: hashHex(root), headers: passivePage };
   }
-  const text = parseName(segment).slice(1);
+  const text = decodePart(segment).slice(1);
+  authorizeName(exchange.principal, 'read', parseTreeReference(text).name);
   const { tree } = await treeNames.find(text);
   const headers = { ...passivePage, 'cache-control': exchange.account === '' ? 'no-cache' : 'private, no-cache' };
-  return { root: tree, segment: `@${encodeURIComponent(text)}`, title: text, headers };
+  return { root: tree, segment: `@${encodeURIComponent(text)}`, title: text.replaceAll('/', '-'), headers };
 }
 
 /** `path` is the rest of the URL path after `segment`. */

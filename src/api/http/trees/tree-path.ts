@@ -1,6 +1,7 @@
 // Parses the URL path of an entry in a tree.
 
 import { CairnError } from '../../../base/errors.js';
+import { decodePart } from '../v1/api-route.js';
 
 export interface TreePath {
   /** The path segments from the tree's root; empty for the root itself. */
@@ -20,13 +21,8 @@ export function parseTreePath(text: string): TreePath {
 }
 
 /** Decodes one path segment. */
-export function parseName(text: string): string {
-  let name: string;
-  try {
-    name = decodeURIComponent(text);
-  } catch {
-    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not percent-encoded UTF-8`);
-  }
+function parseName(text: string): string {
+  const name = decodePart(text);
   if (['', '.', '..'].includes(name) || /[/\0]/.test(name)) {
     throw new CairnError('not_found', `${JSON.stringify(name)} is not a valid name in a tree`);
   }

@@ -5,6 +5,9 @@ import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { uniqueName } from '../../../base/random.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import { refusalMark } from '../../audit/audit-entry.js';
+import { openFileAs } from '../../auth/file-access.js';
+import { authorizeName } from '../../auth/principal.js';
 import { isServerFault, toLumeoError } from '../../common/error-map.js';
 import { blobTag } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
@@ -34,7 +37,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/batch',
-      need: 'write',
+      need: 'write:name',
       summary: 'Upload several files; the response lists one result per file, in request order',
       query: Type.Object(ifExistsQuery),
       takes: 'multipart/form-data',
@@ -55,7 +58,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/batch/download',
-      need: 'read',
+      need: 'read:name',
       summary:
         'Download several files as a multipart response, in request order; the X-Code header of each part is 0 or an error code',
       body: Type.Object({
@@ -136,6 +139,7 @@ async function uploadOne(
 ): Promise<Result> {
   try {
     if (field !== 'file') throw noSuchPart('file');
+    authorizeName(exchange.principal, 'write', fileName);
     const file = await files.upload(fileName, content, { ifExists, contentType, signal: exchange.signal });
     return { file_name: fileName, code: 0, message: 'success', data: storedFileData(file) };
   } catch (error) {
@@ -151,6 +155,7 @@ function repeatedName(name: string, earlierId: string): CairnError {
 /** The result of a failed item. The request continues, but a server fault is still logged. */
 function errorOfItem(exchange: Exchange, error: unknown): Static<typeof errorBody> {
   if (isServerFault(errorCode(error))) exchange.fault ??= error;
+  exchange.refusal ??= refusalMark(error);
   const { details, ...rest } = toLumeoError(error, exchange.clock.now());
   return { ...rest, details: { ...details } as Static<typeof errorBody>['details'] };
 }
@@ -179,7 +184,7 @@ async function* filePieces(
   try {
     let first: IteratorResult<Uint8Array>;
     try {
-      const file = await files.open(fileId);
+      const file = await openFileAs(files, exchange.principal, fileId);
       const manifest = await inlineManifest(exchange, file);
       bytes = file.bytes(undefined, { signal: exchange.signal, recycles: true });
       first = await bytes.next();

@@ -2,6 +2,7 @@
 
 import type { Random } from '../../../base/random.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import { openFileAs } from '../../auth/file-access.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { downloadFile } from './download-file.js';
 import { versionQuery } from './schemas.js';
@@ -16,11 +17,11 @@ export function fileContentRoute({ files, random }: FileContentDeps): ApiRoute {
   return apiRoute({
     method: 'GET',
     path: '/api/v1/files/{file_id}',
-    need: 'read',
+    need: 'read:name',
     summary: 'Download a file',
     query: versionQuery,
     gives: 'application/octet-stream',
     handle: async ({ exchange, path, query }) =>
-      downloadFile(exchange, random, await files.open(path('file_id'), query)),
+      downloadFile(exchange, random, await openFileAs(files, exchange.principal, path('file_id'), query)),
   });
 }

@@ -6,7 +6,10 @@ import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
-import { type ApiRoute, apiRoute } from './api-route.js';
+import { authorizeFile } from '../../auth/file-access.js';
+import { type DataOperation, namespacesOf } from '../../auth/grants.js';
+import { authorizeName } from '../../auth/principal.js';
+import { type ApiCall, type ApiRoute, apiRoute } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { fileContentRoute } from './file-content-route.js';
 import {
@@ -28,6 +31,8 @@ export interface FileRoutesDeps {
   readonly cluster: Pick<Cluster, 'refuseWrites' | 'replicasMin'>;
   /** Generates multipart boundaries. */
   readonly random: Random;
+  /** Whether there is an audit log, which costs each deletion a lookup of the name. */
+  readonly isAudited?: boolean | undefined;
 }
 
 /** How many versions to keep: the latest ones, and one per day, week or month. */
@@ -39,6 +44,16 @@ const keepRule = {
 };
 const folder = Type.Object({ folder_name: Type.String() }, { $id: 'Folder' });
 
+/** The request's file id, if the caller may do this to the file. */
+async function fileIdOf(
+  files: FileService,
+  { exchange, path }: Pick<ApiCall<unknown, unknown>, 'exchange' | 'path'>,
+  operation: DataOperation,
+): Promise<string> {
+  await authorizeFile(files, exchange.principal, operation, path('file_id'));
+  return path('file_id');
+}
+
 export function fileRoutes(deps: FileRoutesDeps): ApiRoute[] {
   return [...collectionRoutes(deps), ...contentRoutes(deps), ...versionRoutes(deps)];
 }
@@ -49,19 +64,19 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'GET',
       path: '/api/v1/files',
-      need: 'read',
+      need: 'read:name',
       summary: 'List files, sorted by name',
       query: Type.Object({ ...pageQuery, prefix: Type.Optional(Type.String()) }),
       data: Type.Object({ ...pageData, files: Type.Array(listedFile) }),
-      async handle({ query: { prefix, page, page_size: pageSize } }) {
-        const found = await files.list({ prefix, page, pageSize });
+      async handle({ exchange, query: { prefix, page, page_size: pageSize } }) {
+        const found = await files.list({ prefix, page, pageSize, within: namespacesOf(exchange.principal, 'read') });
         return { ...pageOf(found), files: found.items.map(listedFileData) };
       },
     }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/folders',
-      need: 'read',
+      need: 'read:name',
       summary: 'List the files and folders directly under a prefix, sorted by name; "/" separates folders',
       query: Type.Object({
         prefix: Type.Optional(Type.String()),
@@ -69,8 +84,9 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         page_size: pageQuery.page_size,
       }),
       data: Type.Object({ entries: Type.Array(Type.Union([listedFile, folder])), more: Type.Boolean() }),
-      async handle({ query: { prefix = '', after, page_size: pageSize } }) {
-        const { entries, more } = await files.folder({ prefix, after, pageSize });
+      async handle({ exchange, query: { prefix = '', after, page_size: pageSize } }) {
+        const within = namespacesOf(exchange.principal, 'read');
+        const { entries, more } = await files.folder({ prefix, after, pageSize, within });
         return {
           entries: entries.map((entry) =>
             'file' in entry ? listedFileData(entry.file) : { folder_name: entry.folder },
@@ -82,7 +98,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/stored',
-      need: 'write',
+      need: 'write:name',
       isConditional: true,
       summary: 'Create a file or a new version from a manifest whose chunks are already stored',
       body: Type.Object({
@@ -92,7 +108,8 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         ...ifExistsQuery,
       }),
       data: fileDetails,
-      async handle({ body, checkTag, exchange: { signal } }) {
+      async handle({ body, checkTag, exchange: { signal, principal } }) {
+        authorizeName(principal, 'write', body.file_name);
         cluster.refuseWrites();
         const options = { ifExists: body.if_exists, when: whenFile(checkTag), contentType: body.content_type, signal };
         const info = await files.addStored(body.file_name, parseHash(body.manifest), options);
@@ -102,38 +119,40 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
   ];
 }
 
-function contentRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
+function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): ApiRoute[] {
   return [
     fileContentRoute({ files, random }),
     apiRoute({
       method: 'DELETE',
       path: '/api/v1/files/{file_id}',
-      need: 'delete',
+      need: 'delete:name',
       isConditional: true,
       summary: 'Delete a file and all its versions',
-      async handle({ path, checkTag }) {
-        await files.delete(path('file_id'), { when: whenFile(checkTag) });
+      async handle({ checkTag, ...call }) {
+        const fileId = await fileIdOf(files, call, 'delete');
+        if (isAudited) call.exchange.subjectName = (await files.info(fileId)).name;
+        await files.delete(fileId, { when: whenFile(checkTag) });
       },
     }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/files/{file_id}/info',
-      need: 'read',
+      need: 'read:name',
       summary: "Get a file's metadata",
       query: versionQuery,
       data: fileDetails,
-      handle: async ({ path, query }) =>
-        fileDetailsData(await files.info(path('file_id'), query), cluster.replicasMin()),
+      handle: async ({ query, ...call }) =>
+        fileDetailsData(await files.info(await fileIdOf(files, call, 'read'), query), cluster.replicasMin()),
     }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/files/{file_id}/chunks',
-      need: 'read',
+      need: 'read:name',
       summary: "List a file's chunks in order",
       query: Type.Object({ ...chunksQuery, version: Type.Optional(version) }),
       data: Type.Object({ ...pageData, chunks: Type.Array(listedChunk) }),
-      async handle({ path, query: { page, page_size: pageSize, version } }) {
-        const found = await files.chunks(path('file_id'), { page, pageSize, version });
+      async handle({ query: { page, page_size: pageSize, version }, ...call }) {
+        const found = await files.chunks(await fileIdOf(files, call, 'read'), { page, pageSize, version });
         return { ...pageOf(found), chunks: found.items.map(chunkData) };
       },
     }),
@@ -145,41 +164,44 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'GET',
       path: '/api/v1/files/{file_id}/versions',
-      need: 'read',
+      need: 'read:name',
       summary: "List a file's versions, newest first",
       query: Type.Object(pageQuery),
       data: Type.Object({ ...pageData, versions: Type.Array(fileDetails) }),
-      async handle({ path, query: { page, page_size: pageSize } }) {
-        const found = await files.versions(path('file_id'), { page, pageSize });
+      async handle({ query: { page, page_size: pageSize }, ...call }) {
+        const found = await files.versions(await fileIdOf(files, call, 'read'), { page, pageSize });
         return { ...pageOf(found), versions: found.items.map((info) => fileDetailsData(info, cluster.replicasMin())) };
       },
     }),
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/{file_id}/versions/{version}/restore',
-      need: 'write',
+      need: 'write:name',
       isConditional: true,
       summary: 'Restore an earlier version by adding it as a new version',
       data: fileDetails,
-      async handle({ path, checkTag }) {
+      async handle({ exchange, path, checkTag }) {
+        const fileId = await fileIdOf(files, { exchange, path }, 'write');
         cluster.refuseWrites();
         const number = /^\d{1,15}$/.test(path('version')) ? Number(path('version')) : 0;
         if (number === 0) throw invalidParameter('version', 'must be a positive integer');
         const when = whenFile(checkTag);
-        return fileDetailsData(await files.restore(path('file_id'), number, { when }), cluster.replicasMin());
+        return fileDetailsData(await files.restore(fileId, number, { when }), cluster.replicasMin());
       },
     }),
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/{file_id}/versions/prune',
-      need: 'delete',
+      need: 'delete:name',
       summary: 'Delete the versions that no keep rule selects; the latest is always kept',
       body: Type.Object({ ...keepRule, dry_run: Type.Optional(Type.Boolean()), before: Type.Optional(version) }),
       data: Type.Object({ versions: Type.Array(fileDetails), more: Type.Boolean() }),
-      async handle({ path, body }) {
+      async handle({ body, ...call }) {
+        const fileId = await fileIdOf(files, call, 'delete');
         const { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly } = body;
         const rule = { last, daily, weekly, monthly };
-        const pruned = await files.prune(path('file_id'), rule, { before: body.before, isDryRun: body.dry_run });
+        const pruned = await files.prune(fileId, rule, { before: body.before, isDryRun: body.dry_run });
+        call.exchange.subjectName = pruned[0]?.name;
         const more = pruned.length === limits.prunedPerTxnCountMax;
         return { versions: pruned.map((info) => fileDetailsData(info, cluster.replicasMin())), more };
       },

@@ -5,6 +5,7 @@ import { Type } from '@sinclair/typebox';
 import { limits } from '../../../base/limits.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import { authorizeName } from '../../auth/principal.js';
 import { changeConditions } from '../conditions.js';
 import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
@@ -23,7 +24,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
   return apiRoute({
     method: 'POST',
     path: '/api/v1/files',
-    need: 'write',
+    need: 'write:name',
     isConditional: true,
     summary: 'Upload a file, or a new version if the name exists',
     query: Type.Object(ifExistsQuery),
@@ -36,7 +37,12 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
       // Once the whole body has arrived, store the file even if the client disconnects.
       const signal = whole === undefined ? exchange.signal : undefined;
       const options = { ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
-      return storedFileData(await files.upload(fileName, whole ?? body, options).finally(close));
+      try {
+        authorizeName(exchange.principal, 'write', fileName);
+        return storedFileData(await files.upload(fileName, whole ?? body, options));
+      } finally {
+        await close();
+      }
     },
   });
 }

@@ -5,12 +5,14 @@ import { ReadableStream } from 'node:stream/web';
 import { type Locker, Server } from '@tus/server';
 import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { authorizeUpload } from '../../auth/file-access.js';
+import { authorizeName, type Principal } from '../../auth/principal.js';
 import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
 import { type HttpResponse, Refusal } from '../response.js';
 import type { Route } from '../router.js';
 import { wantedReplicas } from '../write-blob.js';
-import { replicasMetadataKey, TusStore } from './tus-store.js';
+import { fileNameOf, replicasMetadataKey, TusStore } from './tus-store.js';
 import type { UploadRoutesDeps } from './upload-routes.js';
 
 const path = '/api/v1/tus';
@@ -22,6 +24,7 @@ const noLocks: Locker = { newLock: () => ({ lock: async () => {}, unlock: async 
 export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
   const store = new TusStore(uploads);
   const failures = new WeakMap<object, unknown>();
+  const callers = new WeakMap<object, Principal>();
   const server = new Server({
     path,
     datastore: store,
@@ -31,6 +34,10 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     maxSize: limits.blobBytesMax,
     // The dispatcher handles CORS.
     allowedOrigins: () => false,
+    async onUploadCreate(request, upload) {
+      authorizeName(callers.get(request)!, 'write', fileNameOf(upload));
+      return {};
+    },
     onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),
     onResponseError(request, error) {
       failures.set(request, error);
@@ -46,6 +53,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     }
     if (method === 'POST' || method === 'PATCH') cluster.refuseWrites();
     const request = webRequest(exchange, method);
+    callers.set(request, exchange.principal);
     const response = await server.handleWeb(request);
     const text = await response.text();
     const headers = headersOf(response);
@@ -56,13 +64,24 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
 
   /** The handlers for a path on which tus supports these methods. POST is always routed, for method overrides. */
   const methodsOf = (supported: readonly string[]): Route['methods'] => {
-    const serve = async (exchange: Exchange) => {
+    const serve = async (exchange: Exchange, uploadId?: string) => {
       const method = methodOf(exchange);
-      if (supported.includes(method)) return handle(exchange, method);
+      if (supported.includes(method)) {
+        const operation = exchange.method === 'GET' || exchange.method === 'HEAD' ? 'read' : 'write';
+        if (uploadId !== undefined && method !== 'OPTIONS')
+          await authorizeUpload(uploads, exchange.principal, operation, uploadId);
+        return handle(exchange, method);
+      }
       const allow = supported.join(', ');
       throw new Refusal(new CairnError('unimplemented', `method not allowed: use ${allow}`), { allow }, 405);
     };
-    const permissions = { GET: 'read', OPTIONS: 'public', PATCH: 'write', DELETE: 'write', POST: 'write' } as const;
+    const permissions = {
+      GET: 'read:name',
+      OPTIONS: 'public',
+      PATCH: 'write:name',
+      DELETE: 'write:name',
+      POST: 'write:name',
+    } as const;
     const served = Object.entries(permissions).filter(([method]) => method === 'POST' || supported.includes(method));
     return Object.fromEntries(served.map(([method, need]) => [method, { need, handle: serve }]));
   };

@@ -12,6 +12,11 @@ import type { UploadInfo, UploadSessions } from '../../../names/file/session/upl
 /** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */
 export const replicasMetadataKey = 'cairn-copies';
 
+/** Without a name from the client, it is the id that `@tus/server` generated. */
+export function fileNameOf({ id, metadata }: Upload): string {
+  return metadata?.filename ?? metadata?.name ?? id;
+}
+
 export class TusStore extends DataStore {
   readonly #uploads: UploadSessions;
 
@@ -22,16 +27,14 @@ export class TusStore extends DataStore {
   }
 
   override async create(upload: Upload): Promise<Upload> {
-    const { filename, name, filetype, type } = upload.metadata ?? {};
-    // Without a name from the client, use the id that `@tus/server` generated.
-    const fileName = filename ?? name ?? upload.id;
+    const { filetype, type } = upload.metadata ?? {};
     const { [replicasMetadataKey]: replicas, ...metadata } = upload.metadata ?? {};
     const options = {
       contentType: filetype ?? type ?? undefined,
       metadata: upload.metadata && metadata,
       copiesMin: replicas ? Number(replicas) : undefined,
     };
-    const session = await this.#uploads.create(fileName, upload.size!, options);
+    const session = await this.#uploads.create(fileNameOf(upload), upload.size!, options);
     upload.id = session.uploadId;
     return upload;
   }

@@ -7,6 +7,9 @@ import { limits } from '../../../base/limits.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import { authorizeUpload } from '../../auth/file-access.js';
+import { type DataOperation, namespacesOf } from '../../auth/grants.js';
+import { authorizeName, operationOf } from '../../auth/principal.js';
 import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
@@ -52,7 +55,20 @@ const uploadSession = Type.Object(
 );
 
 export function uploadRoutes(deps: UploadRoutesDeps): ApiRoute[] {
-  return [...sessionRoutes(deps), ...partRoutes(deps)];
+  return [...sessionRoutes(deps), ...partRoutes(deps)].map((route) => authorized(deps, route));
+}
+
+/** Makes a route of one session check the name of its file first. */
+function authorized({ uploads }: UploadRoutesDeps, route: ApiRoute): ApiRoute {
+  if (!route.path.includes('{upload_id}')) return route;
+  const operation = operationOf(route.need) as DataOperation;
+  return {
+    ...route,
+    async handle(call) {
+      await authorizeUpload(uploads, call.exchange.principal, operation, call.path('upload_id'));
+      return route.handle(call);
+    },
+  };
 }
 
 function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
@@ -60,7 +76,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'POST',
       path: '/api/v1/uploads',
-      need: 'write',
+      need: 'write:name',
       summary: 'Start a resumable upload',
       body: Type.Object({
         file_name: Type.String(),
@@ -72,6 +88,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       }),
       data: uploadSession,
       async handle({ body, exchange }) {
+        authorizeName(exchange.principal, 'write', body.file_name);
         cluster.refuseWrites();
         const { file_name, file_size, chunk_size, content_type, if_exists, sender } = body;
         const copiesMin = wantedReplicas(exchange);
@@ -82,19 +99,19 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'GET',
       path: '/api/v1/uploads',
-      need: 'read',
+      need: 'read:name',
       summary: 'List unfinished uploads',
       query: Type.Object(pageQuery),
       data: Type.Object({ ...pageData, uploads: Type.Array(uploadSession) }),
-      async handle({ query: { page, page_size: pageSize } }) {
-        const found = await uploads.list({ page, pageSize });
+      async handle({ exchange, query: { page, page_size: pageSize } }) {
+        const found = await uploads.list({ page, pageSize, within: namespacesOf(exchange.principal, 'read') });
         return { ...pageOf(found), uploads: found.items.map(sessionData) };
       },
     }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/uploads/{upload_id}',
-      need: 'read',
+      need: 'read:name',
       summary: "Get an upload's progress",
       data: uploadSession,
       handle: async ({ path }) => sessionData(await uploads.info(path('upload_id'))),
@@ -102,7 +119,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'DELETE',
       path: '/api/v1/uploads/{upload_id}',
-      need: 'write',
+      need: 'write:name',
       isConditional: true,
       summary: 'Abort an upload',
       async handle({ path, checkTag }) {
@@ -117,7 +134,7 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'GET',
       path: '/api/v1/uploads/{upload_id}/chunks',
-      need: 'read',
+      need: 'read:name',
       summary: 'List the sizes and checksums of the chunks received so far, in order',
       query: Type.Object(chunksQuery),
       data: Type.Object({ ...pageData, chunks: Type.Array(receivedChunk) }),
@@ -130,7 +147,7 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'PUT',
       path: '/api/v1/uploads/{upload_id}',
-      need: 'write',
+      need: 'write:name',
       isConditional: true,
       summary: 'Append the next part to an upload',
       query: Type.Object({
@@ -157,7 +174,7 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'POST',
       path: '/api/v1/uploads/{upload_id}/complete',
-      need: 'write',
+      need: 'write:name',
       isConditional: true,
       summary: 'Complete an upload and create its file; retries within a day return the same result',
       data: storedFile,

@@ -3,6 +3,7 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
+import { refusalMark } from '../../audit/audit-entry.js';
 import { toConnectError } from '../../common/error-map.js';
 import { type CallState, codeName } from './call-state.js';
 import type { RpcDeps } from './rpc-deps.js';
@@ -23,6 +24,7 @@ export function refusalOf(
     outOfRange: call.method.startsWith(`${Transport.typeName}/`) ? Code.InvalidArgument : Code.OutOfRange,
   });
   call.code = codeName(translated.code);
+  call.audit = refusalMark(error, call.audit?.details) ?? call.audit;
   return translated;
 }
 

@@ -5,6 +5,7 @@ import type { Protection } from '../../../base/blob-store.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import type { Caller } from '../../auth/credentials.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
+import type { AuditMark } from '../../common/call-log.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 
 export interface CallState {
@@ -19,6 +20,7 @@ export interface CallState {
   readonly held?: HeldBytes;
   /** Why the call was not admitted. The body of such a call is never read. */
   refusal?: ConnectError;
+  audit?: AuditMark | undefined;
 }
 
 /** Undefined for calls through an in-process router. */
@@ -29,6 +31,10 @@ export const callStateKey: ContextKey<CallState | undefined> = createContextKey<
 export const principalKey: ContextKey<Principal> = createContextKey<Principal>(anonymousPrincipal, {
   description: 'principal',
 });
+
+export function principalOf({ values }: Pick<HandlerContext, 'values'>): Principal {
+  return values.get(principalKey);
+}
 
 /** For the lookups of a call. */
 export function protectionOf({ values, requestHeader }: HandlerContext): Protection | undefined {

@@ -15,6 +15,7 @@ import type {
 } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import { authorizeName, type Principal } from '../../auth/principal.js';
 import { fromDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
@@ -31,9 +32,11 @@ export async function assemble(
   deps: AssembleDeps,
   requests: AsyncIterable<AssembleRequest>,
   signal: AbortSignal,
+  principal: Principal,
 ): Promise<Assembled> {
   const messages = untilAborted(requests, signal);
   const header = headerOf((await messages.next()).value);
+  if (header.file !== undefined) authorizeName(principal, 'write', header.file.name);
   const digest = fromDigestMessage(header.digest);
   refuseOversized(digest);
   const content = assembled(messages, await findContent(deps, header.base, signal), digest);

@@ -38,14 +38,15 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<type
     },
 
     async *assemble(requests, context) {
-      authorize(context.values.get(principalKey), 'read');
-      const work = assemble(deps, requests, context.signal);
+      const principal = context.values.get(principalKey);
+      authorize(principal, 'read:blob');
+      const work = assemble(deps, requests, context.signal, principal);
       if (isFullDuplex(context)) for await (const isDone of untilDone(work, clock)) if (!isDone) yield {};
       yield { result: await work };
     },
 
     async *promote(request, { signal, values }) {
-      authorize(values.get(principalKey), 'read');
+      authorize(values.get(principalKey), 'read:blob');
       const work = promote(deps, request, { signal, held: values.get(callStateKey)?.held });
       for await (const isDone of untilDone(work, clock)) if (!isDone) yield {};
       yield { result: { missing: (await work).map(toDigestMessage) } };

@@ -1,6 +1,6 @@
 // cairn.v1.EventService: streams of cluster events, and batch lookups of nodes and files.
 
-import type { ServiceImpl } from '@connectrpc/connect';
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -9,7 +9,9 @@ import type { ClusterMember } from '../../../cluster/cluster-member.js';
 import type { Tasks } from '../../../cluster/tasks.js';
 import type { Event, EventService, SyncEventsRequest } from '../../../gen/cairn/v1/event_service_pb.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import { allows, namespacesOf } from '../../auth/grants.js';
 import type { ServingState } from '../../common/serving-state.js';
+import { principalOf } from '../call/call-state.js';
 import { concurrently } from '../call/concurrently.js';
 import { toStatusMessage } from '../call/node-messages.js';
 import { firstAborted, untilAborted } from '../call/until-aborted.js';
@@ -31,17 +33,25 @@ export interface EventServiceDeps extends EventDeps {
 
 export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventService> {
   const { member, files, serving } = deps;
+  const depsOf = (values: HandlerContext['values']) => ({
+    ...deps,
+    within: namespacesOf(principalOf({ values }), 'read'),
+  });
   return {
     syncEvents: (requests, { signal }) => untilDraining(serving, signal, (ends) => syncEvents(deps, requests, ends)),
-    watchEvents: ({ afterEventId, kinds }, { signal }) =>
+    watchEvents: ({ afterEventId, kinds }, { signal, values }) =>
       untilDraining(serving, signal, async function* (ends) {
         const wanted = kindsIn(kinds);
-        for await (const reported of eventsWithProgress(deps, await positionAfter(deps, afterEventId), ends)) {
+        for await (const reported of eventsWithProgress(
+          depsOf(values),
+          await positionAfter(deps, afterEventId),
+          ends,
+        )) {
           if (!('event' in reported) || isOfKind(reported.event, wanted)) yield reported;
         }
       }),
-    messageStream: (requests, { signal }) =>
-      untilDraining(serving, signal, (ends) => messageStream(deps, requests, ends)),
+    messageStream: (requests, { signal, values }) =>
+      untilDraining(serving, signal, (ends) => messageStream(depsOf(values), requests, ends)),
     watchTask: ({ taskId }, { signal }) => untilDraining(serving, signal, (ends) => watchTask(deps, taskId, ends)),
     async batchGetNodes({ nodeIds }) {
       checkCount(nodeIds);
@@ -56,12 +66,13 @@ export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventSe
         ),
       };
     },
-    async batchGetFiles({ fileIds }, { signal }) {
+    async batchGetFiles({ fileIds }, { signal, values }) {
       checkCount(fileIds);
       const ids = [...new Set(fileIds)];
       const found = await concurrently(ids, limits.batchConcurrencyMax, signal, async (fileId) => {
         try {
-          return [[fileId, toFileMessage(await files.info(fileId))] as const];
+          const info = await files.info(fileId);
+          return allows(principalOf({ values }), 'read', info.name) ? [[fileId, toFileMessage(info)] as const] : [];
         } catch (error) {
           if (errorCode(error) === 'not_found') return [];
           throw error;

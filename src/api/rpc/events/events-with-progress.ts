@@ -4,11 +4,13 @@
 import { backoff } from '../../../base/async/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
+import type { Within } from '../../../base/namespace.js';
 import type { Random } from '../../../base/random.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
 import { type EventPosition, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
+import { isVisible } from './visible-events.js';
 
-export interface EventProgressDeps extends EventSourceDeps {
+export interface EventProgressDeps extends EventSourceDeps, Within {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -38,7 +40,7 @@ export async function* eventsWithProgress(
   try {
     for await (const event of eventsFrom(deps, position, signal, mark)) {
       if (event.payload.case !== undefined) {
-        yield { event };
+        if (await isVisible(deps, deps.within, event)) yield { event };
       } else if (event.nodeId === '') {
         markLater();
         yield { afterEventId: event.eventId };

@@ -8,7 +8,7 @@ import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { protectionFor } from '../../auth/blob-protection.js';
-import type { Principal } from '../../auth/principal.js';
+import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
 import type { ErrorContext } from '../../common/error-map.js';
 import { callerStalled } from '../../flow/cut-off.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
@@ -30,6 +30,7 @@ export class FastPathCall implements CallSignal {
   reason: unknown;
   /** For the call's lookups, once it is admitted. */
   protection: Protection | undefined;
+  principal = anonymousPrincipal;
   readonly #deps: RpcDeps;
   readonly #pool: BufferPool;
   readonly #exchange: FastPathExchange;
@@ -87,6 +88,7 @@ export class FastPathCall implements CallSignal {
   }
 
   admitted(principal: Principal): void {
+    this.principal = principal;
     this.#state.account = principal.name;
     this.protection = protectionFor(principal, (name) => this.#exchange.headers[name]);
   }

@@ -1,8 +1,13 @@
 // Converts accounts and tokens to and from their messages. Password hashes are never included.
 
 import { CairnError } from '../../../base/errors.js';
-import { Operation as WireOperation, Role as WireRole } from '../../../gen/cairn/v1/account_service_pb.js';
+import {
+  type Grant as WireGrant,
+  Operation as WireOperation,
+  Role as WireRole,
+} from '../../../gen/cairn/v1/account_service_pb.js';
 import type { Account, LongLivedToken } from '../../auth/account-store.js';
+import { checkedGrants, type Grant } from '../../auth/grants.js';
 import type { Operation, Role } from '../../auth/principal.js';
 
 const wireRoles: Readonly<Record<Role, WireRole>> = {
@@ -20,17 +25,24 @@ const wireOperations: Readonly<Record<Operation, WireOperation>> = {
   node: WireOperation.NODE,
 };
 
-export function toUserMessage(account: Pick<Account, 'name' | 'roles' | 'email' | 'createdAt'>) {
-  const { name, roles, email, createdAt } = account;
-  return { username: name, roles: roles.map((role) => wireRoles[role]), email, createdAtMs: BigInt(createdAt) };
+export function toUserMessage(account: Pick<Account, 'name' | 'roles' | 'grants' | 'email' | 'createdAt'>) {
+  const { name, roles, grants, email, createdAt } = account;
+  return {
+    username: name,
+    roles: roles.map((role) => wireRoles[role]),
+    grants: toWireGrants(grants),
+    email,
+    createdAtMs: BigInt(createdAt),
+  };
 }
 
-export function toTokenMessage({ id, label, operations, createdAt, expiresAt, parent }: LongLivedToken) {
+export function toTokenMessage({ id, label, operations, createdAt, expiresAt, parent, grants }: LongLivedToken) {
   const message = {
     id,
     label,
     parentId: parent?.id ?? '',
     operations: toWireOperations(operations),
+    grants: grants === 'account' ? [] : toWireGrants(grants),
     createdAtMs: BigInt(createdAt),
   };
   return expiresAt === undefined ? message : { ...message, expiresAtMs: BigInt(expiresAt) };
@@ -43,6 +55,17 @@ export function toWireOperations(operations: Iterable<Operation>): WireOperation
 /** Throws `invalid_argument` for unknown values. */
 export function fromWireOperations(numbers: readonly WireOperation[]): Operation[] {
   return numbers.map((number) => named(wireOperations, number, 'an operation'));
+}
+
+export function toWireGrants(grants: readonly Grant[] = []) {
+  return grants.map(({ namespace, operations }) => ({ namespace, operations: toWireOperations(operations) }));
+}
+
+/** Throws `invalid_argument` for an invalid grant. */
+export function fromWireGrants(grants: readonly Pick<WireGrant, 'namespace' | 'operations'>[]): Grant[] {
+  return checkedGrants(
+    grants.map(({ namespace, operations }) => ({ namespace, operations: fromWireOperations(operations) })),
+  );
 }
 
 export function fromWireRoles(numbers: readonly WireRole[]): Role[] {

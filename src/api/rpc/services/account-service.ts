@@ -13,18 +13,21 @@ import {
   type SetPasswordRequest,
 } from '../../../gen/cairn/v1/account_service_pb.js';
 import type { Accounts } from '../../auth/accounts.js';
-import { mintToken } from '../../auth/mint-token.js';
+import { mintToken, type TokenRequest } from '../../auth/mint-token.js';
+import { exchangeToken } from '../../auth/oidc/exchange-token.js';
 import { refuseWeak } from '../../auth/password-check.js';
 import { authorize, type Principal } from '../../auth/principal.js';
 import type { SignIn } from '../../auth/sign-in.js';
-import { callerKey, principalKey } from '../call/call-state.js';
+import { callerKey, principalKey, principalOf } from '../call/call-state.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import {
+  fromWireGrants,
   fromWireOperations,
   fromWireRoles,
   toTokenMessage,
   toUserMessage,
+  toWireGrants,
   toWireOperations,
 } from './account-messages.js';
 
@@ -55,9 +58,17 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
       return {};
     },
     async getUser(_, context) {
-      const { name, operations } = callerOf(context);
-      const account = await accountStore.get(name);
-      return { ...(account && { user: toUserMessage(account) }), operations: toWireOperations(operations) };
+      const { name, roles, operations, grants } = principalOf(context);
+      // An OIDC caller has no account, and neither has any caller on a tier.
+      const account =
+        name === ''
+          ? undefined
+          : ((await accountStore.get(name)) ?? { name, roles: [...roles], email: '', createdAt: 0 });
+      return {
+        ...(account && { user: toUserMessage(account) }),
+        operations: toWireOperations(operations),
+        grants: toWireGrants(grants),
+      };
     },
     async createUser(request) {
       return { user: toUserMessage(await createUser(deps, request)) };
@@ -65,6 +76,9 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
     listUsers: (request) => listUsers(deps, request),
     async setRoles({ username, roles }) {
       return { user: toUserMessage(await accountStore.setRoles(username, fromWireRoles(roles))) };
+    },
+    async setGrant({ username, grant = { namespace: '', operations: [] } }) {
+      return { user: toUserMessage(await accountStore.setGrant(username, fromWireGrants([grant])[0]!)) };
     },
     async deleteUser({ username }) {
       await accountStore.remove(username);
@@ -74,10 +88,13 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
       await setPassword(deps, request, context);
       return {};
     },
-    createToken: (request, context) => createToken(deps, request, callerOf(context)),
-    listTokens: (request, context) => listTokens(deps, request, callerOf(context)),
+    createToken: (request, context) =>
+      createToken(deps, request, principalOf(context), { operations: fromWireOperations(request.operations) }),
+    createScopedToken: (request, context) =>
+      createToken(deps, request, principalOf(context), { operations: [], grants: fromWireGrants(request.grants) }),
+    listTokens: (request, context) => listTokens(deps, request, principalOf(context)),
     async revokeToken({ username, id }, context) {
-      const caller = callerOf(context);
+      const caller = principalOf(context);
       const name = ownerOf(caller, username);
       if (!mayManage(caller, id)) {
         throw new CairnError('permission_denied', 'a restricted token can revoke only itself');
@@ -90,10 +107,6 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
       return {};
     },
   };
-}
-
-function callerOf({ values }: Pick<HandlerContext, 'values'>): Principal {
-  return values.get(principalKey);
 }
 
 /** Returns the target account, by default the caller's own. Only admins may name another. */
@@ -112,10 +125,19 @@ function signedIn({ account, accessToken, refreshToken, expiresIn }: Awaited<Ret
   return { user: toUserMessage(account), accessToken, refreshToken, expiresIn: BigInt(expiresIn) };
 }
 
-async function createUser({ accounts }: AccountServiceDeps, { username, password, roles, email }: CreateUserRequest) {
+async function createUser(
+  { accounts }: AccountServiceDeps,
+  { username, password, roles, grants, email }: CreateUserRequest,
+) {
   if (password !== undefined) refuseWeak(password);
   const passwordHash = password === undefined ? undefined : await accounts.hasher.hash(password);
-  return accounts.accountStore.add({ name: username, roles: fromWireRoles(roles), passwordHash, email });
+  return accounts.accountStore.add({
+    name: username,
+    roles: fromWireRoles(roles),
+    grants: fromWireGrants(grants),
+    passwordHash,
+    email,
+  });
 }
 
 async function listUsers(
@@ -158,13 +180,14 @@ async function setPassword(
   await accounts.accountStore.setPassword(name, await accounts.hasher.hash(password));
 }
 
-async function createToken({ accounts, clock }: AccountServiceDeps, request: CreateTokenRequest, caller: Principal) {
-  const { text, token } = await mintToken(accounts, clock, caller, {
-    name: ownerOf(caller, request.username),
-    label: request.label,
-    operations: fromWireOperations(request.operations),
-    seconds: Number(request.expiresIn),
-  });
+async function createToken(
+  { accounts, clock }: AccountServiceDeps,
+  { username, label, expiresIn }: Pick<CreateTokenRequest, 'username' | 'label' | 'expiresIn'>,
+  caller: Principal,
+  rights: Pick<TokenRequest, 'operations' | 'grants'>,
+) {
+  const request = { name: ownerOf(caller, username), label, seconds: Number(expiresIn), ...rights };
+  const { text, token } = await (caller.issuerStamp ? exchangeToken : mintToken)(accounts, clock, caller, request);
   return { accessToken: text, token: toTokenMessage(token) };
 }
 

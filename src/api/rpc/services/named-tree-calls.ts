@@ -14,8 +14,11 @@ import type {
 } from '../../../gen/cairn/v1/tree_service_pb.js';
 import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
+import { type DataOperation, namespacesOf } from '../../auth/grants.js';
+import { authorizeName } from '../../auth/principal.js';
 import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { callNodes } from '../../trees/tree-nodes.js';
+import { principalOf } from '../call/call-state.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 
@@ -37,16 +40,23 @@ export function namedTreeCalls(deps: TreeServiceDeps): Pick<ServiceImpl<typeof T
     if (deps.treeNames === undefined) throw new CairnError('unimplemented', 'this server does not support named trees');
     return deps.treeNames;
   };
+  /** `reference` may have a version after its name. */
+  const namesFor = (context: HandlerContext, operation: DataOperation, reference: string): TreeNames => {
+    authorizeName(principalOf(context), operation, reference.split('@', 1)[0]!);
+    return names();
+  };
   return {
-    setNamedTree: async (request, context) => ({ tree: message(await setNamedTree(deps, names(), request, context)) }),
-    getNamedTree: async ({ name }) => ({ tree: message(await names().find(name)) }),
-    listNamedTrees: (request) => listNamedTrees(names(), request),
-    listTreeVersions: (request) => listTreeVersions(names(), request),
-    async deleteNamedTree({ name }) {
-      await names().remove(name);
+    setNamedTree: async (request, context) => ({
+      tree: message(await setNamedTree(deps, namesFor(context, 'write', request.name), request, context)),
+    }),
+    getNamedTree: async ({ name }, context) => ({ tree: message(await namesFor(context, 'read', name).find(name)) }),
+    listNamedTrees: (request, context) => listNamedTrees(names(), request, namespacesOf(principalOf(context), 'read')),
+    listTreeVersions: (request, context) => listTreeVersions(namesFor(context, 'read', request.name), request),
+    async deleteNamedTree({ name }, context) {
+      await namesFor(context, 'delete', name).remove(name);
       return {};
     },
-    pruneNamedTree: (request) => pruneNamedTree(names(), request),
+    pruneNamedTree: (request, context) => pruneNamedTree(namesFor(context, 'delete', request.name), request),
   };
 }
 
@@ -65,12 +75,16 @@ async function setNamedTree(
   );
 }
 
-async function listNamedTrees(names: TreeNames, { pageSize, pageToken }: ListNamedTreesRequest) {
+async function listNamedTrees(
+  names: TreeNames,
+  { pageSize, pageToken }: ListNamedTreesRequest,
+  within: string[] | undefined,
+) {
   const list = 'cairn.v1.TreeService/ListNamedTrees';
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
   const limit = shortPageCount(pageSize);
   // Fetch one extra entry to detect whether another page follows.
-  const [found, total] = await Promise.all([names.list({ after, limit: limit + 1 }), names.count()]);
+  const [found, total] = await Promise.all([names.list({ after, limit: limit + 1, within }), names.count({ within })]);
   return page(list, found, limit, total, ({ name }) => name);
 }
 

@@ -4,11 +4,16 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { isWithin } from '../../../base/namespace.js';
 import type { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
 import type { NamespaceMeter } from '../../../names/cache-key/namespace-meter.js';
 import type { Namespaces } from '../../../names/cache-key/namespaces.js';
+import { keyNamed, nameOfKey } from '../../../names/cache-key/reference.js';
 import type { References } from '../../../names/cache-key/references.js';
+import { namespacesOf } from '../../auth/grants.js';
+import { authorizeKey } from '../../auth/key-access.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
+import { principalOf } from '../call/call-state.js';
 import { untilDone } from '../call/until-done.js';
 
 export interface CacheKeys {
@@ -43,13 +48,15 @@ export function namespaceCalls({
     return cacheKeys;
   };
   return {
-    async *measureNamespaces(_request, { signal }) {
+    async *measureNamespaces(_request, context) {
       if (cacheKeys === undefined) return;
-      const measuring = cacheKeys.meter.measure(signal);
+      const within = namespacesOf(principalOf(context), 'read');
+      const measuring = cacheKeys.meter.measure(context.signal, within);
       for await (const isDone of untilDone(measuring, clock)) if (!isDone) yield {};
       const [{ namespaces, totalBytes }, lookups] = await Promise.all([measuring, cacheKeys.lookups()]);
       const messages = namespaces.map(({ namespace: name, keys, bytes, aloneBytes }) => {
-        const { hits = 0, misses = 0 } = lookups.get(name) ?? {};
+        const { hits = 0, misses = 0 } =
+          (isWithin(within, name.slice(name.indexOf('/') + 1)) && lookups.get(name)) || {};
         return {
           ...{ name, keyCount: BigInt(keys), blobBytes: BigInt(bytes), aloneBytes: BigInt(aloneBytes) },
           ...{ hitCount: BigInt(hits), missCount: BigInt(misses) },
@@ -58,7 +65,7 @@ export function namespaceCalls({
       for (let at = 0; at < messages.length; at += limits.listPageCountDefault) {
         yield { namespaces: messages.slice(at, at + limits.listPageCountDefault) };
       }
-      yield { totalBytes: BigInt(totalBytes), limitBytes: BigInt(cacheKeys.bytesMax ?? 0) };
+      yield { totalBytes: BigInt(totalBytes), limitBytes: BigInt((within === undefined && cacheKeys.bytesMax) || 0) };
     },
     async *listCacheKeys({ namespace }, { signal }) {
       for await (const page of keysOf(namespace).namespaces.keys(namespace, { signal })) {
@@ -81,11 +88,15 @@ export function namespaceCalls({
       meter.onCleared(namespace);
       yield { keyCount: BigInt(keyCount), done: true };
     },
-    async deleteCacheKey({ namespace, key }) {
+    async deleteCacheKey({ namespace, key }, context) {
+      authorizeKey(principalOf(context), 'delete', { namespace, key });
       const { references, refuseWrites } = keysOf(namespace);
       if (key === '') throw new CairnError('invalid_argument', 'key must not be empty');
       refuseWrites();
-      return { deleted: await references.delete({ namespace, key }) };
+      if (await references.delete({ namespace, key })) return { deleted: true };
+      // See `asKeyOf`.
+      const stored = keyNamed({ namespace, key }, nameOfKey({ namespace, key }));
+      return { deleted: namespace.startsWith('http/') && stored.key !== key && (await references.delete(stored)) };
     },
   };
 }

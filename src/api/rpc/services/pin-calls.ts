@@ -1,8 +1,10 @@
 // The methods of cairn.v1.RetentionService for pins.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { formatHash, hashLength, toHash } from '../../../base/digest.js';
+import { type BlobHash, formatHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
+import { TreeReader } from '../../../format/tree/tree-reader.js';
 import {
   type AddPinRequest,
   type ListPinsRequest,
@@ -13,7 +15,11 @@ import { refuseMissingChunks } from '../../../names/file/missing-chunks.js';
 import type { Pin } from '../../../names/pin/pin-rows.js';
 import { type PinnedKind, pinnedKind } from '../../../names/pin/pinned-kind.js';
 import { noPin, type Pins } from '../../../names/pin/pins.js';
+import { namespacesOf } from '../../auth/grants.js';
+import { authorizeName } from '../../auth/principal.js';
 import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
+import { callNodes } from '../../trees/tree-nodes.js';
+import { principalOf } from '../call/call-state.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 
@@ -30,15 +36,18 @@ const kinds: Readonly<Record<PinnedKind, MessageKind>> = {
 export function pinCalls(deps: Deps): Pick<ServiceImpl<typeof RetentionService>, 'addPin' | 'listPins' | 'removePins'> {
   return {
     addPin: async (request, context) => ({ pin: message(await addPin(deps, request, context)) }),
-    listPins: (request) => listPins(deps.pins, request),
-    async removePins({ name, hash }) {
+    listPins: (request, context) => listPins(deps.pins, request, namespacesOf(principalOf(context), 'read')),
+    async removePins({ name, hash }, context) {
+      authorizeName(principalOf(context), 'delete', name);
       await deps.pins.remove(name, hash.length === 0 ? undefined : toHash(hash));
       return {};
     },
   };
 }
 
-async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: HandlerContext): Promise<Pin> {
+async function addPin(deps: Deps, { name, hash }: AddPinRequest, context: HandlerContext): Promise<Pin> {
+  authorizeName(principalOf(context), 'write', name);
+  const { signal } = context;
   const blob = toHash(hash);
   const verify = async () => {
     // This also checks that the blob still exists.
@@ -48,16 +57,26 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: Han
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
     if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);
   };
-  return deps.pins.add({ name, blob, kind: await pinnedKind(deps.store, blob) }, verify);
+  const kind = await pinnedKind(deps.store, blob);
+  return deps.pins.add({ name, blob, kind, bytes: await pinnedBytes(deps, kind, blob, signal) }, verify);
 }
 
-async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsRequest) {
+async function pinnedBytes({ store }: Deps, kind: PinnedKind, blob: BlobHash, signal: AbortSignal): Promise<number> {
+  if (kind === 'tree') return (await TreeReader.open(callNodes(store, signal), blob)).fileBytes;
+  if (kind === 'file') return (await loadManifestNode(store, blob)).bytes;
+  return (await store.stat([blob]))[0]?.size ?? 0;
+}
+
+async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsRequest, within: string[] | undefined) {
   const list = `cairn.v1.RetentionService/ListPins/${of}`;
   const name = of === '' ? undefined : of;
   const limit = shortPageCount(pageSize);
   // Fetch one extra entry to detect whether another page follows.
   const after = pageToken === '' ? undefined : positionOf(decodePageToken(list, pageToken));
-  const [found, total] = await Promise.all([pins.list({ name, after, limit: limit + 1 }), pins.count(name)]);
+  const [found, total] = await Promise.all([
+    pins.list({ name, after, limit: limit + 1, within }),
+    pins.count(name, { within }),
+  ]);
   if (name !== undefined && total === 0) throw noPin(name);
   const page = found.slice(0, limit);
   const last = page.at(-1);

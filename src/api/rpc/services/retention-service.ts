@@ -14,10 +14,11 @@ import type { Pins } from '../../../names/pin/pins.js';
 import type { CollectAndSaveOptions, SpaceReport } from '../../../savings/collect-and-save.js';
 import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
+import { namespacesOf } from '../../auth/grants.js';
 import { authorize } from '../../auth/principal.js';
 import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { findMissing, type KeptUntil, LeaseEnd, type MissingDigestsDeps } from '../blobs/missing-digests.js';
-import { principalKey, protectionOf } from '../call/call-state.js';
+import { principalOf, protectionOf } from '../call/call-state.js';
 import { untilDone } from '../call/until-done.js';
 import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
 import { type NamespaceCallsDeps, namespaceCalls } from './namespace-calls.js';
@@ -30,7 +31,7 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
   /** Throws while the metadata may be missing GC roots. */
   checkMetadata(): Promise<void>;
-  readonly usage: Pick<UsageMeter, 'measure'>;
+  readonly usage: Pick<UsageMeter, 'measure' | 'referrerWithin'>;
   collect(options: CollectAndSaveOptions): Promise<Collected & { readonly space?: SpaceReport }>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** Describes what references the blob; undefined if nothing does. */
@@ -47,7 +48,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
   return {
     async *holdParts({ all }, { signal, values }) {
       // A hold on all blobs blocks garbage collection entirely.
-      if (all) authorize(values.get(principalKey), 'admin');
+      if (all) authorize(principalOf({ values }), 'admin');
       yield* holdBlobs(deps, signal, all);
     },
     extendLease: (request, context) =>
@@ -71,7 +72,9 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       const [[kept], handle] = await Promise.all([finding, store.open(hash)]);
       await handle?.close();
       if (kept?.isUnleased) end.onUnleased();
-      const neededBy = handle && (await deps.referrersOf(hash));
+      const within = namespacesOf(principalOf(context), 'read');
+      const neededBy =
+        handle && (await (within ? usage.referrerWithin(within, hash, context.signal) : deps.referrersOf(hash)));
       return {
         present: handle !== undefined,
         kept: kept !== undefined,
@@ -79,8 +82,8 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
         keptUntilMs: end.milliseconds,
       };
     },
-    async *measureNames(_request, { signal }) {
-      const measuring = usage.measure(signal);
+    async *measureNames(_request, context) {
+      const measuring = usage.measure(context.signal, { within: namespacesOf(principalOf(context), 'read') });
       for await (const isDone of untilDone(measuring, clock)) if (!isDone) yield {};
       const { names, totalBytes } = await measuring;
       for (let at = 0; at < names.length; at += limits.listPageCountDefault) {

@@ -15,6 +15,9 @@ import type { LiveStreams } from '../../../names/stream/live-streams.js';
 import type { PlacedRecord } from '../../../names/stream/stream-reader.js';
 import type { StreamRecord } from '../../../names/stream/stream-record.js';
 import type { StreamRow } from '../../../names/stream/stream-rows.js';
+import { namespacesOf } from '../../auth/grants.js';
+import { authorizeName } from '../../auth/principal.js';
+import { principalOf } from '../call/call-state.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { untilAborted } from '../call/until-aborted.js';
@@ -35,32 +38,39 @@ export function streamService(deps: StreamServiceDeps): ServiceImpl<typeof Strea
     return { ...status, stats: { ...status.stats, viewerCount: status.stats.viewerCount + others } };
   };
   return {
-    publish: (requests, { signal }) => publish(deps, requests, signal),
-    async appendRecords({ streamKey, records, atOffset, ...request }) {
+    publish: (requests, context) => publish(deps, requests, context),
+    async appendRecords({ streamKey, records, atOffset, ...request }, context) {
+      authorizeName(principalOf(context), 'write', streamKey);
       const at = atOffset === undefined ? undefined : Number(atOffset);
       const options = { ...openOptions(request), at };
       const tail = await streams.append(streamKey, fromMessages(deps, records), options);
       return { streamId: tail.id, endOffset: BigInt(tail.end) };
     },
     subscribe: (request, context) => subscribe(deps, request, context),
-    getStreamStatus: async ({ streamKey }) => statusOf(await streams.find(streamKey)),
-    listStreams: (request) => listStreams(deps, request),
-    async stopStream({ streamKey, waitForBlob }, { signal }) {
+    async getStreamStatus({ streamKey }, context) {
+      authorizeName(principalOf(context), 'read', streamKey);
+      return statusOf(await streams.find(streamKey));
+    },
+    listStreams: (request, context) => listStreams(deps, request, namespacesOf(principalOf(context), 'read')),
+    async stopStream({ streamKey, waitForBlob }, { signal, values }) {
+      authorizeName(principalOf({ values }), 'write', streamKey);
       const stopped = await streams.stop(streamKey);
       return { status: await statusOf(waitForBlob ? await streams.settled(stopped, signal) : stopped) };
     },
-    async deleteStream({ streamKey }) {
+    async deleteStream({ streamKey }, context) {
+      authorizeName(principalOf(context), 'delete', streamKey);
       await streams.remove(streamKey);
       return {};
     },
   };
 }
 
-async function* publish(deps: StreamServiceDeps, requests: AsyncIterable<PublishRequest>, signal: AbortSignal) {
-  const incoming = untilAborted(requests, signal);
+async function* publish(deps: StreamServiceDeps, requests: AsyncIterable<PublishRequest>, context: HandlerContext) {
+  const incoming = untilAborted(requests, context.signal);
   const first = await incoming.next();
   if (first.done) throw new CairnError('failed_precondition', 'the first message must name the stream');
   const { streamKey, publisherId } = first.value;
+  authorizeName(principalOf(context), 'write', streamKey);
   const publisher = publisherId === '' ? undefined : publisherId;
   const writer = await deps.streams.publish(streamKey, { ...openOptions(first.value), publisher });
   const response = (end: number) => ({ streamId: writer.id, endOffset: BigInt(end) });
@@ -82,8 +92,9 @@ async function* publish(deps: StreamServiceDeps, requests: AsyncIterable<Publish
 async function* subscribe(
   { streams }: StreamServiceDeps,
   { streamKey, streamId, fromOffset }: SubscribeRequest,
-  { signal }: HandlerContext,
+  { signal, values }: HandlerContext,
 ) {
+  authorizeName(principalOf({ values }), 'read', streamKey);
   const stream = await streams.find(streamKey);
   if (streamId !== '' && streamId !== stream.id) {
     throw new CairnError('not_found', `key ${JSON.stringify(streamKey)} now belongs to another stream`);
@@ -103,12 +114,19 @@ async function* subscribe(
   }
 }
 
-async function listStreams(deps: StreamServiceDeps, { pageSize, pageToken }: ListStreamsRequest) {
+async function listStreams(
+  deps: StreamServiceDeps,
+  { pageSize, pageToken }: ListStreamsRequest,
+  within: string[] | undefined,
+) {
   const { streams } = deps;
   const limit = shortPageCount(pageSize);
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(listName, pageToken)).toString();
   // Fetch one extra entry to detect whether another page follows.
-  const [found, total] = await Promise.all([streams.list({ after, limit: limit + 1 }), streams.count()]);
+  const [found, total] = await Promise.all([
+    streams.list({ after, limit: limit + 1, within }),
+    streams.count({ within }),
+  ]);
   const page = found.slice(0, limit);
   return {
     streams: await Promise.all(page.map((stream) => statusMessage(deps, stream))),

@@ -12,14 +12,18 @@ import { limits } from '../../../base/limits.js';
 import { withReadable } from '../../../base/readable-blobs.js';
 import type { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
 import { refuseMalformed } from '../../../names/cache-key/merge-key-records.js';
-import { decodeReference, deletedAt, type Reference } from '../../../names/cache-key/reference.js';
+import { decodeReference, deletedAt, nameOfKey, type Reference } from '../../../names/cache-key/reference.js';
 import type { References } from '../../../names/cache-key/references.js';
 import { decodeTarget, encodeAlias } from '../../../names/cache-key/target.js';
 import type { Authorizer } from '../../auth/authorizer.js';
-import { authorize, type Principal } from '../../auth/principal.js';
+import { allows, allowsAnywhere, type DataOperation } from '../../auth/grants.js';
+import { authorizeKey } from '../../auth/key-access.js';
+import { needsName, operations, type Principal } from '../../auth/principal.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { callerKey, principalKey } from '../call/call-state.js';
 import { concurrently } from '../call/concurrently.js';
+import { toSettingsMessage } from './access-service.js';
+import { toWireGrants } from './account-messages.js';
 
 export interface TierServiceDeps {
   readonly blobs: NamedBlobs;
@@ -35,6 +39,7 @@ export interface TierServiceDeps {
     readonly leaseSeconds: number;
     readonly durability: Durability;
     readonly isCutOff: boolean;
+    readonly hasPublicNamespaces: boolean;
   };
 }
 
@@ -45,19 +50,26 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
   return {
     listTiers: () => ({ tierIds: [...deps.describe().tierIds] }),
     getUpstreamInfo(_request, { values }) {
-      const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff } = deps.describe();
+      const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff, hasPublicNamespaces } =
+        deps.describe();
       return {
         ...{ clusterId, credentialsVersion, leaseSeconds, isCutOff, isDurable: durability === 'disk' },
-        ...{ hasAccounts: !authorizer.isOpen(), gateways: [...deps.gateways] },
-        operations: [...values.get(principalKey).operations],
+        ...{ hasAccounts: !authorizer.isOpen(), hasPublicNamespaces, gateways: [...deps.gateways] },
+        operations: operations.filter((each) => allowsAnywhere(values.get(principalKey), each as DataOperation)),
       };
     },
     async getCaller({ authorization }, { values }) {
       try {
-        const caller = { authorization, address: values.get(callerKey).address, certificateName: undefined };
-        const { name, roles, operations, session, expiresAt = 0 } = await authorizer.admit(caller, 'account');
+        const caller = {
+          authorization: authorization || undefined,
+          address: values.get(callerKey).address,
+          certificateName: undefined,
+        };
+        const found = await authorizer.admit(caller, authorization === '' ? 'read:name' : 'account');
+        const { name, roles, session, grants, settings = [], expiresAt = 0 } = found;
         return {
-          ...{ account: name, roles: [...roles], operations: [...operations], expiresAtMs: BigInt(expiresAt) },
+          ...{ account: name, roles: [...roles], operations: [...found.operations], expiresAtMs: BigInt(expiresAt) },
+          ...{ grants: toWireGrants(grants), settings: settings.map(toSettingsMessage) },
           ...(session && { sessionKind: session.kind, sessionId: session.id }),
         };
       } catch (error) {
@@ -65,10 +77,10 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
         return { refusalCode: error.code, refusalMessage: error.message };
       }
     },
-    async readKeys({ keys }) {
+    async readKeys({ keys }, { values }) {
       refuseTooMany(keys.length, limits.keyRecordsInResponseCountMax, 'keys');
       const found = await keyRecords.read(keys.map(toHash));
-      const live = found.map((record) => (record && deletedAt(record) === undefined ? record : undefined));
+      const live = found.map((record) => (record && isServed(record, values.get(principalKey)) ? record : undefined));
       const targets = live.flatMap((record) => (record ? [decodeTarget(record).hash] : []));
       const held = await blobs.stat(targets, { intent: 'hold', protection: 'use' });
       const stats = (await withReadable(targets, held, (some) => blobs.stat(some))).values();
@@ -89,6 +101,13 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
   };
 }
 
+/** A key that the caller may not read looks absent. An alias follows from its blob, and is no secret. */
+function isServed(record: Uint8Array, principal: Principal): boolean {
+  if (deletedAt(record) !== undefined) return false;
+  const reference = needsName(principal, 'read') ? decodeReference(record) : undefined;
+  return reference === undefined || allows(principal, 'read', nameOfKey(reference));
+}
+
 async function writeKey(
   { gateways, references, keyRecords, blobs }: TierServiceDeps,
   { key }: KeyRecord,
@@ -99,8 +118,8 @@ async function writeKey(
   if (!gateways.some((gateway) => namespace.startsWith(`${gateway}/`))) {
     throw new CairnError('failed_precondition', `no gateway serves the namespace ${JSON.stringify(namespace)}`);
   }
+  authorizeKey(principal, blob === undefined ? 'delete' : 'write', reference);
   if (blob === undefined) {
-    authorize(principal, 'delete');
     await references.delete(reference);
     return undefined;
   }

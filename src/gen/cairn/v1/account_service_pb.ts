@@ -10,7 +10,35 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/account_service.proto.
  */
 export const file_cairn_v1_account_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch5jYWlybi92MS9hY2NvdW50X3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIl0KBFVzZXISEAoIdXNlcm5hbWUYASABKAkSHQoFcm9sZXMYAiADKA4yDi5jYWlybi52MS5Sb2xlEg0KBWVtYWlsGAMgASgJEhUKDWNyZWF0ZWRfYXRfbXMYBCABKAMiMgoMTG9naW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEhAKCHBhc3N3b3JkGAIgASgJIm4KDUxvZ2luUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISFAoMYWNjZXNzX3Rva2VuGAIgASgJEhUKDXJlZnJlc2hfdG9rZW4YAyABKAkSEgoKZXhwaXJlc19pbhgEIAEoAyJECg9SZWdpc3RlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSEAoIcGFzc3dvcmQYAiABKAkSDQoFZW1haWwYAyABKAkicQoQUmVnaXN0ZXJSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlchIUCgxhY2Nlc3NfdG9rZW4YAiABKAkSFQoNcmVmcmVzaF90b2tlbhgDIAEoCRISCgpleHBpcmVzX2luGAQgASgDIiwKE1JlZnJlc2hUb2tlblJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSJXChRSZWZyZXNoVG9rZW5SZXNwb25zZRIUCgxhY2Nlc3NfdG9rZW4YASABKAkSFQoNcmVmcmVzaF90b2tlbhgCIAEoCRISCgpleHBpcmVzX2luGAMgASgDIiYKDUxvZ291dFJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSIQCg5Mb2dvdXRSZXNwb25zZSIQCg5HZXRVc2VyUmVxdWVzdCJYCg9HZXRVc2VyUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISJwoKb3BlcmF0aW9ucxgCIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbiJ3ChFDcmVhdGVVc2VyUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIVCghwYXNzd29yZBgCIAEoCUgAiAEBEh0KBXJvbGVzGAMgAygOMg4uY2Fpcm4udjEuUm9sZRINCgVlbWFpbBgEIAEoCUILCglfcGFzc3dvcmQiMgoSQ3JlYXRlVXNlclJlc3BvbnNlEhwKBHVzZXIYASABKAsyDi5jYWlybi52MS5Vc2VyIjkKEExpc3RVc2Vyc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkiYAoRTGlzdFVzZXJzUmVzcG9uc2USHQoFdXNlcnMYASADKAsyDi5jYWlybi52MS5Vc2VyEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyJCCg9TZXRSb2xlc1JlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSHQoFcm9sZXMYAiADKA4yDi5jYWlybi52MS5Sb2xlIjAKEFNldFJvbGVzUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXIiJQoRRGVsZXRlVXNlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkiFAoSRGVsZXRlVXNlclJlc3BvbnNlIk4KElNldFBhc3N3b3JkUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCRIUCgxvbGRfcGFzc3dvcmQYAyABKAkiFQoTU2V0UGFzc3dvcmRSZXNwb25zZSKjAQoFVG9rZW4SCgoCaWQYASABKAkSDQoFbGFiZWwYAiABKAkSJwoKb3BlcmF0aW9ucxgDIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhIVCg1jcmVhdGVkX2F0X21zGAQgASgDEhoKDWV4cGlyZXNfYXRfbXMYBSABKANIAIgBARIRCglwYXJlbnRfaWQYBiABKAlCEAoOX2V4cGlyZXNfYXRfbXMicgoSQ3JlYXRlVG9rZW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEg0KBWxhYmVsGAIgASgJEicKCm9wZXJhdGlvbnMYAyADKA4yEy5jYWlybi52MS5PcGVyYXRpb24SEgoKZXhwaXJlc19pbhgEIAEoAyJLChNDcmVhdGVUb2tlblJlc3BvbnNlEhQKDGFjY2Vzc190b2tlbhgBIAEoCRIeCgV0b2tlbhgCIAEoCzIPLmNhaXJuLnYxLlRva2VuIkwKEUxpc3RUb2tlbnNSZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJImMKEkxpc3RUb2tlbnNSZXNwb25zZRIfCgZ0b2tlbnMYASADKAsyDy5jYWlybi52MS5Ub2tlbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiMgoSUmV2b2tlVG9rZW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEgoKAmlkGAIgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UiMgoXUm90YXRlU2lnbmluZ0tleVJlcXVlc3QSFwoPb3ZlcmxhcF9zZWNvbmRzGAEgASgDIhoKGFJvdGF0ZVNpZ25pbmdLZXlSZXNwb25zZSpdCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX1JFQURFUhABEg8KC1JPTEVfV1JJVEVSEAISDgoKUk9MRV9BRE1JThADEg0KCVJPTEVfTk9ERRAEKo4BCglPcGVyYXRpb24SGQoVT1BFUkFUSU9OX1VOU1BFQ0lGSUVEEAASEgoOT1BFUkFUSU9OX1JFQUQQARITCg9PUEVSQVRJT05fV1JJVEUQAhIUChBPUEVSQVRJT05fREVMRVRFEAMSEwoPT1BFUkFUSU9OX0FETUlOEAQSEgoOT1BFUkFUSU9OX05PREUQBTL8BwoOQWNjb3VudFNlcnZpY2USOAoFTG9naW4SFi5jYWlybi52MS5Mb2dpblJlcXVlc3QaFy5jYWlybi52MS5Mb2dpblJlc3BvbnNlEkEKCFJlZ2lzdGVyEhkuY2Fpcm4udjEuUmVnaXN0ZXJSZXF1ZXN0GhouY2Fpcm4udjEuUmVnaXN0ZXJSZXNwb25zZRJNCgxSZWZyZXNoVG9rZW4SHS5jYWlybi52MS5SZWZyZXNoVG9rZW5SZXF1ZXN0Gh4uY2Fpcm4udjEuUmVmcmVzaFRva2VuUmVzcG9uc2USOwoGTG9nb3V0EhcuY2Fpcm4udjEuTG9nb3V0UmVxdWVzdBoYLmNhaXJuLnYxLkxvZ291dFJlc3BvbnNlEj4KB0dldFVzZXISGC5jYWlybi52MS5HZXRVc2VyUmVxdWVzdBoZLmNhaXJuLnYxLkdldFVzZXJSZXNwb25zZRJHCgpDcmVhdGVVc2VyEhsuY2Fpcm4udjEuQ3JlYXRlVXNlclJlcXVlc3QaHC5jYWlybi52MS5DcmVhdGVVc2VyUmVzcG9uc2USRAoJTGlzdFVzZXJzEhouY2Fpcm4udjEuTGlzdFVzZXJzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlEkEKCFNldFJvbGVzEhkuY2Fpcm4udjEuU2V0Um9sZXNSZXF1ZXN0GhouY2Fpcm4udjEuU2V0Um9sZXNSZXNwb25zZRJHCgpEZWxldGVVc2VyEhsuY2Fpcm4udjEuRGVsZXRlVXNlclJlcXVlc3QaHC5jYWlybi52MS5EZWxldGVVc2VyUmVzcG9uc2USSgoLU2V0UGFzc3dvcmQSHC5jYWlybi52MS5TZXRQYXNzd29yZFJlcXVlc3QaHS5jYWlybi52MS5TZXRQYXNzd29yZFJlc3BvbnNlEkoKC0NyZWF0ZVRva2VuEhwuY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXNwb25zZRJHCgpMaXN0VG9rZW5zEhsuY2Fpcm4udjEuTGlzdFRva2Vuc1JlcXVlc3QaHC5jYWlybi52MS5MaXN0VG9rZW5zUmVzcG9uc2USSgoLUmV2b2tlVG9rZW4SHC5jYWlybi52MS5SZXZva2VUb2tlblJlcXVlc3QaHS5jYWlybi52MS5SZXZva2VUb2tlblJlc3BvbnNlElkKEFJvdGF0ZVNpZ25pbmdLZXkSIS5jYWlybi52MS5Sb3RhdGVTaWduaW5nS2V5UmVxdWVzdBoiLmNhaXJuLnYxLlJvdGF0ZVNpZ25pbmdLZXlSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
+  fileDesc("Ch5jYWlybi92MS9hY2NvdW50X3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIkMKBUdyYW50EhEKCW5hbWVzcGFjZRgBIAEoCRInCgpvcGVyYXRpb25zGAIgAygOMhMuY2Fpcm4udjEuT3BlcmF0aW9uIn4KBFVzZXISEAoIdXNlcm5hbWUYASABKAkSHQoFcm9sZXMYAiADKA4yDi5jYWlybi52MS5Sb2xlEg0KBWVtYWlsGAMgASgJEhUKDWNyZWF0ZWRfYXRfbXMYBCABKAMSHwoGZ3JhbnRzGAUgAygLMg8uY2Fpcm4udjEuR3JhbnQiMgoMTG9naW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEhAKCHBhc3N3b3JkGAIgASgJIm4KDUxvZ2luUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISFAoMYWNjZXNzX3Rva2VuGAIgASgJEhUKDXJlZnJlc2hfdG9rZW4YAyABKAkSEgoKZXhwaXJlc19pbhgEIAEoAyJECg9SZWdpc3RlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSEAoIcGFzc3dvcmQYAiABKAkSDQoFZW1haWwYAyABKAkicQoQUmVnaXN0ZXJSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlchIUCgxhY2Nlc3NfdG9rZW4YAiABKAkSFQoNcmVmcmVzaF90b2tlbhgDIAEoCRISCgpleHBpcmVzX2luGAQgASgDIiwKE1JlZnJlc2hUb2tlblJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSJXChRSZWZyZXNoVG9rZW5SZXNwb25zZRIUCgxhY2Nlc3NfdG9rZW4YASABKAkSFQoNcmVmcmVzaF90b2tlbhgCIAEoCRISCgpleHBpcmVzX2luGAMgASgDIiYKDUxvZ291dFJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSIQCg5Mb2dvdXRSZXNwb25zZSIQCg5HZXRVc2VyUmVxdWVzdCJ5Cg9HZXRVc2VyUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISJwoKb3BlcmF0aW9ucxgCIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhIfCgZncmFudHMYAyADKAsyDy5jYWlybi52MS5HcmFudCKYAQoRQ3JlYXRlVXNlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSFQoIcGFzc3dvcmQYAiABKAlIAIgBARIdCgVyb2xlcxgDIAMoDjIOLmNhaXJuLnYxLlJvbGUSDQoFZW1haWwYBCABKAkSHwoGZ3JhbnRzGAUgAygLMg8uY2Fpcm4udjEuR3JhbnRCCwoJX3Bhc3N3b3JkIjIKEkNyZWF0ZVVzZXJSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlciI5ChBMaXN0VXNlcnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJImAKEUxpc3RVc2Vyc1Jlc3BvbnNlEh0KBXVzZXJzGAEgAygLMg4uY2Fpcm4udjEuVXNlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiQgoPU2V0Um9sZXNSZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEh0KBXJvbGVzGAIgAygOMg4uY2Fpcm4udjEuUm9sZSIwChBTZXRSb2xlc1Jlc3BvbnNlEhwKBHVzZXIYASABKAsyDi5jYWlybi52MS5Vc2VyIkMKD1NldEdyYW50UmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIeCgVncmFudBgCIAEoCzIPLmNhaXJuLnYxLkdyYW50IjAKEFNldEdyYW50UmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXIiJQoRRGVsZXRlVXNlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkiFAoSRGVsZXRlVXNlclJlc3BvbnNlIk4KElNldFBhc3N3b3JkUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCRIUCgxvbGRfcGFzc3dvcmQYAyABKAkiFQoTU2V0UGFzc3dvcmRSZXNwb25zZSLEAQoFVG9rZW4SCgoCaWQYASABKAkSDQoFbGFiZWwYAiABKAkSJwoKb3BlcmF0aW9ucxgDIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhIVCg1jcmVhdGVkX2F0X21zGAQgASgDEhoKDWV4cGlyZXNfYXRfbXMYBSABKANIAIgBARIRCglwYXJlbnRfaWQYBiABKAkSHwoGZ3JhbnRzGAcgAygLMg8uY2Fpcm4udjEuR3JhbnRCEAoOX2V4cGlyZXNfYXRfbXMicgoSQ3JlYXRlVG9rZW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEg0KBWxhYmVsGAIgASgJEicKCm9wZXJhdGlvbnMYAyADKA4yEy5jYWlybi52MS5PcGVyYXRpb24SEgoKZXhwaXJlc19pbhgEIAEoAyJLChNDcmVhdGVUb2tlblJlc3BvbnNlEhQKDGFjY2Vzc190b2tlbhgBIAEoCRIeCgV0b2tlbhgCIAEoCzIPLmNhaXJuLnYxLlRva2VuInAKGENyZWF0ZVNjb3BlZFRva2VuUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRINCgVsYWJlbBgCIAEoCRIfCgZncmFudHMYAyADKAsyDy5jYWlybi52MS5HcmFudBISCgpleHBpcmVzX2luGAQgASgDIlEKGUNyZWF0ZVNjb3BlZFRva2VuUmVzcG9uc2USFAoMYWNjZXNzX3Rva2VuGAEgASgJEh4KBXRva2VuGAIgASgLMg8uY2Fpcm4udjEuVG9rZW4iTAoRTGlzdFRva2Vuc1JlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiYwoSTGlzdFRva2Vuc1Jlc3BvbnNlEh8KBnRva2VucxgBIAMoCzIPLmNhaXJuLnYxLlRva2VuEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyIyChJSZXZva2VUb2tlblJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSCgoCaWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSIyChdSb3RhdGVTaWduaW5nS2V5UmVxdWVzdBIXCg9vdmVybGFwX3NlY29uZHMYASABKAMiGgoYUm90YXRlU2lnbmluZ0tleVJlc3BvbnNlKl0KBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEg8KC1JPTEVfUkVBREVSEAESDwoLUk9MRV9XUklURVIQAhIOCgpST0xFX0FETUlOEAMSDQoJUk9MRV9OT0RFEAQqjgEKCU9wZXJhdGlvbhIZChVPUEVSQVRJT05fVU5TUEVDSUZJRUQQABISCg5PUEVSQVRJT05fUkVBRBABEhMKD09QRVJBVElPTl9XUklURRACEhQKEE9QRVJBVElPTl9ERUxFVEUQAxITCg9PUEVSQVRJT05fQURNSU4QBBISCg5PUEVSQVRJT05fTk9ERRAFMp0JCg5BY2NvdW50U2VydmljZRI4CgVMb2dpbhIWLmNhaXJuLnYxLkxvZ2luUmVxdWVzdBoXLmNhaXJuLnYxLkxvZ2luUmVzcG9uc2USQQoIUmVnaXN0ZXISGS5jYWlybi52MS5SZWdpc3RlclJlcXVlc3QaGi5jYWlybi52MS5SZWdpc3RlclJlc3BvbnNlEk0KDFJlZnJlc2hUb2tlbhIdLmNhaXJuLnYxLlJlZnJlc2hUb2tlblJlcXVlc3QaHi5jYWlybi52MS5SZWZyZXNoVG9rZW5SZXNwb25zZRI7CgZMb2dvdXQSFy5jYWlybi52MS5Mb2dvdXRSZXF1ZXN0GhguY2Fpcm4udjEuTG9nb3V0UmVzcG9uc2USPgoHR2V0VXNlchIYLmNhaXJuLnYxLkdldFVzZXJSZXF1ZXN0GhkuY2Fpcm4udjEuR2V0VXNlclJlc3BvbnNlEkcKCkNyZWF0ZVVzZXISGy5jYWlybi52MS5DcmVhdGVVc2VyUmVxdWVzdBocLmNhaXJuLnYxLkNyZWF0ZVVzZXJSZXNwb25zZRJECglMaXN0VXNlcnMSGi5jYWlybi52MS5MaXN0VXNlcnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdFVzZXJzUmVzcG9uc2USQQoIU2V0Um9sZXMSGS5jYWlybi52MS5TZXRSb2xlc1JlcXVlc3QaGi5jYWlybi52MS5TZXRSb2xlc1Jlc3BvbnNlEkEKCFNldEdyYW50EhkuY2Fpcm4udjEuU2V0R3JhbnRSZXF1ZXN0GhouY2Fpcm4udjEuU2V0R3JhbnRSZXNwb25zZRJHCgpEZWxldGVVc2VyEhsuY2Fpcm4udjEuRGVsZXRlVXNlclJlcXVlc3QaHC5jYWlybi52MS5EZWxldGVVc2VyUmVzcG9uc2USSgoLU2V0UGFzc3dvcmQSHC5jYWlybi52MS5TZXRQYXNzd29yZFJlcXVlc3QaHS5jYWlybi52MS5TZXRQYXNzd29yZFJlc3BvbnNlEkoKC0NyZWF0ZVRva2VuEhwuY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXNwb25zZRJcChFDcmVhdGVTY29wZWRUb2tlbhIiLmNhaXJuLnYxLkNyZWF0ZVNjb3BlZFRva2VuUmVxdWVzdBojLmNhaXJuLnYxLkNyZWF0ZVNjb3BlZFRva2VuUmVzcG9uc2USRwoKTGlzdFRva2VucxIbLmNhaXJuLnYxLkxpc3RUb2tlbnNSZXF1ZXN0GhwuY2Fpcm4udjEuTGlzdFRva2Vuc1Jlc3BvbnNlEkoKC1Jldm9rZVRva2VuEhwuY2Fpcm4udjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuUmV2b2tlVG9rZW5SZXNwb25zZRJZChBSb3RhdGVTaWduaW5nS2V5EiEuY2Fpcm4udjEuUm90YXRlU2lnbmluZ0tleVJlcXVlc3QaIi5jYWlybi52MS5Sb3RhdGVTaWduaW5nS2V5UmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z");
+
+/**
+ * Allows operations on the names in one namespace, and on blobs by their full digests.
+ *
+ * @generated from message cairn.v1.Grant
+ */
+export type Grant = Message<"cairn.v1.Grant"> & {
+  /**
+   * `team-a` covers the name `team-a` and all names that start with `team-a/`.
+   *
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+
+  /**
+   * Read, write or delete.
+   *
+   * @generated from field: repeated cairn.v1.Operation operations = 2;
+   */
+  operations: Operation[];
+};
+
+/**
+ * Describes the message cairn.v1.Grant.
+ * Use `create(GrantSchema)` to create a new message.
+ */
+export const GrantSchema: GenMessage<Grant> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 0);
 
 /**
  * @generated from message cairn.v1.User
@@ -39,6 +67,13 @@ export type User = Message<"cairn.v1.User"> & {
    * @generated from field: int64 created_at_ms = 4;
    */
   createdAtMs: bigint;
+
+  /**
+   * In addition to the roles, which apply to the whole store.
+   *
+   * @generated from field: repeated cairn.v1.Grant grants = 5;
+   */
+  grants: Grant[];
 };
 
 /**
@@ -46,7 +81,7 @@ export type User = Message<"cairn.v1.User"> & {
  * Use `create(UserSchema)` to create a new message.
  */
 export const UserSchema: GenMessage<User> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 0);
+  messageDesc(file_cairn_v1_account_service, 1);
 
 /**
  * @generated from message cairn.v1.LoginRequest
@@ -68,7 +103,7 @@ export type LoginRequest = Message<"cairn.v1.LoginRequest"> & {
  * Use `create(LoginRequestSchema)` to create a new message.
  */
 export const LoginRequestSchema: GenMessage<LoginRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 1);
+  messageDesc(file_cairn_v1_account_service, 2);
 
 /**
  * @generated from message cairn.v1.LoginResponse
@@ -106,7 +141,7 @@ export type LoginResponse = Message<"cairn.v1.LoginResponse"> & {
  * Use `create(LoginResponseSchema)` to create a new message.
  */
 export const LoginResponseSchema: GenMessage<LoginResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 2);
+  messageDesc(file_cairn_v1_account_service, 3);
 
 /**
  * @generated from message cairn.v1.RegisterRequest
@@ -135,7 +170,7 @@ export type RegisterRequest = Message<"cairn.v1.RegisterRequest"> & {
  * Use `create(RegisterRequestSchema)` to create a new message.
  */
 export const RegisterRequestSchema: GenMessage<RegisterRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 3);
+  messageDesc(file_cairn_v1_account_service, 4);
 
 /**
  * @generated from message cairn.v1.RegisterResponse
@@ -167,7 +202,7 @@ export type RegisterResponse = Message<"cairn.v1.RegisterResponse"> & {
  * Use `create(RegisterResponseSchema)` to create a new message.
  */
 export const RegisterResponseSchema: GenMessage<RegisterResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 4);
+  messageDesc(file_cairn_v1_account_service, 5);
 
 /**
  * @generated from message cairn.v1.RefreshTokenRequest
@@ -184,7 +219,7 @@ export type RefreshTokenRequest = Message<"cairn.v1.RefreshTokenRequest"> & {
  * Use `create(RefreshTokenRequestSchema)` to create a new message.
  */
 export const RefreshTokenRequestSchema: GenMessage<RefreshTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 5);
+  messageDesc(file_cairn_v1_account_service, 6);
 
 /**
  * @generated from message cairn.v1.RefreshTokenResponse
@@ -211,7 +246,7 @@ export type RefreshTokenResponse = Message<"cairn.v1.RefreshTokenResponse"> & {
  * Use `create(RefreshTokenResponseSchema)` to create a new message.
  */
 export const RefreshTokenResponseSchema: GenMessage<RefreshTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 6);
+  messageDesc(file_cairn_v1_account_service, 7);
 
 /**
  * @generated from message cairn.v1.LogoutRequest
@@ -230,7 +265,7 @@ export type LogoutRequest = Message<"cairn.v1.LogoutRequest"> & {
  * Use `create(LogoutRequestSchema)` to create a new message.
  */
 export const LogoutRequestSchema: GenMessage<LogoutRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 7);
+  messageDesc(file_cairn_v1_account_service, 8);
 
 /**
  * @generated from message cairn.v1.LogoutResponse
@@ -243,7 +278,7 @@ export type LogoutResponse = Message<"cairn.v1.LogoutResponse"> & {
  * Use `create(LogoutResponseSchema)` to create a new message.
  */
 export const LogoutResponseSchema: GenMessage<LogoutResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 8);
+  messageDesc(file_cairn_v1_account_service, 9);
 
 /**
  * @generated from message cairn.v1.GetUserRequest
@@ -256,7 +291,7 @@ export type GetUserRequest = Message<"cairn.v1.GetUserRequest"> & {
  * Use `create(GetUserRequestSchema)` to create a new message.
  */
 export const GetUserRequestSchema: GenMessage<GetUserRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 9);
+  messageDesc(file_cairn_v1_account_service, 10);
 
 /**
  * @generated from message cairn.v1.GetUserResponse
@@ -270,11 +305,18 @@ export type GetUserResponse = Message<"cairn.v1.GetUserResponse"> & {
   user?: User | undefined;
 
   /**
-   * The operations that this call's credentials allow.
+   * The operations that this call's credentials allow on the whole store.
    *
    * @generated from field: repeated cairn.v1.Operation operations = 2;
    */
   operations: Operation[];
+
+  /**
+   * What they allow in namespaces, in addition.
+   *
+   * @generated from field: repeated cairn.v1.Grant grants = 3;
+   */
+  grants: Grant[];
 };
 
 /**
@@ -282,7 +324,7 @@ export type GetUserResponse = Message<"cairn.v1.GetUserResponse"> & {
  * Use `create(GetUserResponseSchema)` to create a new message.
  */
 export const GetUserResponseSchema: GenMessage<GetUserResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 10);
+  messageDesc(file_cairn_v1_account_service, 11);
 
 /**
  * @generated from message cairn.v1.CreateUserRequest
@@ -309,6 +351,13 @@ export type CreateUserRequest = Message<"cairn.v1.CreateUserRequest"> & {
    * @generated from field: string email = 4;
    */
   email: string;
+
+  /**
+   * An account needs a role or a grant.
+   *
+   * @generated from field: repeated cairn.v1.Grant grants = 5;
+   */
+  grants: Grant[];
 };
 
 /**
@@ -316,7 +365,7 @@ export type CreateUserRequest = Message<"cairn.v1.CreateUserRequest"> & {
  * Use `create(CreateUserRequestSchema)` to create a new message.
  */
 export const CreateUserRequestSchema: GenMessage<CreateUserRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 11);
+  messageDesc(file_cairn_v1_account_service, 12);
 
 /**
  * @generated from message cairn.v1.CreateUserResponse
@@ -333,7 +382,7 @@ export type CreateUserResponse = Message<"cairn.v1.CreateUserResponse"> & {
  * Use `create(CreateUserResponseSchema)` to create a new message.
  */
 export const CreateUserResponseSchema: GenMessage<CreateUserResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 12);
+  messageDesc(file_cairn_v1_account_service, 13);
 
 /**
  * @generated from message cairn.v1.ListUsersRequest
@@ -357,7 +406,7 @@ export type ListUsersRequest = Message<"cairn.v1.ListUsersRequest"> & {
  * Use `create(ListUsersRequestSchema)` to create a new message.
  */
 export const ListUsersRequestSchema: GenMessage<ListUsersRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 13);
+  messageDesc(file_cairn_v1_account_service, 14);
 
 /**
  * @generated from message cairn.v1.ListUsersResponse
@@ -386,7 +435,7 @@ export type ListUsersResponse = Message<"cairn.v1.ListUsersResponse"> & {
  * Use `create(ListUsersResponseSchema)` to create a new message.
  */
 export const ListUsersResponseSchema: GenMessage<ListUsersResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 14);
+  messageDesc(file_cairn_v1_account_service, 15);
 
 /**
  * @generated from message cairn.v1.SetRolesRequest
@@ -398,7 +447,7 @@ export type SetRolesRequest = Message<"cairn.v1.SetRolesRequest"> & {
   username: string;
 
   /**
-   * The complete new set of roles.
+   * The complete new set of roles. It may be empty if the account has a grant.
    *
    * @generated from field: repeated cairn.v1.Role roles = 2;
    */
@@ -410,7 +459,7 @@ export type SetRolesRequest = Message<"cairn.v1.SetRolesRequest"> & {
  * Use `create(SetRolesRequestSchema)` to create a new message.
  */
 export const SetRolesRequestSchema: GenMessage<SetRolesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 15);
+  messageDesc(file_cairn_v1_account_service, 16);
 
 /**
  * @generated from message cairn.v1.SetRolesResponse
@@ -427,7 +476,46 @@ export type SetRolesResponse = Message<"cairn.v1.SetRolesResponse"> & {
  * Use `create(SetRolesResponseSchema)` to create a new message.
  */
 export const SetRolesResponseSchema: GenMessage<SetRolesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 16);
+  messageDesc(file_cairn_v1_account_service, 17);
+
+/**
+ * @generated from message cairn.v1.SetGrantRequest
+ */
+export type SetGrantRequest = Message<"cairn.v1.SetGrantRequest"> & {
+  /**
+   * @generated from field: string username = 1;
+   */
+  username: string;
+
+  /**
+   * @generated from field: cairn.v1.Grant grant = 2;
+   */
+  grant?: Grant | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.SetGrantRequest.
+ * Use `create(SetGrantRequestSchema)` to create a new message.
+ */
+export const SetGrantRequestSchema: GenMessage<SetGrantRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 18);
+
+/**
+ * @generated from message cairn.v1.SetGrantResponse
+ */
+export type SetGrantResponse = Message<"cairn.v1.SetGrantResponse"> & {
+  /**
+   * @generated from field: cairn.v1.User user = 1;
+   */
+  user?: User | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.SetGrantResponse.
+ * Use `create(SetGrantResponseSchema)` to create a new message.
+ */
+export const SetGrantResponseSchema: GenMessage<SetGrantResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 19);
 
 /**
  * @generated from message cairn.v1.DeleteUserRequest
@@ -444,7 +532,7 @@ export type DeleteUserRequest = Message<"cairn.v1.DeleteUserRequest"> & {
  * Use `create(DeleteUserRequestSchema)` to create a new message.
  */
 export const DeleteUserRequestSchema: GenMessage<DeleteUserRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 17);
+  messageDesc(file_cairn_v1_account_service, 20);
 
 /**
  * @generated from message cairn.v1.DeleteUserResponse
@@ -457,7 +545,7 @@ export type DeleteUserResponse = Message<"cairn.v1.DeleteUserResponse"> & {
  * Use `create(DeleteUserResponseSchema)` to create a new message.
  */
 export const DeleteUserResponseSchema: GenMessage<DeleteUserResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 18);
+  messageDesc(file_cairn_v1_account_service, 21);
 
 /**
  * @generated from message cairn.v1.SetPasswordRequest
@@ -488,7 +576,7 @@ export type SetPasswordRequest = Message<"cairn.v1.SetPasswordRequest"> & {
  * Use `create(SetPasswordRequestSchema)` to create a new message.
  */
 export const SetPasswordRequestSchema: GenMessage<SetPasswordRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 19);
+  messageDesc(file_cairn_v1_account_service, 22);
 
 /**
  * @generated from message cairn.v1.SetPasswordResponse
@@ -501,7 +589,7 @@ export type SetPasswordResponse = Message<"cairn.v1.SetPasswordResponse"> & {
  * Use `create(SetPasswordResponseSchema)` to create a new message.
  */
 export const SetPasswordResponseSchema: GenMessage<SetPasswordResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 20);
+  messageDesc(file_cairn_v1_account_service, 23);
 
 /**
  * @generated from message cairn.v1.Token
@@ -542,6 +630,13 @@ export type Token = Message<"cairn.v1.Token"> & {
    * @generated from field: string parent_id = 6;
    */
   parentId: string;
+
+  /**
+   * Empty unless the token is scoped, or its creator was.
+   *
+   * @generated from field: repeated cairn.v1.Grant grants = 7;
+   */
+  grants: Grant[];
 };
 
 /**
@@ -549,7 +644,7 @@ export type Token = Message<"cairn.v1.Token"> & {
  * Use `create(TokenSchema)` to create a new message.
  */
 export const TokenSchema: GenMessage<Token> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 21);
+  messageDesc(file_cairn_v1_account_service, 24);
 
 /**
  * @generated from message cairn.v1.CreateTokenRequest
@@ -589,7 +684,7 @@ export type CreateTokenRequest = Message<"cairn.v1.CreateTokenRequest"> & {
  * Use `create(CreateTokenRequestSchema)` to create a new message.
  */
 export const CreateTokenRequestSchema: GenMessage<CreateTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 22);
+  messageDesc(file_cairn_v1_account_service, 25);
 
 /**
  * @generated from message cairn.v1.CreateTokenResponse
@@ -613,7 +708,65 @@ export type CreateTokenResponse = Message<"cairn.v1.CreateTokenResponse"> & {
  * Use `create(CreateTokenResponseSchema)` to create a new message.
  */
 export const CreateTokenResponseSchema: GenMessage<CreateTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 23);
+  messageDesc(file_cairn_v1_account_service, 26);
+
+/**
+ * @generated from message cairn.v1.CreateScopedTokenRequest
+ */
+export type CreateScopedTokenRequest = Message<"cairn.v1.CreateScopedTokenRequest"> & {
+  /**
+   * As in CreateTokenRequest.
+   *
+   * @generated from field: string username = 1;
+   */
+  username: string;
+
+  /**
+   * @generated from field: string label = 2;
+   */
+  label: string;
+
+  /**
+   * At least one. A grant without operations gets those that both the account and the caller have in its namespace.
+   *
+   * @generated from field: repeated cairn.v1.Grant grants = 3;
+   */
+  grants: Grant[];
+
+  /**
+   * @generated from field: int64 expires_in = 4;
+   */
+  expiresIn: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.CreateScopedTokenRequest.
+ * Use `create(CreateScopedTokenRequestSchema)` to create a new message.
+ */
+export const CreateScopedTokenRequestSchema: GenMessage<CreateScopedTokenRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 27);
+
+/**
+ * @generated from message cairn.v1.CreateScopedTokenResponse
+ */
+export type CreateScopedTokenResponse = Message<"cairn.v1.CreateScopedTokenResponse"> & {
+  /**
+   * @generated from field: string access_token = 1;
+   */
+  accessToken: string;
+
+  /**
+   * @generated from field: cairn.v1.Token token = 2;
+   */
+  token?: Token | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.CreateScopedTokenResponse.
+ * Use `create(CreateScopedTokenResponseSchema)` to create a new message.
+ */
+export const CreateScopedTokenResponseSchema: GenMessage<CreateScopedTokenResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 28);
 
 /**
  * @generated from message cairn.v1.ListTokensRequest
@@ -644,7 +797,7 @@ export type ListTokensRequest = Message<"cairn.v1.ListTokensRequest"> & {
  * Use `create(ListTokensRequestSchema)` to create a new message.
  */
 export const ListTokensRequestSchema: GenMessage<ListTokensRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 24);
+  messageDesc(file_cairn_v1_account_service, 29);
 
 /**
  * @generated from message cairn.v1.ListTokensResponse
@@ -673,7 +826,7 @@ export type ListTokensResponse = Message<"cairn.v1.ListTokensResponse"> & {
  * Use `create(ListTokensResponseSchema)` to create a new message.
  */
 export const ListTokensResponseSchema: GenMessage<ListTokensResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 25);
+  messageDesc(file_cairn_v1_account_service, 30);
 
 /**
  * @generated from message cairn.v1.RevokeTokenRequest
@@ -697,7 +850,7 @@ export type RevokeTokenRequest = Message<"cairn.v1.RevokeTokenRequest"> & {
  * Use `create(RevokeTokenRequestSchema)` to create a new message.
  */
 export const RevokeTokenRequestSchema: GenMessage<RevokeTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 26);
+  messageDesc(file_cairn_v1_account_service, 31);
 
 /**
  * @generated from message cairn.v1.RevokeTokenResponse
@@ -710,7 +863,7 @@ export type RevokeTokenResponse = Message<"cairn.v1.RevokeTokenResponse"> & {
  * Use `create(RevokeTokenResponseSchema)` to create a new message.
  */
 export const RevokeTokenResponseSchema: GenMessage<RevokeTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 27);
+  messageDesc(file_cairn_v1_account_service, 32);
 
 /**
  * @generated from message cairn.v1.RotateSigningKeyRequest
@@ -729,7 +882,7 @@ export type RotateSigningKeyRequest = Message<"cairn.v1.RotateSigningKeyRequest"
  * Use `create(RotateSigningKeyRequestSchema)` to create a new message.
  */
 export const RotateSigningKeyRequestSchema: GenMessage<RotateSigningKeyRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 28);
+  messageDesc(file_cairn_v1_account_service, 33);
 
 /**
  * @generated from message cairn.v1.RotateSigningKeyResponse
@@ -742,7 +895,7 @@ export type RotateSigningKeyResponse = Message<"cairn.v1.RotateSigningKeyRespons
  * Use `create(RotateSigningKeyResponseSchema)` to create a new message.
  */
 export const RotateSigningKeyResponseSchema: GenMessage<RotateSigningKeyResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 29);
+  messageDesc(file_cairn_v1_account_service, 34);
 
 /**
  * @generated from enum cairn.v1.Role
@@ -920,6 +1073,17 @@ export const AccountService: GenService<{
     output: typeof SetRolesResponseSchema;
   },
   /**
+   * Replaces an account's grant for one namespace, or removes it if it has no operations. Takes effect immediately.
+   * Admins only.
+   *
+   * @generated from rpc cairn.v1.AccountService.SetGrant
+   */
+  setGrant: {
+    methodKind: "unary";
+    input: typeof SetGrantRequestSchema;
+    output: typeof SetGrantResponseSchema;
+  },
+  /**
    * Removes an account with its logins and tokens. Admins only. FAILED_PRECONDITION for the last admin.
    *
    * @generated from rpc cairn.v1.AccountService.DeleteUser
@@ -949,6 +1113,17 @@ export const AccountService: GenService<{
     methodKind: "unary";
     input: typeof CreateTokenRequestSchema;
     output: typeof CreateTokenResponseSchema;
+  },
+  /**
+   * Like CreateToken, but the token has only grants, and no permission on the whole store. This is a method of its own so
+   * that a server of 0.2.0 refuses it, and does not ignore the grants.
+   *
+   * @generated from rpc cairn.v1.AccountService.CreateScopedToken
+   */
+  createScopedToken: {
+    methodKind: "unary";
+    input: typeof CreateScopedTokenRequestSchema;
+    output: typeof CreateScopedTokenResponseSchema;
   },
   /**
    * Lists an account's tokens without secrets. Other accounts need an admin. A limited token sees only itself.

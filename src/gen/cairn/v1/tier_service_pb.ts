@@ -4,13 +4,17 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { NamespaceSettings } from "./access_service_pb.js";
+import { file_cairn_v1_access_service } from "./access_service_pb.js";
+import type { Grant } from "./account_service_pb.js";
+import { file_cairn_v1_account_service } from "./account_service_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file cairn/v1/tier_service.proto.
  */
 export const file_cairn_v1_tier_service: GenFile = /*@__PURE__*/
-  fileDesc("ChtjYWlybi92MS90aWVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIhIKEExpc3RUaWVyc1JlcXVlc3QiJQoRTGlzdFRpZXJzUmVzcG9uc2USEAoIdGllcl9pZHMYASADKAkiGAoWR2V0VXBzdHJlYW1JbmZvUmVxdWVzdCLFAQoXR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIUCgxoYXNfYWNjb3VudHMYAiABKAgSGwoTY3JlZGVudGlhbHNfdmVyc2lvbhgDIAEoCRISCgpvcGVyYXRpb25zGAQgAygJEhAKCGdhdGV3YXlzGAUgAygJEhUKDWxlYXNlX3NlY29uZHMYBiABKA0SEgoKaXNfZHVyYWJsZRgHIAEoCBISCgppc19jdXRfb2ZmGAggASgIIikKEEdldENhbGxlclJlcXVlc3QSFQoNYXV0aG9yaXphdGlvbhgBIAEoCSK3AQoRR2V0Q2FsbGVyUmVzcG9uc2USFAoMcmVmdXNhbF9jb2RlGAEgASgJEhcKD3JlZnVzYWxfbWVzc2FnZRgCIAEoCRIPCgdhY2NvdW50GAMgASgJEg0KBXJvbGVzGAQgAygJEhIKCm9wZXJhdGlvbnMYBSADKAkSFAoMc2Vzc2lvbl9raW5kGAYgASgJEhIKCnNlc3Npb25faWQYByABKAkSFQoNZXhwaXJlc19hdF9tcxgIIAEoAyIfCg9SZWFkS2V5c1JlcXVlc3QSDAoEa2V5cxgBIAMoDCIiChBSZWFkS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDCJsChBXcml0ZUtleXNSZXF1ZXN0EjIKB3JlY29yZHMYASADKAsyIS5jYWlybi52MS5Xcml0ZUtleXNSZXF1ZXN0LlJlY29yZBokCgZSZWNvcmQSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMIiMKEVdyaXRlS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDDL6AgoLVGllclNlcnZpY2USRAoJTGlzdFRpZXJzEhouY2Fpcm4udjEuTGlzdFRpZXJzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3RUaWVyc1Jlc3BvbnNlElYKD0dldFVwc3RyZWFtSW5mbxIgLmNhaXJuLnYxLkdldFVwc3RyZWFtSW5mb1JlcXVlc3QaIS5jYWlybi52MS5HZXRVcHN0cmVhbUluZm9SZXNwb25zZRJECglHZXRDYWxsZXISGi5jYWlybi52MS5HZXRDYWxsZXJSZXF1ZXN0GhsuY2Fpcm4udjEuR2V0Q2FsbGVyUmVzcG9uc2USQQoIUmVhZEtleXMSGS5jYWlybi52MS5SZWFkS2V5c1JlcXVlc3QaGi5jYWlybi52MS5SZWFkS2V5c1Jlc3BvbnNlEkQKCVdyaXRlS2V5cxIaLmNhaXJuLnYxLldyaXRlS2V5c1JlcXVlc3QaGy5jYWlybi52MS5Xcml0ZUtleXNSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
+  fileDesc("ChtjYWlybi92MS90aWVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIhIKEExpc3RUaWVyc1JlcXVlc3QiJQoRTGlzdFRpZXJzUmVzcG9uc2USEAoIdGllcl9pZHMYASADKAkiGAoWR2V0VXBzdHJlYW1JbmZvUmVxdWVzdCLkAQoXR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIUCgxoYXNfYWNjb3VudHMYAiABKAgSGwoTY3JlZGVudGlhbHNfdmVyc2lvbhgDIAEoCRISCgpvcGVyYXRpb25zGAQgAygJEhAKCGdhdGV3YXlzGAUgAygJEhUKDWxlYXNlX3NlY29uZHMYBiABKA0SEgoKaXNfZHVyYWJsZRgHIAEoCBISCgppc19jdXRfb2ZmGAggASgIEh0KFWhhc19wdWJsaWNfbmFtZXNwYWNlcxgJIAEoCCIpChBHZXRDYWxsZXJSZXF1ZXN0EhUKDWF1dGhvcml6YXRpb24YASABKAkihwIKEUdldENhbGxlclJlc3BvbnNlEhQKDHJlZnVzYWxfY29kZRgBIAEoCRIXCg9yZWZ1c2FsX21lc3NhZ2UYAiABKAkSDwoHYWNjb3VudBgDIAEoCRINCgVyb2xlcxgEIAMoCRISCgpvcGVyYXRpb25zGAUgAygJEhQKDHNlc3Npb25fa2luZBgGIAEoCRISCgpzZXNzaW9uX2lkGAcgASgJEhUKDWV4cGlyZXNfYXRfbXMYCCABKAMSHwoGZ3JhbnRzGAkgAygLMg8uY2Fpcm4udjEuR3JhbnQSLQoIc2V0dGluZ3MYCiADKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIfCg9SZWFkS2V5c1JlcXVlc3QSDAoEa2V5cxgBIAMoDCIiChBSZWFkS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDCJsChBXcml0ZUtleXNSZXF1ZXN0EjIKB3JlY29yZHMYASADKAsyIS5jYWlybi52MS5Xcml0ZUtleXNSZXF1ZXN0LlJlY29yZBokCgZSZWNvcmQSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMIiMKEVdyaXRlS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDDL6AgoLVGllclNlcnZpY2USRAoJTGlzdFRpZXJzEhouY2Fpcm4udjEuTGlzdFRpZXJzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3RUaWVyc1Jlc3BvbnNlElYKD0dldFVwc3RyZWFtSW5mbxIgLmNhaXJuLnYxLkdldFVwc3RyZWFtSW5mb1JlcXVlc3QaIS5jYWlybi52MS5HZXRVcHN0cmVhbUluZm9SZXNwb25zZRJECglHZXRDYWxsZXISGi5jYWlybi52MS5HZXRDYWxsZXJSZXF1ZXN0GhsuY2Fpcm4udjEuR2V0Q2FsbGVyUmVzcG9uc2USQQoIUmVhZEtleXMSGS5jYWlybi52MS5SZWFkS2V5c1JlcXVlc3QaGi5jYWlybi52MS5SZWFkS2V5c1Jlc3BvbnNlEkQKCVdyaXRlS2V5cxIaLmNhaXJuLnYxLldyaXRlS2V5c1JlcXVlc3QaGy5jYWlybi52MS5Xcml0ZUtleXNSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_cairn_v1_access_service, file_cairn_v1_account_service]);
 
 /**
  * @generated from message cairn.v1.ListTiersRequest
@@ -81,7 +85,7 @@ export type GetUpstreamInfoResponse = Message<"cairn.v1.GetUpstreamInfoResponse"
   credentialsVersion: string;
 
   /**
-   * The operations that the caller of this method is allowed, such as `read`.
+   * The operations that the caller of this method is allowed anywhere, such as `read`.
    *
    * @generated from field: repeated string operations = 4;
    */
@@ -114,6 +118,13 @@ export type GetUpstreamInfoResponse = Message<"cairn.v1.GetUpstreamInfoResponse"
    * @generated from field: bool is_cut_off = 8;
    */
   isCutOff: boolean;
+
+  /**
+   * Whether callers without credentials may read something.
+   *
+   * @generated from field: bool has_public_namespaces = 9;
+   */
+  hasPublicNamespaces: boolean;
 };
 
 /**
@@ -128,7 +139,7 @@ export const GetUpstreamInfoResponseSchema: GenMessage<GetUpstreamInfoResponse> 
  */
 export type GetCallerRequest = Message<"cairn.v1.GetCallerRequest"> & {
   /**
-   * The value of the caller's Authorization header.
+   * The value of the caller's Authorization header. Empty for a caller without credentials.
    *
    * @generated from field: string authorization = 1;
    */
@@ -193,6 +204,18 @@ export type GetCallerResponse = Message<"cairn.v1.GetCallerResponse"> & {
    * @generated from field: int64 expires_at_ms = 8;
    */
   expiresAtMs: bigint;
+
+  /**
+   * @generated from field: repeated cairn.v1.Grant grants = 9;
+   */
+  grants: Grant[];
+
+  /**
+   * The fallbacks and write-once settings that concern the caller.
+   *
+   * @generated from field: repeated cairn.v1.NamespaceSettings settings = 10;
+   */
+  settings: NamespaceSettings[];
 };
 
 /**

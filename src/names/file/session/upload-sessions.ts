@@ -6,9 +6,11 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import { emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { isWithin, type Within } from '../../../base/namespace.js';
 import { uniqueName } from '../../../base/random.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { Operation } from '../../../meta/kv.js';
+import { rowsIn } from '../../../meta/within-ranges.js';
 import { FileCatalog } from '../file-catalog.js';
 import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
@@ -106,7 +108,7 @@ export class UploadSessions {
     if (partBytesMax !== undefined && !(Number.isSafeInteger(partBytesMax) && partBytesMax > 0)) {
       throw noSize('chunk_size', partBytesMax);
     }
-    await this.#catalog.checkNew({ name, ifExists });
+    await this.#catalog.checkNew({ name, ifExists }, size);
     await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
     const { kv, clock, random, chunking } = this.deps;
     const uploadId = `u_${uniqueName(random)}`;
@@ -127,10 +129,30 @@ export class UploadSessions {
   }
 
   /** Lists the unfinished sessions, sorted by id. */
-  async list(request: PageRequest = {}): Promise<PageOf<UploadInfo>> {
+  /** The name of the file that a session uploads or has uploaded. Undefined if there is no such session. */
+  async nameOf(uploadId: string): Promise<string | undefined> {
+    if (!isUploadId(uploadId)) return undefined;
+    const open = await this.deps.kv.get(uploadKeys.session(uploadId));
+    if (open !== undefined) return decodeUploadRow(open.value).name;
+    const done = await this.deps.kv.get(uploadKeys.done(uploadId));
+    return done && (await this.#catalog.find(decodeDoneRow(done.value).fileId)).info.name;
+  }
+
+  async list({ within, ...request }: PageRequest & Within = {}): Promise<PageOf<UploadInfo>> {
     const resolved = resolvePage(request);
     const { kv } = this.deps;
     const range = prefixRange(uploadKeys.sessions());
+    if (within !== undefined) {
+      // Sessions are stored by id, so all have to be read.
+      const { page, pageSize, skip } = resolved;
+      const items: UploadInfo[] = [];
+      let total = 0;
+      for await (const { value } of rowsIn(kv, range)) {
+        const row = decodeUploadRow(value);
+        if (isWithin(within, row.name) && total++ >= skip && items.length < pageSize) items.push(this.#info(row));
+      }
+      return { items, total, page, pageSize };
+    }
     const rows = (await readPage(kv, range, resolved)).map(({ value }) => decodeUploadRow(value));
     return {
       items: rows.map((row) => this.#info(row)),

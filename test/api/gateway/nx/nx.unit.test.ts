@@ -1,6 +1,7 @@
 // How server failures are reported to Nx. The other tests are in `gateways.integration.test.ts`.
 
 import { expect, it } from 'vitest';
+import { unrestrictedPrincipal } from '../../../../src/api/auth/principal.js';
 import type { GatewayDeps } from '../../../../src/api/gateway/gateway-deps.js';
 import { nxRoutes } from '../../../../src/api/gateway/nx/nx.js';
 import type { Exchange } from '../../../../src/api/http/exchange.js';
@@ -18,7 +19,9 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
       },
     };
     const { methods } = nxRoutes(failing as unknown as GatewayDeps)[0]!;
-    await expect(methods.PUT!.handle({} as Exchange, '123')).rejects.toMatchObject({ status: 403 });
+    await expect(methods.PUT!.handle({ principal: unrestrictedPrincipal } as Exchange, '123')).rejects.toMatchObject({
+      status: 403,
+    });
   },
 );
 
@@ -27,7 +30,7 @@ it.each([
   { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
 ])('does not treat a failed $name as a server fault', async ({ error }) => {
   const { methods } = nxRoutes({ keyRecords: { read: () => Promise.reject(error) } } as unknown as GatewayDeps)[0]!;
-  const exchange = {} as Exchange;
+  const exchange = { principal: unrestrictedPrincipal } as Exchange;
   await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);
   expect(exchange.fault).toBeUndefined();
 });

@@ -3,6 +3,7 @@
 
 import { create, fromBinary } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
+import { unrestrictedPrincipal } from '../../../../src/api/auth/principal.js';
 import type { GatewayReading } from '../../../../src/api/gateway/gateway-deps.js';
 import { getActionResult, updateActionResult } from '../../../../src/api/gateway/remote-execution/action-cache.js';
 import { type Digest, hashHex } from '../../../../src/base/digest.js';
@@ -40,14 +41,14 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
       for (const response of await deps.sha256.writeMany(blobs)) if (response instanceof CairnError) throw response;
       const outputFiles = blobs.map(({ digest }, index) => ({ path: `${index}`, digest: toMessage(digest) }));
       const action = { ...actionOf(outputs.length), actionResult: { outputFiles } };
-      await updateActionResult(deps, create(UpdateActionResultRequestSchema, action));
+      await updateActionResult(deps, create(UpdateActionResultRequestSchema, action), unrestrictedPrincipal);
       outputs.push(made);
     };
     const lookUp = (step: number) =>
-      getActionResult(deps, create(GetActionResultRequestSchema, actionOf(step))).then(
-        (result) => fromBinary(ActionResultSchema, result).outputFiles.length,
-        errorCode,
-      );
+      getActionResult(deps, create(GetActionResultRequestSchema, actionOf(step)), {
+        principal: unrestrictedPrincipal,
+        signal: new AbortController().signal,
+      }).then((result) => fromBinary(ActionResultSchema, result).outputFiles.length, errorCode);
 
     pass(keepSeconds + 1);
     for (let step = 0; step < 36; step++) {

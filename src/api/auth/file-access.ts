@@ -1,0 +1,50 @@
+// Applies the rights of namespaces to files and upload sessions, which requests identify by id. A name never changes, so
+// the check stays true. What a caller can neither read nor change looks as if it did not exist.
+
+import type { CairnError } from '../../base/errors.js';
+import { fileNotFound } from '../../names/file/file-info.js';
+import type { FileService } from '../../names/file/file-service.js';
+import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
+import { noSuchUpload } from '../../names/file/session/upload-writer.js';
+import { allows, type DataOperation } from './grants.js';
+import { authorizeName, needsName, type Principal } from './principal.js';
+
+export async function authorizeFile(
+  files: Pick<FileService, 'info'>,
+  principal: Principal,
+  operation: DataOperation,
+  fileId: string,
+): Promise<void> {
+  if (!needsName(principal, operation)) return;
+  authorizeFound(principal, operation, (await files.info(fileId)).name, () => fileNotFound(fileId));
+}
+
+/** Opens a file that the caller may read. */
+export async function openFileAs(
+  files: Pick<FileService, 'open'>,
+  principal: Principal,
+  ...[fileId, options]: Parameters<FileService['open']>
+): ReturnType<FileService['open']> {
+  if (!needsName(principal, 'read')) return files.open(fileId, options);
+  const latest = await files.open(fileId);
+  authorizeFound(principal, 'read', latest.info.name, () => fileNotFound(fileId));
+  return options?.version === undefined ? latest : files.open(fileId, options);
+}
+
+export async function authorizeUpload(
+  uploads: Pick<UploadSessions, 'nameOf'>,
+  principal: Principal,
+  operation: DataOperation,
+  uploadId: string,
+): Promise<void> {
+  if (!needsName(principal, operation)) return;
+  const missing = () => noSuchUpload(uploadId);
+  const name = await uploads.nameOf(uploadId);
+  if (name === undefined) throw missing();
+  authorizeFound(principal, operation, name, missing);
+}
+
+function authorizeFound(principal: Principal, operation: DataOperation, name: string, missing: () => CairnError): void {
+  if (!allows(principal, 'read', name) && !allows(principal, operation, name)) throw missing();
+  authorizeName(principal, operation, name);
+}

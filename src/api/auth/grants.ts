@@ -1,0 +1,80 @@
+// A grant allows operations on the names of one namespace. It adds to the operations that a caller has on the whole store.
+
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { checkNamespace, covers } from '../../base/namespace.js';
+
+export const dataOperations = ['read', 'write', 'delete'] as const;
+export type DataOperation = (typeof dataOperations)[number];
+
+export interface Grant {
+  readonly namespace: string;
+  readonly operations: readonly DataOperation[];
+  /** The caller has it only because the namespace is public. It is never stored or signed. */
+  readonly isPublic?: true;
+}
+
+export interface Rights {
+  /** The operations on the whole store. */
+  readonly operations: ReadonlySet<string>;
+  readonly grants?: readonly Grant[] | undefined;
+}
+
+/** Whether the rights allow the operation on this name, and so on all names below it. */
+export function allows({ operations, grants }: Rights, operation: DataOperation, name: string): boolean {
+  if (operations.has(operation)) return true;
+  return grants?.some((grant) => grant.operations.includes(operation) && covers(grant.namespace, name)) === true;
+}
+
+export function allowsAnywhere({ operations, grants }: Rights, operation: DataOperation): boolean {
+  return operations.has(operation) || grants?.some((grant) => grant.operations.includes(operation)) === true;
+}
+
+/** The namespaces in which the rights allow the operation, none below another. Undefined for the whole store. */
+export function namespacesOf({ operations, grants = [] }: Rights, operation: DataOperation): string[] | undefined {
+  if (operations.has(operation)) return undefined;
+  const all = [...new Set(grants.flatMap((grant) => (grant.operations.includes(operation) ? grant.namespace : [])))];
+  return all.filter((name) => !all.some((other) => other !== name && covers(other, name))).sort();
+}
+
+/** The rights that remain if no namespace is public. */
+export function ownRights({ operations, grants = [] }: Rights): Rights & { readonly grants: Grant[] } {
+  return { operations, grants: grants.filter(({ isPublic }) => !isPublic) };
+}
+
+/** The grants for what both allow, apart from what both allow on the whole store. */
+export function commonGrants(one: Rights, other: Rights): Grant[] {
+  return mergeGrants(
+    [...(one.grants ?? []), ...(other.grants ?? [])].map(({ namespace, operations }) => ({
+      namespace,
+      operations: operations.filter((each) => allows(one, each, namespace) && allows(other, each, namespace)),
+    })),
+  );
+}
+
+/** One grant for each namespace that has an operation, by name. */
+export function mergeGrants(grants: readonly Grant[]): Grant[] {
+  const namespaces = [...new Set(grants.map(({ namespace }) => namespace))].sort();
+  const merged = namespaces.map((namespace) => ({
+    namespace,
+    operations: dataOperations.filter((each) =>
+      grants.some((grant) => grant.namespace === namespace && grant.operations.includes(each)),
+    ),
+  }));
+  return merged.filter(({ operations }) => operations.length > 0);
+}
+
+/** Throws `invalid_argument` for an invalid namespace, an operation that a grant cannot have, or too many grants. */
+export function checkedGrants(grants: readonly { namespace: string; operations: readonly string[] }[]): Grant[] {
+  if (grants.length > limits.grantsCountMax) {
+    throw new CairnError('invalid_argument', `an account or a token can have at most ${limits.grantsCountMax} grants`);
+  }
+  return grants.map(({ namespace, operations }) => {
+    checkNamespace(namespace);
+    const other = operations.find((operation) => !dataOperations.some((each) => each === operation));
+    if (other !== undefined) {
+      throw new CairnError('invalid_argument', `a grant can allow read, write and delete, but not ${other}`);
+    }
+    return { namespace, operations: dataOperations.filter((each) => operations.includes(each)) };
+  });
+}

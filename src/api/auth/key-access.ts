@@ -1,0 +1,31 @@
+// Applies the rights and the fallbacks of namespaces to cache keys.
+
+import { matchedNamespace } from '../../base/namespace.js';
+import { keyNamed, nameOfKey, type ReferenceName } from '../../names/cache-key/reference.js';
+import { allows, type DataOperation } from './grants.js';
+import { authorizeName, type Principal } from './principal.js';
+
+export function authorizeKey(principal: Principal, operation: DataOperation, key: ReferenceName): void {
+  authorizeName(principal, operation, nameOfKey(key));
+}
+
+/**
+ * Authorizes a lookup, and returns the keys to try in order: the key itself, and the same key in its namespace's fallback,
+ * if the caller may read that too. The innermost fallback applies, and a fallback's own does not.
+ */
+export function keysToRead(principal: Principal, key: ReferenceName): ReferenceName[] {
+  const name = nameOfKey(key);
+  authorizeName(principal, 'read', name);
+  let matched = '';
+  let other: string | undefined;
+  for (const settings of principal.settings ?? []) {
+    const namespace = settings.fallback && matchedNamespace(settings, name);
+    // Settings are sorted by name, so those of a namespace come after, and override, those of its `*`.
+    if (!namespace || namespace.length < matched.length) continue;
+    matched = namespace;
+    other = settings.fallback + name.slice(namespace.length);
+  }
+  return other === undefined || other === name || !allows(principal, 'read', other)
+    ? [key]
+    : [key, keyNamed(key, other)];
+}

@@ -1,0 +1,86 @@
+// Signed links. A link is a token that names one target and its maker's credentials. Nothing is stored: each request
+// checks the signature, and then that the maker's credentials still allow the request.
+
+import type { Clock } from '../../base/clock.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { covers } from '../../base/namespace.js';
+import type { Accounts } from './accounts.js';
+import { type Grant, ownRights } from './grants.js';
+import { authorize, authorizeName, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
+
+/** Hashes are in hex. `name` is the name that the maker needed the right to read. */
+export type LinkTarget =
+  | { readonly kind: 'blob'; readonly hash: string }
+  | { readonly kind: 'tree'; readonly hash: string; readonly name?: string | undefined }
+  | { readonly kind: 'file'; readonly fileId: string; readonly version: number }
+  | { readonly kind: 'upload'; readonly hash: string; readonly size: number };
+
+interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerStamp' | 'grants'> {
+  readonly target: LinkTarget;
+}
+
+export interface LinksDeps {
+  readonly accounts: Pick<Accounts, 'signed' | 'authenticator' | 'exist'>;
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+export const endedLink = "the link has ended with its maker's credentials or rights";
+
+export function permissionOfLink({ kind }: Pick<LinkTarget, 'kind'>): Permission {
+  return kind === 'upload' ? 'write:blob' : 'read:blob';
+}
+
+export class Links {
+  constructor(private readonly deps: LinksDeps) {}
+
+  /** `expiresAt` is in Unix milliseconds. Throws `invalid_argument` for an invalid lifetime. */
+  async sign(
+    maker: Principal,
+    target: LinkTarget,
+    seconds: number,
+    targetName?: string,
+  ): Promise<{ token: string; expiresAt: number }> {
+    if (!(seconds > 0 && seconds <= limits.linkSecondsMax)) {
+      const days = limits.linkSecondsMax / (24 * 3600);
+      throw new CairnError('invalid_argument', `the lifetime of a link must be from 1 second to ${days} days`);
+    }
+    const { name, session, accountStamp, issuerStamp } = maker;
+    // A login outlives its access token.
+    const last = (session?.kind === 'login' ? undefined : maker.expiresAt) ?? Number.POSITIVE_INFINITY;
+    const expiresAt = Math.min(Math.ceil(this.deps.clock.now() / 1000) + seconds, Math.floor(last / 1000));
+    const isEnough = ({ namespace, operations }: Grant) =>
+      operations.includes(target.kind === 'upload' ? 'write' : 'read') && covers(namespace, targetName ?? namespace);
+    const data: LinkData = {
+      target,
+      session,
+      ...(accountStamp && { accountStamp }),
+      // An OIDC caller has no record, so the link carries the one grant that it needs.
+      ...(issuerStamp && { issuerStamp, grants: ownRights(maker).grants.filter(isEnough).slice(0, 1) }),
+    };
+    const token = await this.deps.accounts.signed.sign({ kind: 'link', name, id: '', turn: 0, expiresAt, data });
+    return { token, expiresAt: 1000 * expiresAt };
+  }
+
+  /**
+   * Returns the target, and the maker with its current rights. The caller must check the name of a file. Throws
+   * `permission_denied`, and never `unauthenticated`, for which a browser would ask for a password.
+   */
+  async open(token: string): Promise<{ readonly target: LinkTarget; readonly maker: Principal }> {
+    const { accounts } = this.deps;
+    let reason = 'the link is invalid or has expired';
+    try {
+      const { name, data, expiresAt } = await accounts.signed.verify(token, ['link']);
+      const { target, ...credentials } = data as LinkData;
+      reason = endedLink;
+      const signer = { ...credentials, name, roles: [], operations: new Set([]), expiresAt: 1000 * expiresAt! };
+      const maker = accounts.exist() ? await accounts.authenticator.reauthenticate(signer) : unrestrictedPrincipal;
+      authorize(maker, permissionOfLink(target));
+      if (target.kind === 'tree' && target.name !== undefined) authorizeName(maker, 'read', target.name);
+      return { target, maker };
+    } catch (cause) {
+      if (!['unauthenticated', 'permission_denied'].includes(errorCode(cause))) throw cause;
+      throw new CairnError('permission_denied', reason, { cause });
+    }
+  }
+}

@@ -1,0 +1,42 @@
+// Limits of namespaces, grants, quotas, links, OIDC and the audit log.
+
+export const namespaceLimits = {
+  namespaceCharactersMax: 128,
+  /** Grants of one account or token. */
+  grantsCountMax: 64,
+  /** Namespaces that have settings. Every server keeps them in memory. */
+  configuredNamespacesCountMax: 1000,
+  /** The age at which a write makes a server count a namespace's bytes again, which finds those of other servers. */
+  quotaCountMilliseconds: 30_000,
+  /** After a count, the next one waits this many times as long as it took. */
+  quotaCountPauseFactor: 4,
+  /** A namespace over its quota keeps cache keys for this share of it, so that the next write does not exceed it again. */
+  quotaTrimFraction: 0.9,
+  /** The share of a cache that all quotas together can reserve. */
+  quotaReservedFraction: 0.8,
+  /** Writes of cache keys whose outputs are being counted. Further ones are left to the next count. */
+  quotaPendingKeysCountMax: 1024,
+  linkSecondsMax: 30 * 24 * 3600,
+  /** The age at which an issuer's keys are fetched again, in the background. */
+  issuerKeysRefreshMilliseconds: 10 * 60_000,
+  /** How long an issuer's keys are used while it is away. */
+  issuerKeysMillisecondsMax: 24 * 3600_000,
+  /** The time between two fetches from one issuer, which tokens with unknown keys cause. */
+  issuerFetchPauseMilliseconds: 5000,
+  issuerFetchMillisecondsMax: 5000,
+  issuerResponseBytesMax: 256 * 1024,
+  /** The lifetime of a token that was created with an OIDC token, unless the issuer's settings give another. */
+  exchangedTokenSeconds: 3600,
+  exchangedTokenSecondsMax: 24 * 3600,
+  /** Lines of each kind that the audit log takes in a burst. */
+  auditBurstCountMax: 1000,
+  /** Lines per second after that: of refusals and failed logins, which anyone can cause, and of each other kind. */
+  auditRefusalsPerSecondMax: 2,
+  auditChangesPerSecondMax: 200,
+  /** Lines that wait for the disk. */
+  auditWaitingCountMax: 10_000,
+  /** How soon dropped lines are reported. */
+  auditDroppedReportMilliseconds: 10_000,
+  auditTextCharactersMax: 512,
+  auditListCountMax: 64,
+} as const;

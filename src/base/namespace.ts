@@ -1,0 +1,76 @@
+// Namespaces group the names of files, trees, pins, streams, git-lfs repositories and cache keys. A namespace covers
+// itself and every name below `NAMESPACE/`. Names are compared byte by byte: nothing is decoded, normalized or resolved,
+// so `team/../other` is a name of `team` like any other.
+
+import { CairnError } from './errors.js';
+import { limits } from './limits.js';
+
+/** The settings of a namespace. They also apply below it. */
+export interface NamespaceSettings {
+  /** A last segment of `*` stands for each namespace directly below the others. */
+  readonly namespace: string;
+  /** The namespace in which a cache key is looked up after a miss. */
+  readonly fallback?: string | undefined;
+  /** Names keep their first content, and only admins can delete them. */
+  readonly isWriteOnce?: boolean | undefined;
+  /** Callers without credentials may read. */
+  readonly isPublic?: boolean | undefined;
+  /** In logical bytes. */
+  readonly quotaBytes?: number | undefined;
+}
+
+/** What the settings demand of a write to a name, whichever protocol it comes from. */
+export interface WriteRules {
+  isWriteOnce(name: string): boolean;
+  /** Throws `no_space` if these bytes would exceed a quota. */
+  checkQuota(name: string, bytes: number): Promise<void>;
+  /** Like `checkQuota`, and then commits. The bytes count from the start, so that concurrent writes cannot overshoot. */
+  charge<T>(name: string, bytes: number, commit: () => Promise<T>): Promise<T>;
+}
+
+export const noWriteRules: WriteRules = {
+  isWriteOnce: () => false,
+  checkQuota: async () => {},
+  charge: (_name, _bytes, commit) => commit(),
+};
+
+/** An option of listings. */
+export interface Within {
+  /** Only the names in these namespaces, of which none is below another. Undefined stands for all names. */
+  readonly within?: readonly string[] | undefined;
+}
+
+export function covers(namespace: string, name: string): boolean {
+  return name.startsWith(namespace) && (name.length === namespace.length || name[namespace.length] === '/');
+}
+
+/** Whether one of the namespaces covers the name. Undefined stands for all names. */
+export function isWithin(namespaces: readonly string[] | undefined, name: string): boolean {
+  return namespaces === undefined || namespaces.some((namespace) => covers(namespace, name));
+}
+
+/** Returns the namespace of this name to which the settings apply, with `*` replaced; undefined if they do not apply. */
+export function matchedNamespace({ namespace }: NamespaceSettings, name: string): string | undefined {
+  if (!namespace.endsWith('/*')) return covers(namespace, name) ? namespace : undefined;
+  const start = namespace.length - 1;
+  if (name.length === start || !name.startsWith(namespace.slice(0, start))) return undefined;
+  const end = name.indexOf('/', start);
+  return end < 0 ? name : name.slice(0, end);
+}
+
+/** Only ASCII that needs no encoding in a URL, so that a namespace has one spelling in all protocols. */
+export function isNamespace(text: string): boolean {
+  const isSegment = (segment: string) => /^[\w.-]+$/.test(segment) && segment !== '.' && segment !== '..';
+  return text.length <= limits.namespaceCharactersMax && text.split('/').every(isSegment);
+}
+
+/** Throws `invalid_argument`. */
+export function checkNamespace(text: string): void {
+  if (isNamespace(text)) return;
+  const expected = `up to ${limits.namespaceCharactersMax} letters, digits and . _ - with single slashes between segments`;
+  throw new CairnError('invalid_argument', `invalid namespace ${JSON.stringify(text)}: expected ${expected}`);
+}
+
+export function overwriteRefusal(what: string): CairnError {
+  return new CairnError('already_exists', `${what} exists, and its namespace is write-once`);
+}

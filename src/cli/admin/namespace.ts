@@ -1,0 +1,95 @@
+// cairn namespace: shows and changes the settings of namespaces.
+
+import { type Command, InvalidArgumentError } from 'commander';
+import { CairnError } from '../../base/errors.js';
+import type { NamespaceInfo } from '../../client/services/access-client.js';
+import { parseBytes } from '../../server/config/parse-settings.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { addCommand } from '../command/help.js';
+import { formatBytes } from '../terminal/format.js';
+
+/** `--no-…` gives false. */
+interface SetFlags {
+  readonly fallback?: string | false;
+  readonly writeOnce?: boolean;
+  readonly public?: boolean;
+  readonly quota?: number | false;
+}
+
+export function addNamespaceCommand(program: Command): void {
+  const namespace = addCommand(program, 'namespace', {
+    summary: 'show and change the quotas, fallbacks and other settings of namespaces',
+    examples: ['cairn namespace', 'cairn namespace set web --quota 200GiB'],
+  });
+  const listHelp = {
+    summary: 'list the namespaces that have settings (default)',
+    details: ['Prints "namespace<tab>settings" for each, with the logical bytes that count against a quota.'],
+    examples: ['cairn namespace ls'],
+  } as const;
+  addClientCommand(namespace, 'ls', listHelp, { isDefault: true }).action(
+    withContext(async (context) => {
+      for (const each of await (await context.client.access()).namespaces(context)) show(context, each);
+    }),
+  );
+  addClientCommand(namespace, 'set', {
+    summary: 'change the settings of a namespace',
+    details: [
+      'The settings also apply below the namespace. Those that you do not name stay. A namespace needs no settings to be used in grants. Needs the admin role.',
+    ],
+    examples: ['cairn namespace set web --quota 200GiB', "cairn namespace set 'web/pr/*' --fallback web/main"],
+  })
+    .argument('<namespace>', 'namespace; a last segment of * stands for each namespace directly below the others')
+    .option('--fallback <namespace>', 'look up missing cache keys there, for callers that may read it')
+    .option('--no-fallback', 'remove the fallback')
+    .option('--write-once', 'refuse to replace cache keys, files and trees, and let only admins delete')
+    .option('--no-write-once', 'allow that again')
+    .option('--public', 'let anyone read the namespace, and any blob by its digest, without credentials')
+    .option('--no-public', 'require credentials again')
+    .option(
+      '--quota <size>',
+      'limit the logical bytes, such as 200GiB; the oldest cache keys are deleted to fit',
+      parseQuota,
+    )
+    .option('--no-quota', 'remove the quota')
+    .action(withContext(set));
+}
+
+async function set(context: CommandContext, namespace: string, flags: SetFlags): Promise<void> {
+  const changes = {
+    ...{ fallback: flags.fallback === false ? '' : flags.fallback, isWriteOnce: flags.writeOnce },
+    ...{ quotaBytes: flags.quota === false ? 0 : flags.quota, isPublic: flags.public },
+  };
+  if (Object.values(changes).every((value) => value === undefined)) {
+    throw new CairnError('invalid_argument', 'name a setting: --fallback, --write-once, --public or --quota');
+  }
+  show(context, await (await context.client.access()).setNamespace({ namespace, ...changes }, context));
+}
+
+/** A bare number is refused, since `--quota 200` would delete all cache keys of the namespace. */
+function parseQuota(text: string): number {
+  const advice = 'expected a size above 0 with a unit, such as 200GiB';
+  try {
+    const bytes = parseBytes(text);
+    if (bytes > 0 && /[a-z]/i.test(text)) return bytes;
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+  }
+  throw new InvalidArgumentError(advice);
+}
+
+function show({ output, json }: CommandContext, info: NamespaceInfo): void {
+  if (json) {
+    output.line(JSON.stringify(info));
+    return;
+  }
+  const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, namedBytes, cacheBytes = 0 } = info;
+  const used =
+    namedBytes === undefined ? '' : ` (${formatBytes(namedBytes)} in names, ${formatBytes(cacheBytes)} in cache keys)`;
+  const settings = [
+    quotaBytes && `quota ${formatBytes(quotaBytes)}${used}`,
+    fallback && `falls back to ${fallback}`,
+    isWriteOnce && 'write-once',
+    isPublic && 'public',
+  ];
+  output.line(`${namespace}\t${settings.filter(Boolean).join(', ') || 'no settings'}`);
+}

@@ -1,0 +1,109 @@
+// Reads the TOML file of `--oidc`. A mistake in it could admit strangers, so anything unknown or too wide is refused.
+
+import { type Static, Type } from '@sinclair/typebox';
+import { Value, ValueErrorType } from '@sinclair/typebox/value';
+import { InvalidArgumentError } from 'commander';
+import { parse } from 'smol-toml';
+import { checkedGrants } from '../../api/auth/grants.js';
+import {
+  type IssuerRule,
+  type IssuerSettings,
+  isTrustedUrl,
+  placeholder,
+} from '../../api/auth/oidc/issuer-settings.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { parseDuration } from '../command/duration.js';
+import { readToml } from './config-file.js';
+
+const strict = { additionalProperties: false };
+const texts = Type.Record(Type.String(), Type.String({ minLength: 1 }), { minProperties: 1 });
+const ruleTable = Type.Object({ claims: texts, grants: texts }, strict);
+const issuerTable = Type.Object(
+  {
+    url: Type.String(),
+    audience: Type.String({ minLength: 1 }),
+    'token-lifetime': Type.Optional(Type.String()),
+    rule: Type.Array(ruleTable, { minItems: 1 }),
+  },
+  strict,
+);
+const fileTable = Type.Object({ issuer: Type.Array(issuerTable, { minItems: 1 }) }, strict);
+
+/** Throws `invalid_argument` with the place of the first mistake. */
+export function readOidcFile(path: string): IssuerSettings[] {
+  const table: unknown = parse(readToml(path));
+  return within(path, () => {
+    const errors = [...Value.Errors(fileTable, table)];
+    // A misspelled key also looks like a missing one.
+    const wrong = errors.find(({ type }) => type === ValueErrorType.ObjectAdditionalProperties) ?? errors[0];
+    if (wrong !== undefined) {
+      const place = wrong.path.slice(1).replace(/\/(\d+)/g, (_, index: string) => ` ${Number(index) + 1}`);
+      throw invalid(`${place.replaceAll('/', ': ').replaceAll('~1', '/')}: ${wrong.message.toLowerCase()}`);
+    }
+    const { issuer: issuers } = table as Static<typeof fileTable>;
+    if (new Set(issuers.map(({ url }) => url)).size < issuers.length) throw invalid('two issuers have the same url');
+    return issuers.map((issuer, index) => within(`issuer ${index + 1}`, () => issuerOf(issuer)));
+  });
+}
+
+function issuerOf({ url, audience, rule, 'token-lifetime': lifetime }: Static<typeof issuerTable>): IssuerSettings {
+  if (!isTrustedUrl(url)) throw invalid(`url must start with https://, got ${JSON.stringify(url)}`);
+  const tokenSeconds = lifetime
+    ? within('token-lifetime', () => parseDuration(lifetime))
+    : limits.exchangedTokenSeconds;
+  if (tokenSeconds > limits.exchangedTokenSecondsMax) throw invalid('token-lifetime must be at most 24h');
+  return {
+    url,
+    audience,
+    tokenSeconds,
+    rules: rule.map((each, index) => within(`rule ${index + 1}`, () => ruleOf(each))),
+  };
+}
+
+function ruleOf({ claims, grants }: Static<typeof ruleTable>): IssuerRule {
+  const patterns = Object.values(claims);
+  // A public issuer signs tokens for everyone's jobs, with any audience that they ask for.
+  const identifies = ([name, pattern]: [string, string]) => !commonClaims.has(name) && /^[^*{]/.test(pattern);
+  if (!Object.entries(claims).some(identifies)) {
+    throw invalid("it would match anyone's jobs: add a claim that names your repository or organization");
+  }
+  const names = patterns.flatMap((pattern) => [...pattern.matchAll(placeholder)].map(([name]) => name));
+  if (new Set(names).size < names.length) throw invalid('its claims use a placeholder twice');
+  const listed = Object.entries(grants).map(([namespace, text]) => {
+    const unknown = namespace.match(placeholder)?.find((name) => !names.includes(name));
+    if (unknown !== undefined) throw invalid(`none of its claims has the placeholder ${unknown}`);
+    return { namespace, operations: text.split(',').map((operation) => operation.trim()) };
+  });
+  const checked = checkedGrants(
+    listed.map((grant) => ({ ...grant, namespace: grant.namespace.replace(placeholder, 'x') })),
+  );
+  return { claims, grants: checked.map((grant, index) => ({ ...grant, namespace: listed[index]!.namespace })) };
+}
+
+/** Claims whose values any job can have. */
+const commonClaims = new Set([
+  'iss',
+  'aud',
+  'ref',
+  'ref_type',
+  'ref_path',
+  'ref_protected',
+  'event_name',
+  'pipeline_source',
+  'environment',
+]);
+
+/** Adds the place to the errors of `work`. */
+function within<T>(place: string, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!(error instanceof CairnError || error instanceof InvalidArgumentError)) throw error;
+    throw invalid(`${place}: ${error.message}`);
+  }
+}
+
+function invalid(message: string): CairnError {
+  return new CairnError('invalid_argument', message);
+}

@@ -1,0 +1,93 @@
+// The client for the settings of namespaces, and for signed links.
+
+import { type Client, createClient, type Transport } from '@connectrpc/connect';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import type { NamespaceSettings } from '../../base/namespace.js';
+import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
+import { called } from '../transport/called.js';
+import type { CallOptions } from '../transport/read-options.js';
+
+export type { NamespaceSettings };
+
+export interface NamespaceInfo extends NamespaceSettings {
+  /** The logical bytes of its files, trees, pins, streams and git-lfs objects. Only with a quota, and if the caller reads all of it. */
+  readonly namedBytes?: number;
+  /** The same for its cache keys. */
+  readonly cacheBytes?: number;
+}
+
+/** What a link reads, or the one blob that it uploads. A link stays on the version that it was made for. */
+export type LinkTarget =
+  | { readonly blob: BlobHash }
+  /** A file's id or name. */
+  | { readonly file: string; readonly version?: number | undefined }
+  /** A tree's digest, or a name such as `docs` or `docs@3`. */
+  | { readonly tree: BlobHash | string }
+  | { readonly upload: Digest };
+
+export interface Link {
+  /** A secret: anyone with it can use the link. */
+  readonly url: string;
+  /** In Unix milliseconds. Earlier than requested if the caller's credentials expire earlier. */
+  readonly expiresAt: number;
+}
+
+export class AccessClient {
+  readonly #service: Client<typeof AccessService>;
+  readonly #serverUrl: string;
+
+  constructor(transport: Transport, serverUrl: string) {
+    this.#service = createClient(AccessService, transport);
+    this.#serverUrl = serverUrl.replace(/\/?$/, '/');
+  }
+
+  /** Changes the settings that are given; an empty text, false and 0 turn one off. Needs an admin. */
+  async setNamespace(changes: NamespaceSettings, { signal }: CallOptions = {}): Promise<NamespaceSettings> {
+    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes } = changes;
+    const request = {
+      namespace,
+      ...(fallback !== undefined && { fallback }),
+      ...(isWriteOnce !== undefined && { writeOnce: isWriteOnce }),
+      ...(isPublic !== undefined && { isPublic }),
+      ...(quotaBytes !== undefined && { quotaBytes: BigInt(quotaBytes) }),
+    };
+    return fromSettingsMessage((await called(this.#service.setNamespace(request, signal && { signal }))).settings!);
+  }
+
+  /** The namespaces that have settings and concern the caller, by name. */
+  async namespaces({ signal }: CallOptions = {}): Promise<NamespaceInfo[]> {
+    const { namespaces } = await called(this.#service.listNamespaces({}, signal && { signal }));
+    return namespaces.map(({ settings, namedBytes, cacheBytes }) => ({
+      ...fromSettingsMessage(settings!),
+      ...(namedBytes !== undefined && { namedBytes: Number(namedBytes), cacheBytes: Number(cacheBytes) }),
+    }));
+  }
+
+  /** Signs a link that works without credentials for this many seconds, and no longer than the caller's credentials. */
+  async createLink(target: LinkTarget, seconds: number, { signal }: CallOptions = {}): Promise<Link> {
+    const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(seconds)) };
+    const { path, expiresAtMs } = await called(this.#service.createLink(request, signal && { signal }));
+    return { url: this.#serverUrl + path, expiresAt: Number(expiresAtMs) };
+  }
+}
+
+function targetMessage(target: LinkTarget) {
+  if ('blob' in target) return { case: 'blob', value: target.blob } as const;
+  if ('file' in target)
+    return { case: 'file', value: { name: target.file, version: BigInt(target.version ?? 0) } } as const;
+  if ('upload' in target) {
+    return { case: 'upload', value: { hash: target.upload.hash, sizeBytes: BigInt(target.upload.size) } } as const;
+  }
+  const { tree } = target;
+  return typeof tree === 'string'
+    ? ({ case: 'treeName', value: tree } as const)
+    : ({ case: 'tree', value: tree } as const);
+}
+
+export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings {
+  const { namespace, fallback, writeOnce, isPublic, quotaBytes } = message;
+  return {
+    ...{ namespace, isWriteOnce: writeOnce, isPublic },
+    ...{ fallback: fallback || undefined, quotaBytes: Number(quotaBytes) || undefined },
+  };
+}

@@ -1,0 +1,207 @@
+// Keeps the cache keys of each namespace within what its names leave of its quota, by deleting the oldest. No write of a
+// key is refused or delayed. In a cache, the blobs of the newest keys are also reserved: eviction skips them, so that a
+// flood from one team cannot evict another's.
+//
+// A pass scans all keys, because they are stored in hash order. Between passes, the keys that this server writes are
+// added to the totals. A pass starts when a total exceeds its quota, or when the totals are needed and are old.
+
+import type { Clock } from '../../base/clock.js';
+import type { Digest } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import { covers } from '../../base/namespace.js';
+import { HashSet } from '../../store/gc/hash-set.js';
+import type { Namespaces } from '../cache-key/namespaces.js';
+import { type LiveReference, nameOfKey } from '../cache-key/reference.js';
+import type { NameQuotas } from './name-quotas.js';
+import type { NamespaceCatalog } from './namespace-catalog.js';
+
+export interface KeyQuotasDeps {
+  readonly catalog: Pick<NamespaceCatalog, 'all'>;
+  readonly names: Pick<NameQuotas, 'bytesOf' | 'estimateOf'>;
+  readonly keys: Pick<Namespaces, 'find' | 'blobsOf' | 'delete'>;
+  readonly clock: Pick<Clock, 'monotonic' | 'after'>;
+  /** Undefined unless the server is a cache. */
+  readonly cacheBytesMax: number | undefined;
+  /** Throws during maintenance. */
+  refuseWrites(): void;
+  onTrimmed(namespace: string, keysCount: number): void;
+  onFailed(error: unknown): void;
+}
+
+/** The distinct blobs of a namespace's keys. */
+class Share {
+  bytes = 0;
+  readonly reserved = new HashSet();
+  readonly #others = new HashSet();
+
+  constructor(
+    readonly quotaBytes: number,
+    private readonly reservedBytesMax: number,
+  ) {}
+
+  /** Adds the blobs, unless that would exceed `limit`. Returns whether it did. */
+  add(blobs: readonly Digest[], limit = Number.POSITIVE_INFINITY): boolean {
+    const added = blobs.filter(({ hash }) => !this.reserved.has(hash) && !this.#others.has(hash));
+    const bytes = added.reduce((sum, { size }) => sum + size, this.bytes);
+    if (bytes > limit) return false;
+    this.bytes = bytes;
+    for (const { hash } of added) (bytes <= this.reservedBytesMax ? this.reserved : this.#others).add(hash);
+    return true;
+  }
+}
+
+export class KeyQuotas {
+  #shares = new Map<string, Share>();
+  #passing: Promise<void> | undefined;
+  /** The keys written during the pass, which its scan may miss. Undefined if there were too many. */
+  #overlapping: LiveReference[] | undefined = [];
+  #pendingCount = 0;
+  #isDue = false;
+  /** In monotonic time. */
+  #passedAt = Number.NEGATIVE_INFINITY;
+  #cancelPause: (() => void) | undefined;
+  readonly #closing = new AbortController();
+
+  constructor(private readonly deps: KeyQuotasDeps) {}
+
+  onWritten(reference: LiveReference): void {
+    const name = nameOfKey(reference);
+    if (!this.#quotas().some(({ namespace }) => covers(namespace, name))) return;
+    if (this.#passing === undefined) this.#add(reference);
+    else if ((this.#overlapping?.push(reference) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
+    if (this.#isOld()) this.#request();
+  }
+
+  onSettingsChanged(): void {
+    if (this.#quotas().length > 0) this.#request();
+    else this.#shares = new Map();
+  }
+
+  /** The blobs that eviction must skip. Waits only for the first pass. */
+  async reserved(): Promise<Pick<HashSet, 'has'>> {
+    if (this.#quotas().length > 0 && this.#isOld()) this.#request();
+    if (!Number.isFinite(this.#passedAt)) await this.#passing;
+    return { has: (blob) => [...this.#shares.values()].some(({ reserved }) => reserved.has(blob)) };
+  }
+
+  /** The bytes of the keys of each namespace with a quota. Starts a pass, unless one has just ended. */
+  async usage(): Promise<ReadonlyMap<string, number>> {
+    if (this.#quotas().length > 0 && this.#cancelPause === undefined && this.#passing === undefined) this.#request();
+    await this.#passing;
+    return new Map([...this.#shares].map(([namespace, { bytes }]) => [namespace, bytes]));
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#passing;
+    this.#cancelPause?.();
+  }
+
+  #quotas() {
+    return this.deps.catalog.all.filter(({ quotaBytes }) => quotaBytes !== undefined);
+  }
+
+  #isOld(): boolean {
+    return this.#passing === undefined && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
+  }
+
+  #add(reference: LiveReference): void {
+    if (this.#pendingCount >= limits.quotaPendingKeysCountMax) {
+      this.#request();
+      return;
+    }
+    this.#pendingCount++;
+    const name = nameOfKey(reference);
+    const count = (blobs: readonly Digest[]) => {
+      for (const [namespace, share] of this.#shares) {
+        if (!covers(namespace, name)) continue;
+        share.add(blobs);
+        if (share.bytes + this.deps.names.estimateOf(namespace) > share.quotaBytes) this.#request();
+      }
+    };
+    this.deps.keys
+      .blobsOf(reference)
+      .then(count, () => this.#request())
+      .finally(() => this.#pendingCount--);
+  }
+
+  /** Starts a pass now, or after the current one and its pause. */
+  #request(): void {
+    this.#isDue = true;
+    if (this.#passing !== undefined || this.#cancelPause !== undefined || this.#closing.signal.aborted) return;
+    const { clock, onFailed } = this.deps;
+    const start = clock.monotonic();
+    this.#isDue = false;
+    this.#overlapping = [];
+    this.#passing = this.#pass()
+      .catch((error: unknown) => {
+        if (!this.#closing.signal.aborted) onFailed(error);
+      })
+      .finally(() => {
+        this.#passing = undefined;
+        this.#passedAt = clock.monotonic();
+        this.#cancelPause = clock.after(limits.quotaCountPauseFactor * (this.#passedAt - start), () => {
+          this.#cancelPause = undefined;
+          if (this.#isDue) this.#request();
+        });
+        if (this.#overlapping === undefined) this.#request();
+        else if (!this.#closing.signal.aborted) for (const reference of this.#overlapping) this.#add(reference);
+      });
+  }
+
+  async #pass(): Promise<void> {
+    const { keys, names, cacheBytesMax = 0 } = this.deps;
+    const { signal } = this.#closing;
+    // Inner namespaces come first, since what they lose may be enough for the outer ones.
+    const quotas = this.#quotas().reverse();
+    const isOutermost = (name: string) =>
+      !quotas.some(({ namespace }) => namespace !== name && covers(namespace, name));
+    const totalBytes = quotas.reduce((sum, each) => sum + (isOutermost(each.namespace) ? each.quotaBytes! : 0), 0);
+    const reservedFraction = Math.min(1, (limits.quotaReservedFraction * cacheBytesMax) / totalBytes);
+    let found = await keys.find((key) => quotas.some(({ namespace }) => covers(namespace, nameOfKey(key))), { signal });
+    found.sort((a, b) => b.writtenAt - a.writtenAt);
+    const shares = new Map<string, Share>();
+    for (const { namespace, quotaBytes } of quotas) {
+      const bytesMax = Math.max(0, quotaBytes! - (await names.bytesOf(namespace)));
+      const own = found.filter((key) => covers(namespace, nameOfKey(key)));
+      const fill = (limit: number) => this.#fill(new Share(quotaBytes!, reservedFraction * quotaBytes!), own, limit);
+      let { share, left } = await fill(bytesMax);
+      if (left.length > 0) {
+        ({ share, left } = await fill(limits.quotaTrimFraction * bytesMax));
+        const deleted = new Set(await this.#trim(namespace, left));
+        found = found.filter((key) => !deleted.has(key));
+      }
+      shares.set(namespace, share);
+    }
+    this.#shares = shares;
+  }
+
+  /** Returns the keys if it has deleted them. A failure must not cost any namespace its reservation. */
+  async #trim(namespace: string, keys: readonly LiveReference[]): Promise<readonly LiveReference[]> {
+    try {
+      this.deps.refuseWrites();
+      await this.deps.keys.delete(keys);
+    } catch (error) {
+      this.deps.onFailed(error);
+      return [];
+    }
+    this.deps.onTrimmed(namespace, keys.length);
+    return keys;
+  }
+
+  /** Adds keys in order until one does not fit, and returns that one and the rest. */
+  async #fill(share: Share, keys: readonly LiveReference[], limit: number) {
+    const left: LiveReference[] = [];
+    for (let at = 0; at < keys.length; at += limits.namespaceReadsCountMax) {
+      this.#closing.signal.throwIfAborted();
+      const some = keys.slice(at, at + limits.namespaceReadsCountMax);
+      for (const [index, blobs] of (await Promise.all(some.map((key) => this.deps.keys.blobsOf(key)))).entries()) {
+        if (share.add(blobs, limit)) continue;
+        // A key that could never fit must not take all older ones with it.
+        if (blobs.reduce((sum, { size }) => sum + size, 0) > limit) left.push(some[index]!);
+        else return { share, left: left.concat(keys.slice(at + index)) };
+      }
+    }
+    return { share, left };
+  }
+}

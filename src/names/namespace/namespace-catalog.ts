@@ -1,0 +1,126 @@
+// The settings of namespaces: one metadata row each (docs/reference/formats.md), which every server mirrors in memory.
+
+import { Type } from '@sinclair/typebox';
+import { Value } from '@sinclair/typebox/value';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { checkNamespace, matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
+import type { Random } from '../../base/random.js';
+import { untilCommitted } from '../../meta/commit-retry.js';
+import type { FollowedRows } from '../../meta/followed-rows.js';
+import { textKey, unchanged } from '../../meta/keys.js';
+import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
+
+export const namespacesPrefix = 'namespace/settings/';
+
+const settingsRow = Type.Object({
+  fallback: Type.Optional(Type.String()),
+  isWriteOnce: Type.Optional(Type.Boolean()),
+  isPublic: Type.Optional(Type.Boolean()),
+  quotaBytes: Type.Optional(Type.Integer({ minimum: 1 })),
+});
+
+export interface NamespaceCatalogDeps {
+  readonly kv: KvStore;
+  /** The rows under `namespacesPrefix`. */
+  readonly rows: FollowedRows;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+export class NamespaceCatalog {
+  #all: readonly NamespaceSettings[] = [];
+
+  constructor(private readonly deps: NamespaceCatalogDeps) {
+    const read = () => {
+      const all = [...deps.rows.under(namespacesPrefix)].map(decodeSettings);
+      // A server that cannot follow the settings may have missed that a namespace is no longer public.
+      this.#all = (deps.rows.isCurrent ? all : all.map((settings) => ({ ...settings, isPublic: undefined }))).sort(
+        (a, b) => (a.namespace < b.namespace ? -1 : 1),
+      );
+    };
+    deps.rows.onChange(read);
+    read();
+  }
+
+  /** By name. The array is replaced on every change. */
+  get all(): readonly NamespaceSettings[] {
+    return this.#all;
+  }
+
+  isWriteOnce(name: string): boolean {
+    return this.#all.some((settings) => settings.isWriteOnce && matchedNamespace(settings, name) !== undefined);
+  }
+
+  /**
+   * Changes the settings that are not undefined; an empty text, false and 0 turn one off. The change is in effect on this
+   * server when the call returns. Throws `invalid_argument`, or `no_space` above `configuredNamespacesCountMax`.
+   */
+  async change(changes: NamespaceSettings): Promise<NamespaceSettings> {
+    const { kv } = this.deps;
+    checkNamespace(changes.namespace.replace(/\/\*$/, ''));
+    const key = textKey(namespacesPrefix + changes.namespace);
+    return untilCommitted(this.deps, async () => {
+      const item = await kv.get(key);
+      const settings = changed(item && decodeSettings(item), changes);
+      const { namespace, ...row } = settings;
+      const isEmpty = Object.values(row).every((value) => value === undefined);
+      if (item === undefined && isEmpty) return settings;
+      if (item === undefined && this.#all.length >= limits.configuredNamespacesCountMax) {
+        throw new CairnError('no_space', `the limit of ${this.#all.length} namespaces with settings is reached`);
+      }
+      const operation: Operation = isEmpty
+        ? { kind: 'delete', range: { start: key } }
+        : { kind: 'put', key, value: Buffer.from(JSON.stringify(row)) };
+      const { succeeded, revision } = await kv.txn({ compares: [unchanged(key, item)], success: [operation] });
+      if (!succeeded) return undefined;
+      await this.#mirrored(revision);
+      return settings;
+    });
+  }
+
+  /** Also resolves while the watch is down, after which all rows are read again. */
+  #mirrored(revision: number): Promise<void> {
+    const { rows } = this.deps;
+    return new Promise((resolve) => {
+      const check = () => {
+        if (rows.isCurrent && rows.revision < revision) return;
+        stop();
+        resolve();
+      };
+      const stop = rows.onChange(check);
+      check();
+    });
+  }
+}
+
+function changed(before: NamespaceSettings | undefined, changes: NamespaceSettings): NamespaceSettings {
+  const { namespace } = changes;
+  const settings = {
+    namespace,
+    fallback: (changes.fallback ?? before?.fallback) || undefined,
+    isWriteOnce: (changes.isWriteOnce ?? before?.isWriteOnce) || undefined,
+    isPublic: (changes.isPublic ?? before?.isPublic) || undefined,
+    quotaBytes: (changes.quotaBytes ?? before?.quotaBytes) || undefined,
+  };
+  const { fallback, isPublic, quotaBytes } = settings;
+  if (fallback !== undefined) checkNamespace(fallback);
+  if (fallback === namespace) throw new CairnError('invalid_argument', 'a namespace cannot fall back to itself');
+  if (!Number.isSafeInteger(quotaBytes ?? 0)) throw new CairnError('invalid_argument', 'the quota is too large');
+  if (namespace.endsWith('/*') && (isPublic || quotaBytes !== undefined)) {
+    const advice = `set that on ${JSON.stringify(namespace.slice(0, -2))}`;
+    throw new CairnError('invalid_argument', `a namespace with * cannot be public or have a quota: ${advice}`);
+  }
+  return settings;
+}
+
+/** An admin can write any row. One that is malformed protects its namespace, and opens nothing. */
+function decodeSettings({ key, value }: KeyValue): NamespaceSettings {
+  const namespace = Buffer.from(key).toString().slice(namespacesPrefix.length);
+  try {
+    return { ...Value.Decode(settingsRow, JSON.parse(Buffer.from(value).toString())), namespace };
+  } catch {
+    return { namespace, isWriteOnce: true };
+  }
+}

@@ -1,0 +1,48 @@
+// Opens the settings of namespaces, and what enforces their quotas.
+
+import { FollowedRows } from '../../meta/followed-rows.js';
+import type { KvStore } from '../../meta/kv.js';
+import { KeyQuotas, type KeyQuotasDeps } from '../../names/namespace/key-quotas.js';
+import { NameQuotas } from '../../names/namespace/name-quotas.js';
+import { countNamedBytes } from '../../names/namespace/named-bytes.js';
+import { NamespaceCatalog, namespacesPrefix } from '../../names/namespace/namespace-catalog.js';
+import type { ServerConfig } from '../config/config.js';
+import type { Runtime } from '../config/runtime.js';
+import type { Closers } from '../open/closers.js';
+
+export interface NamespacesComposition {
+  readonly catalog: NamespaceCatalog;
+  /** The rules for writes to names. */
+  readonly rules: NameQuotas;
+  onChange(listener: () => void): void;
+  /** Starts the quotas of cache keys, which need the backend. The caller closes them. */
+  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'refuseWrites'>): KeyQuotas;
+}
+
+export async function openNamespaces(
+  { config, kv, clock, random, logger }: Runtime & { readonly config: ServerConfig; readonly kv: KvStore },
+  closers: Closers,
+): Promise<NamespacesComposition> {
+  const rows = await FollowedRows.open({
+    ...{ kv, clock, prefix: namespacesPrefix },
+    onFailed: (err) => logger.warn({ err }, 'watching the settings of namespaces failed; retrying'),
+  });
+  closers.add(() => rows.close());
+  const catalog = new NamespaceCatalog({ kv, rows, clock, random });
+  const rules = new NameQuotas({ catalog, clock, count: (namespace) => countNamedBytes(kv, namespace) });
+  rows.onChange(() => rules.onSettingsChanged());
+  return {
+    catalog,
+    rules,
+    onChange: (listener) => void rows.onChange(listener),
+    openKeyQuotas(deps) {
+      const quotas = new KeyQuotas({
+        ...{ ...deps, catalog, names: rules, clock, cacheBytesMax: config.cache?.bytesMax },
+        onTrimmed: (namespace, keys) => logger.info({ namespace, keys }, 'deleted the oldest cache keys over a quota'),
+        onFailed: (err) => logger.warn({ err }, 'applying the quotas to cache keys failed'),
+      });
+      rows.onChange(() => rows.isCurrent && quotas.onSettingsChanged());
+      return quotas;
+    },
+  };
+}

@@ -1,0 +1,52 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { grantsOfClaims } from '../../../src/api/auth/oidc/issuer-settings.js';
+import { readOidcFile } from '../../../src/cli/serve/oidc-file.js';
+import { readProjectFile } from '../../support/source-tree.js';
+import { testDirectory } from '../../support/tiers.js';
+
+const examples = [...readProjectFile('docs/operating/oidc.md').matchAll(/^```toml\n(.*?)^```/gms)].map(
+  ([, text]) => text!,
+);
+const [github, gitlab] = examples as [string, string];
+
+async function read(text: string) {
+  const path = join(await testDirectory(), 'oidc.toml');
+  await writeFile(path, text);
+  return readOidcFile(path);
+}
+
+const ofGitlab = { project_path: 'acme/mobile', pipeline_source: 'push', ref_type: 'branch' };
+
+it.each([
+  [0, { repository: 'acme/web', event_name: 'push', ref: 'refs/heads/main' }, 'web/main=read,write'],
+  [
+    0,
+    { repository: 'acme/web', event_name: 'pull_request', ref: 'refs/pull/7/merge' },
+    'web/main=read web/pr/7=read,write',
+  ],
+  [0, { repository: 'acme/web', event_name: 'pull_request_target', ref: 'refs/heads/main' }, 'web/main=read'],
+  [0, { repository: 'fork/web', event_name: 'push', ref: 'refs/heads/main' }, ''],
+  [1, { ...ofGitlab, ref: 'main', ref_protected: 'true' }, 'mobile/main=read,write'],
+  [1, { ...ofGitlab, ref: 'fix', ref_protected: 'false' }, 'mobile/branches=read,write mobile/main=read'],
+])("the manual's issuer %i maps %j", async (index, claims, expected) => {
+  const { rules } = (await read(`\ufeff${github}${gitlab}`.replaceAll('\n', '\r\n')))[index]!;
+  expect(
+    grantsOfClaims(rules, claims)
+      .map(({ namespace, operations }) => `${namespace}=${operations}`)
+      .join(' '),
+  ).toBe(expected);
+});
+
+it.each([
+  ['audience', 'audiences', 'issuer 1: audience'],
+  ['https://token', 'http://token', 'url must start with https://'],
+  ['repository = "acme/web" }', 'repository = "*" }', 'rule 1: it would match'],
+  ['repository = "acme/web" }', 'ref = "refs/heads/main" }', 'rule 1: it would match'],
+  ['"web/pr/{number}" =', '"web/pr/{id}" =', 'placeholder {id}'],
+  ['"read,write"', '"read,admin"', 'but not admin'],
+  ['"web/main" =', '"web/main/" =', 'invalid namespace'],
+])('refuses %j changed to %j', (before, after, message) =>
+  expect(read(github.replace(before, after))).rejects.toThrow(message),
+);

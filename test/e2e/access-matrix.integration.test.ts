@@ -1,0 +1,205 @@
+// Every operation against every kind of caller, with and without workers.
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Code, ConnectError } from '@connectrpc/connect';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { permissionOfMethod } from '../../src/api/auth/method-permissions.js';
+import type { Permission } from '../../src/api/auth/principal.js';
+import type { Route } from '../../src/api/http/router.js';
+import { lmofPermissions } from '../../src/api/lmof/lmof-session.js';
+import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
+import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
+import { services } from '../fuzz/services.js';
+import { content, contentPath, messages, namedOperations, treeNode } from '../support/named-operations.js';
+import { everything, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
+
+/** The permission of each route of the server, by method and path. */
+const routeRules = vi.hoisted(() => new Map<string, Permission>());
+vi.mock('../../src/api/http/router.js', async (original) => {
+  const { Router } = await original<typeof import('../../src/api/http/router.js')>();
+  return {
+    Router: class extends Router {
+      constructor(routes: readonly Route[]) {
+        super(routes);
+        for (const { path, methods } of routes) {
+          for (const [method, { need }] of Object.entries(methods)) routeRules.set(`${method} ${path}`, need);
+        }
+      }
+    },
+  };
+});
+
+const methods = services.flatMap((service) => service.methods);
+const ruleOf = ({ parent, name }: (typeof methods)[number]) => `${parent.typeName}/${name}`;
+const rulesThat = (has: (permission: Permission) => boolean) =>
+  [
+    ...routeRules,
+    ...methods.map((method) => [ruleOf(method), permissionOfMethod(ruleOf(method))] as const),
+    ...Object.entries(lmofPermissions).map(([action, permission]) => [`LMOF ${action}`, permission] as const),
+  ].flatMap(([rule, permission]) => (has(permission) ? rule : []));
+
+/** By the start of a name: the namespace that it is in. */
+const owners = {
+  'team-a/x': 'team-a',
+  'open/x': 'open',
+  'team-ab/x': undefined,
+  'team-a-x': undefined,
+  'Team-a/x': undefined,
+  'team-a%2Fx': undefined,
+  'x/team-a/x': undefined,
+  'team-a/../team-b/x': 'team-a',
+  'team-b/../team-a/x': 'team-b',
+};
+
+/** By caller: its operations in each namespace, and under `*` everywhere. The namespace `open` is public. */
+const rights: Record<string, Record<string, readonly string[]>> = {
+  writer: { '*': everything },
+  reader: { '*': ['read'] },
+  'account of team-a': { 'team-a': everything },
+  'token of team-b': { 'team-b': everything },
+  'reading token of team-a': { 'team-a': ['read'], 'team-b': everything },
+  'reader with a grant': { '*': ['read'], 'team-a': ['write'] },
+  anonymous: {},
+};
+
+describe.each([0, 1])('with %i workers', (workers) => {
+  let directory: string;
+  let teams: Teams;
+  let callers: Record<string, TeamCaller>;
+  let count = 0;
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'cairn-matrix-'));
+    teams = await startTeams(directory, { workers });
+    const { root } = teams;
+    await root.client.put(Buffer.from(content));
+    await root.client.put(treeNode);
+    await (await root.client.access()).setNamespace({ namespace: 'open', isPublic: true });
+    callers = {
+      writer: await teams.add('writer', ['writer']),
+      reader: await teams.add('reader', ['reader']),
+      'account of team-a': await teams.add('ann', [], [{ namespace: 'team-a', operations: everything }]),
+      'token of team-b': await teams.scoped(rights['token of team-b']!),
+      'reading token of team-a': await teams.scoped(rights['reading token of team-a']!),
+      'reader with a grant': await teams.add('bo', ['reader'], [{ namespace: 'team-a', operations: ['write'] }]),
+      anonymous: teams.as(undefined),
+    };
+  });
+  afterAll(async () => {
+    await teams.close();
+    await rm(directory, { recursive: true });
+  });
+
+  it('has a case for every RPC, route and LMOF message that reaches names', () => {
+    const tried = new Set(namedOperations.map(({ rule }) => rule));
+    expect(
+      rulesThat((permission) => /:(name|report)$/.test(permission))
+        .filter((rule) => !tried.has(rule))
+        .sort(),
+    ).toEqual([
+      // These two are for Nx without a namespace, and have a test below.
+      'GET /v1/cache/{hash}',
+      'PUT /v1/cache/{hash}',
+      // namespaces.integration.test.ts has these two.
+      'cairn.v1.AccessService/ListNamespaces',
+      'cairn.v1.TierService/GetCaller',
+    ]);
+  });
+
+  it('lets a caller with grants reach only these without a name', () => {
+    const short = (rule: string) => (rule.includes(' ') ? rule : rule.split('.').at(-1));
+    expect(
+      rulesThat((permission) => permission.endsWith(':blob'))
+        .map(short)
+        .sort(),
+    ).toEqual([
+      ...['BatchRead', 'BatchWrite', 'FindMissing', 'ReadSlice', 'Stat'].map((name) => `BlobService/${name}`),
+      ...['QueryWriteStatus', 'Read', 'Write'].map((name) => `ByteStream/${name}`),
+      'Capabilities/GetCapabilities',
+      ...[
+        'BatchReadBlobs',
+        'BatchUpdateBlobs',
+        'FindMissingBlobs',
+        'GetTransportDetails',
+        'GetTree',
+        'NegotiateBlobs',
+        'SpliceBlob',
+        'SplitBlob',
+      ].map((name) => `ContentAddressableStorage/${name}`),
+      ...['ListChunks', 'Promote', 'ReadRanges'].map((name) => `DeltaService/${name}`),
+      ...['GET /blobs/{hash}', 'GET /v8/artifacts/status', 'MKCOL /cache/{namespace}/{key...}'],
+      ...['POST /blobs', 'POST /v8/artifacts/events', 'PUT /blobs/{hash}'],
+      ...['RetentionService/ExtendLease', 'RetentionService/HoldParts', 'TierService/GetUpstreamInfo'],
+      ...['Transport/Download', 'Transport/Upload'],
+      ...['CheckTree', 'DiffTrees', 'ListTree', 'StatTree'].map((name) => `TreeService/${name}`),
+    ]);
+  });
+
+  it.each(namedOperations)('$rule needs $operation', async ({ rule, operation, create, attempt }) => {
+    const needsCredentials = rule.endsWith('/CreateLink') || rulesThat((each) => each === 'read:report').includes(rule);
+    const [outcomes, expected]: [string[], string[]] = [[], []];
+    for (const [start, owner] of Object.entries(owners)) {
+      // Trees and pins refuse such names.
+      if (start.includes('..') && (/tree|Pin/i.test(rule) || rule.endsWith('/CreateLink'))) continue;
+      const isLookAlike = start !== 'team-a/x' && start !== 'open/x';
+      for (const caller of isLookAlike ? ['account of team-a'] : Object.keys(rights)) {
+        const name = `${start}${++count}`;
+        const has = (namespace = '') => rights[caller]![namespace]?.includes(operation) === true;
+        const isOpen = owner === 'open' && operation === 'read' && !(caller === 'anonymous' && needsCredentials);
+        const id = await create(teams.root, name);
+        if (await attempt(callers[caller]!, name, id)) outcomes.push(`${caller}: ${name}`);
+        if (has('*') || has(owner) || isOpen) expected.push(`${caller}: ${name}`);
+        if (rule.includes('/api/v1/uploads') || rule.includes('/tus')) await abortUploads();
+      }
+    }
+    expect(outcomes).toEqual(expected);
+  });
+
+  /** Keeps the listing of uploads within one page. */
+  async function abortUploads(): Promise<void> {
+    const { text } = await teams.root.http('GET /api/v1/uploads');
+    for (const [id] of text.matchAll(/u_\w{32}/g)) await teams.root.http(`DELETE /api/v1/uploads/${id}`);
+  }
+
+  it.each([
+    ['account of team-a', 403, Code.PermissionDenied],
+    ['anonymous', 401, Code.Unauthenticated],
+  ])('refuses %s everything that concerns the whole store', async (name, status, code) => {
+    const caller = callers[name]!;
+    const rules = rulesThat((permission) => ['read', 'write', 'delete', 'admin', 'node'].includes(permission));
+    const admitted: string[] = [];
+    for (const rule of rules.filter((each) => routeRules.has(each))) {
+      if ((await caller.status(rule.replace(/\{.*?\}/g, 'a'.repeat(64)))) !== status) admitted.push(rule);
+    }
+    // This server has neither of the two services.
+    for (const method of methods.filter(({ parent }) => parent !== AgentService && parent !== MemberService)) {
+      if (!rules.includes(ruleOf(method))) continue;
+      const call = (caller.rpc(method.parent) as Record<string, (request: unknown) => Promise<unknown>>)[
+        method.localName
+      ]!;
+      const response = call(/^(client|bidi)/.test(method.methodKind) ? messages({}) : {});
+      const first =
+        response instanceof Promise ? response : (response as AsyncIterable<unknown>)[Symbol.asyncIterator]().next();
+      if ((await first.catch((error) => ConnectError.from(error).code)) !== code) admitted.push(ruleOf(method));
+    }
+    expect(rules).toEqual(expect.arrayContaining(['cairn.v1.BlobService/List', 'DELETE /blobs/{hash}']));
+    expect(admitted).toEqual([]);
+  });
+
+  it('lets every caller with a grant read blobs by digest, and only writers store them', async () => {
+    for (const [name, caller] of Object.entries(callers)) {
+      const mayWrite = Object.values(rights[name]!).some((operations) => operations.includes('write'));
+      expect(await caller.get(contentPath), name).toBe(content);
+      expect((await caller.status('POST /blobs', name)) === 201, name).toBe(mayWrite);
+    }
+  });
+
+  it('keeps the default cache of Nx for callers with a role', async () => {
+    for (const [method, body] of [['PUT', content], ['GET']]) {
+      expect(await callers['account of team-a']!.status(`${method} /v1/cache/key`, body)).toBe(403);
+      expect(await callers.writer!.status(`${method} /v1/cache/key`, body)).toBe(200);
+    }
+  });
+});

@@ -1,0 +1,126 @@
+// A server that two teams share, and raw requests to it as any caller.
+
+import { request } from 'node:http';
+import type { DescService } from '@bufbuild/protobuf';
+import { createClient } from '@connectrpc/connect';
+import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
+import { gatewayNames } from '../../src/api/gateway/gateway-deps.js';
+import { connect } from '../../src/client/connect.js';
+import type { GrantInfo, RoleName } from '../../src/client/services/account-client.js';
+import type { ServerConfig } from '../../src/server/config/config.js';
+import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
+import { serve } from './served.js';
+
+export const everything = ['read', 'write', 'delete'];
+
+export interface RawResponse {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  readonly text: string;
+}
+
+/** One caller. Without a token, it presents no credentials. */
+export class TeamCaller {
+  readonly client: ReturnType<typeof connect>;
+  readonly #sessions: Http2SessionManager;
+
+  constructor(
+    readonly url: string,
+    readonly token: string | undefined,
+  ) {
+    this.client = connect(url, { token, retryCount: 0 });
+    this.#sessions = new Http2SessionManager(url);
+  }
+
+  /** `line` is a method and a path, which is sent as it is. An object is sent as JSON. */
+  http(line: string, body?: string | object, headers: Record<string, string> = {}): Promise<RawResponse> {
+    const [method, path] = line.split(' ');
+    const isJson = typeof body === 'object' && !(body instanceof Uint8Array);
+    const sent = Buffer.from((isJson ? JSON.stringify(body) : (body as string | undefined)) ?? '');
+    const all = {
+      ...(this.token && { authorization: `Bearer ${this.token}` }),
+      ...(isJson && { 'content-type': 'application/json' }),
+      ...(body !== undefined && { 'content-length': `${sent.length}` }),
+      ...headers,
+    };
+    return new Promise((resolve, reject) => {
+      const sending = request(this.url, { method, path, headers: all }, (response) => {
+        const read = (pieces: Buffer[]) =>
+          resolve({ status: response.statusCode!, headers: response.headers, text: `${Buffer.concat(pieces)}` });
+        response.toArray().then(read, reject);
+      });
+      sending.on('error', reject).end(sent);
+    });
+  }
+
+  async status(...args: Parameters<TeamCaller['http']>): Promise<number> {
+    return (await this.http(...args)).status;
+  }
+
+  /** The body of a successful GET, or else its status. */
+  async get(path: string): Promise<string | number> {
+    const { status, text } = await this.http(`GET ${path}`);
+    return status < 300 ? text : status;
+  }
+
+  rpc<Service extends DescService>(service: Service) {
+    return createClient(
+      service,
+      createGrpcTransport({
+        ...{ baseUrl: this.url, sessionManager: this.#sessions },
+        interceptors: [
+          (next) => (call) => {
+            if (this.token) call.header.set('authorization', `Bearer ${this.token}`);
+            return next(call);
+          },
+        ],
+      }),
+    );
+  }
+
+  close(): void {
+    this.client.close();
+    this.#sessions.abort();
+  }
+}
+
+export interface Teams {
+  readonly url: string;
+  readonly root: TeamCaller;
+  as(token: string | undefined, url?: string): TeamCaller;
+  /** Creates an account, and returns a caller with an unrestricted token of it. */
+  add(name: string, roles: readonly RoleName[], grants?: readonly GrantInfo[]): Promise<TeamCaller>;
+  /** A caller with a new token of `root` that has only these grants. */
+  scoped(grants: Readonly<Record<string, readonly string[]>>): Promise<TeamCaller>;
+  close(): Promise<void>;
+}
+
+export async function startTeams(data: string, settings: Partial<ServerConfig> = {}): Promise<Teams> {
+  const { token } = await withOfflineAccounts({ data, make: true }, async (admin) => {
+    await admin.addAccount({ name: 'root', roles: ['admin'] });
+    return admin.createToken({ account: 'root' });
+  });
+  const { server, url } = await serve(undefined, { data, durability: 'memory', gateways: gatewayNames, ...settings });
+  const callers: TeamCaller[] = [];
+  const as: Teams['as'] = (presented, at = url) => {
+    callers.push(new TeamCaller(at, presented));
+    return callers.at(-1)!;
+  };
+  const root = as(token);
+  const accounts = await root.client.accounts();
+  return {
+    ...{ url, root, as },
+    async add(name, roles, grants) {
+      await accounts.addAccount({ name, roles, grants });
+      return as((await accounts.createToken({ account: name })).token);
+    },
+    async scoped(byNamespace) {
+      const grants = Object.entries(byNamespace).map(([namespace, operations]) => ({ namespace, operations }));
+      return as((await accounts.createToken({ grants })).token);
+    },
+    async close() {
+      for (const caller of callers) caller.close();
+      await server.close();
+    },
+  };
+}
