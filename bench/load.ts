@@ -19,6 +19,8 @@ export interface Http2Load {
   readonly path: string;
   /** Path of a file with the framed messages of a gRPC call. Without it the calls are GETs. */
   readonly body?: string;
+  /** Sent by h2load only. */
+  readonly headers?: Readonly<Record<string, string>>;
   readonly calls: number;
   /** Concurrent calls. Up to 16 share a connection. */
   readonly width: number;
@@ -28,10 +30,11 @@ export interface Http2Load {
  * Makes `calls` identical calls and returns the total response bytes. Fails unless every status is 200. A failed gRPC
  * call contributes no bytes.
  */
-export async function http2Load({ url, path, body, calls, width }: Http2Load): Promise<number> {
+export async function http2Load({ url, path, body, calls, width, headers: more = {} }: Http2Load): Promise<number> {
   const h2load = findProgram('h2load');
   if (h2load === undefined) return ownLoad({ url, path, calls, width, ...(body !== undefined && { body }) });
-  const headers = ['content-type: application/grpc', 'te: trailers'].flatMap((header) => ['-H', header]);
+  const lines = Object.entries(more).map(([name, value]) => `${name}: ${value}`);
+  const headers = ['content-type: application/grpc', 'te: trailers', ...lines].flatMap((header) => ['-H', header]);
   const size = [`-n${calls}`, `-c${Math.ceil(width / 16)}`, `-m${Math.min(width, 16)}`, '-t1'];
   const windows = ['-w20', '-W24', '--max-frame-size=1M'];
   const bodyFlags = body === undefined ? [] : [...headers, '-d', body];

@@ -37,6 +37,7 @@ import { placements } from './scenarios/placement.js';
 import { provenReads } from './scenarios/proven-reads.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
+import { scopedToken } from './scenarios/scoped-token.js';
 import { smallFiles } from './scenarios/small-files.js';
 import { smallDownloads } from './scenarios/small-reads.js';
 import { smallWrites } from './scenarios/small-writes.js';
@@ -124,6 +125,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
   'remote-cache': (directory) => remoteCache(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),
+  'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
   'bucket-nodes': (directory) => bucketNodes(directory, quick ? 0.02 : 1, effort),
   hashing: (directory) => compare(hashing(directory, quick ? 4 : 512), effort),

@@ -35,6 +35,8 @@ it('runs every scenario to its end', async () => {
     'Remote',
     'Build',
     'Build',
+    'Scoped',
+    'Scoped',
     ...Array(6).fill('Bucket'),
     'Hash',
     'Sync',
