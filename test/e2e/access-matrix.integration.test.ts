@@ -7,7 +7,7 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { permissionOfMethod } from '../../src/api/auth/method-permissions.js';
 import type { Permission } from '../../src/api/auth/principal.js';
-import type { Route } from '../../src/api/http/router.js';
+import { Router } from '../../src/api/http/router.js';
 import { lmofPermissions } from '../../src/api/lmof/lmof-session.js';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
@@ -16,20 +16,20 @@ import { content, contentPath, messages, namedOperations, treeNode } from '../su
 import { everything, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
 
 /** The permission of each route of the server, by method and path. */
-const routeRules = vi.hoisted(() => new Map<string, Permission>());
-vi.mock('../../src/api/http/router.js', async (original) => {
-  const { Router } = await original<typeof import('../../src/api/http/router.js')>();
-  return {
-    Router: class extends Router {
-      constructor(routes: readonly Route[]) {
-        super(routes);
-        for (const { path, methods } of routes) {
-          for (const [method, { need }] of Object.entries(methods)) routeRules.set(`${method} ${path}`, need);
-        }
-      }
-    },
-  };
-});
+const routeRules = new Map<string, Permission>();
+
+/** Reads the routes from the router that gets a request. A mocked module would not do: test files share their modules. */
+async function readRouteRules(caller: TeamCaller): Promise<void> {
+  const find = vi.spyOn(Router.prototype, 'find');
+  try {
+    await caller.status('GET /metrics');
+    for (const { route } of (find.mock.contexts[0] as Router).routes) {
+      for (const [method, { need }] of Object.entries(route.methods)) routeRules.set(`${method} ${route.path}`, need);
+    }
+  } finally {
+    find.mockRestore();
+  }
+}
 
 const methods = services.flatMap((service) => service.methods);
 const ruleOf = ({ parent, name }: (typeof methods)[number]) => `${parent.typeName}/${name}`;
@@ -74,6 +74,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-matrix-'));
     teams = await startTeams(directory, { workers });
     const { root } = teams;
+    await readRouteRules(root);
     await root.client.put(Buffer.from(content));
     await root.client.put(treeNode);
     await (await root.client.access()).setNamespace({ namespace: 'open', isPublic: true });

@@ -37,10 +37,10 @@ export interface Found {
 }
 
 export class Router {
-  readonly #routes: readonly { readonly route: Route; readonly pattern: RegExp }[];
+  readonly routes: readonly { readonly route: Route; readonly pattern: RegExp }[];
 
   constructor(routes: readonly Route[]) {
-    this.#routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
+    this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
   }
 
   find(method: string, path: string, accept = ''): Found {
@@ -72,7 +72,7 @@ export class Router {
   }
 
   #match(path: string, accept: string): { route: Route; parts: string[] } | undefined {
-    for (const { route, pattern } of this.#routes) {
+    for (const { route, pattern } of this.routes) {
       if (route.accept !== undefined && !accepts(accept, route.accept)) continue;
       const match = pattern.exec(path);
       if (match !== null) return { route, parts: match.slice(1) };
