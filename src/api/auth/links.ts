@@ -12,7 +12,7 @@ import { authorize, authorizeName, type Permission, type Principal, unrestricted
 /** Hashes are in hex. `name` is the name that the maker needed the right to read. */
 export type LinkTarget =
   | { readonly kind: 'blob'; readonly hash: string }
-  | { readonly kind: 'tree'; readonly hash: string; readonly name?: string | undefined }
+  | { readonly kind: 'tree'; readonly hash: string; readonly name?: string; readonly version?: number }
   | { readonly kind: 'file'; readonly fileId: string; readonly version: number }
   | { readonly kind: 'upload'; readonly hash: string; readonly size: number };
 

@@ -7,9 +7,10 @@
 // | GET, HEAD `/links/TOKEN/PATH`, `/links/TOKEN.tar` | reads the link's tree, as under `/trees` |
 // | PUT `/links/TOKEN` | stores the blob of an upload link |
 
-import { parseHash } from '../../base/digest.js';
+import { hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileService } from '../../names/file/file-service.js';
+import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { allows } from '../auth/grants.js';
 import { endedLink, type Links, type LinkTarget, permissionOfLink } from '../auth/links.js';
@@ -27,6 +28,7 @@ export interface LinkRoutesDeps extends ServeTreeDeps, WriteBlobDeps {
   readonly links: Pick<Links, 'open'>;
   readonly authorizer: Pick<Authorizer, 'watch'>;
   readonly files: Pick<FileService, 'open'>;
+  readonly treeNames: Pick<TreeNames, 'find'>;
 }
 
 /** A path as it may be logged. */
@@ -41,6 +43,7 @@ export function linkRoutes(deps: LinkRoutesDeps): Route[] {
     async (exchange, token, path) => {
       const { target, maker } = await deps.links.open(token);
       exchange.admitted(deps.authorizer, maker, permissionOfLink(target));
+      if (target.kind === 'tree') await refuseDeletedTree(deps, target);
       const { headers, ...response } = await serve(exchange, target, path === undefined ? '' : `/${path}`);
       // A cached response would outlive the link.
       const own = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
@@ -58,6 +61,15 @@ export function linkRoutes(deps: LinkRoutesDeps): Route[] {
     { path: '/links/{token}', methods: { GET: reads, PUT: writes } },
     { path: '/links/{token}/{path...}', methods: { GET: reads, PUT: writes } },
   ];
+}
+
+/** A name that was deleted and used again has the same version numbers, so the hash must match too. */
+async function refuseDeletedTree(
+  { treeNames }: LinkRoutesDeps,
+  { name, version, hash }: LinkTarget & { kind: 'tree' },
+): Promise<void> {
+  if (name === undefined || hashHex((await treeNames.find(`${name}@${version}`)).tree) === hash) return;
+  throw new CairnError('not_found', "the link's tree was deleted");
 }
 
 async function read(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarget, path: string): Promise<HttpResponse> {

@@ -106,7 +106,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     guardRoute: tier && ((route) => tier.guard.route(route)),
     apiRoutes: [
       ...apiRoutes,
-      ...linkRoutes({ ...blobs, links, authorizer, files, random }),
+      ...linkRoutes({ ...blobs, links, authorizer, files, treeNames, random }),
       ...(deps.gateways?.routes ?? []),
     ],
   });

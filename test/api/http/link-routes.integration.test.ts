@@ -61,6 +61,14 @@ it("ends with its maker's rights, its maker's token, and its lifetime", async ()
   expect(await reads()).toEqual([403, 403, 403]);
 });
 
+it('ends with its named tree, although another name keeps the blobs', async () => {
+  const { ann, reads } = await start();
+  const trees = ann.rpc(TreeService);
+  await trees.setNamedTree({ name: 'web/copy', tree: digestBlob(treeNode).hash });
+  await trees.deleteNamedTree({ name: 'web/site' });
+  expect(await reads()).toEqual([content, content, 404]);
+});
+
 it('uploads exactly one blob', async () => {
   const { guest, link, scoped, root } = await start();
   const upload = digestBlob(Buffer.from('uploaded'));

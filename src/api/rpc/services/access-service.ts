@@ -119,7 +119,8 @@ async function findTarget(
     case 'treeName': {
       const { name } = parseTreeReference(value);
       authorizeName(maker, 'read', name);
-      return { target: { kind: 'tree', hash: hashHex((await treeNames.find(value)).tree), name }, name, suffix: '/' };
+      const { tree, version } = await treeNames.find(value);
+      return { target: { kind: 'tree', hash: hashHex(tree), name, version }, name, suffix: '/' };
     }
     case 'upload':
       if (value.sizeBytes > limits.blobBytesMax) {
