@@ -29,6 +29,11 @@ export class LfsObjects {
     return (await this.deps.kv.get(lfsKeys.object(repository, oid))) !== undefined;
   }
 
+  /** Throws `no_space` if this many bytes of new objects would exceed a quota. */
+  async checkQuota(repository: string, bytes: number): Promise<void> {
+    if (bytes > 0) await this.deps.rules?.checkQuota(repository, bytes);
+  }
+
   /** Durably records the blob stored under this SHA-256. Throws `conflict` if that blob is missing. */
   async add(repository: string, oid: BlobHash): Promise<void> {
     const { store, keyRecords, retention, rules = noWriteRules } = this.deps;

@@ -50,6 +50,11 @@ export async function serveBatch(deps: GatewayDeps, exchange: Exchange, reposito
     if (!isHere && operation === 'download') return { oid, size, error: { code: 404, message: 'object not found' } };
     return { oid, size, authenticated: true, actions: { [operation]: { href: objectsUrl + oid, ...header } } };
   });
+  if (operation === 'upload') {
+    // git-lfs would send each refused object nine times before it shows the error.
+    const bytes = described.reduce((sum, { size, actions }) => sum + (actions === undefined ? 0 : size), 0);
+    await deps.lfsObjects.checkQuota(repository, bytes);
+  }
   return lfsResponse(200, { transfer: 'basic', objects: described, hash_algo: 'sha256' });
 }
 
