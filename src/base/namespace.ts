@@ -74,3 +74,7 @@ export function checkNamespace(text: string): void {
 export function overwriteRefusal(what: string): CairnError {
   return new CairnError('already_exists', `${what} exists, and its namespace is write-once`);
 }
+
+export function isOverwriteRefusal({ code, message }: CairnError): boolean {
+  return code === 'already_exists' && message.endsWith('write-once');
+}

@@ -1,6 +1,6 @@
 // Grants, fallbacks, write-once and public namespaces, quotas, and the audit log, on a running server.
 
-import { readFile } from 'node:fs/promises';
+import { mkdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { NamespaceSettings } from '../../src/base/namespace.js';
@@ -250,6 +250,14 @@ describe('a quota', () => {
     const more = 'x'.repeat(1001);
     const refusals = [
       await root.http('PUT /streams/web/live', more),
+      await root.http(
+        'POST /lfs/web/art/objects/batch',
+        {
+          operation: 'upload',
+          objects: [{ oid: 'a'.repeat(64), size: 1001 }],
+        },
+        { 'content-type': 'application/vnd.git-lfs+json' },
+      ),
       await root.http('POST /api/v1/uploads', { file_name: 'web/large', file_size: 1001 }),
       await root.http(
         'PUT /lfs/web/art/objects/' +
@@ -340,6 +348,8 @@ it('the audit log names the caller and the target, and has no secret', async () 
   await as(undefined).http(`PUT ${new URL(url).pathname}`, 'x');
   await root.http('PUT /cache/web/k', 'x');
   await (await root.client.retention()).clearNamespace('http/web');
+  await access.setNamespace({ namespace: 'web', isWriteOnce: true });
+  for (const value of ['first', 'second']) await ann.http('PUT /cache/web/once', value);
 
   const read = () => readFile(auditLog, 'utf8');
   const entries = async () =>
@@ -362,9 +372,24 @@ it('the audit log names the caller and the target, and has no secret', async () 
     { event: 'delete', account: 'ann', name: 'web/a', outcome: 'ok' },
     { event: 'refused', account: 'ann', method: 'DELETE /blobs/{hash}' },
     { event: 'refused', account: 'ann', reason: expect.stringContaining('"mobile"') },
+    { event: 'refused', account: 'ann', path: '/cache/web/once', outcome: 'already_exists' },
     { event: 'refused', path: '/links/TOKEN/a' },
     { event: 'delete', account: 'root', namespace: 'http/web' },
   ];
   await expect.poll(entries).toEqual(expect.arrayContaining(expected.map((entry) => expect.objectContaining(entry))));
   expect(await read()).not.toMatch(/secret|eyJ|\u202e/);
+});
+
+it('status reports an audit log that cannot be written, until it can', async () => {
+  const directory = join(await testDirectory(), 'logs');
+  await mkdir(directory);
+  const { root, as, cairn } = await start({ auditLog: join(directory, 'audit.log') });
+  const statusAfterRefusal = async () => {
+    await as(undefined).get('/api/v1/files');
+    return (await cairn(root, 'status', '--json')).stdout;
+  };
+  await rename(directory, `${directory}.old`);
+  await expect.poll(statusAfterRefusal).toContain('audit_log_fails');
+  await mkdir(directory);
+  await expect.poll(statusAfterRefusal).not.toContain('audit_log_fails');
 });

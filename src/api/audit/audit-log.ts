@@ -22,8 +22,14 @@ export class AuditLog {
   #waiting: string[] = [];
   #writing: Promise<void> | undefined;
   #cancelReport: (() => void) | undefined;
+  #isFailing = false;
 
   constructor(private readonly deps: AuditLogDeps) {}
+
+  /** Whether the last write failed. The report of the lost lines retries it. */
+  get isFailing(): boolean {
+    return this.#isFailing;
+  }
 
   record({ event, account, address, method, outcome, details }: AuditEntry): void {
     // Anyone can cause these, so refusals of known callers have a limit of their own.
@@ -74,10 +80,14 @@ export class AuditLog {
     while (this.#waiting.length > 0) {
       const lines = this.#waiting;
       this.#waiting = [];
-      await this.deps.append(lines.join('')).catch((err: unknown) => {
+      try {
+        await this.deps.append(lines.join(''));
+        this.#isFailing = false;
+      } catch (err) {
+        this.#isFailing = true;
         if (!this.#dropped.has('unwritten')) this.deps.logger.error({ err }, 'writing the audit log failed');
         this.#drop('unwritten', lines.length);
-      });
+      }
     }
     this.#writing = undefined;
   }

@@ -14,6 +14,7 @@ import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { DeleteVoter, openStorage } from '../backend/open-storage.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
+import { accessCheck } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { type Closers, closingOnFailure } from '../open/closers.js';
 import { openAuditLog } from '../open/open-audit-log.js';
@@ -141,6 +142,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const background = new BackgroundTime(clock);
   const scrub = await backend.openScrubber(background);
   closers.add(() => scrub?.scrubber.close());
+  monitor.add(accessCheck(ownAccounts.issuers, auditLog));
   const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({

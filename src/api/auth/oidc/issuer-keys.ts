@@ -42,6 +42,13 @@ export class IssuerKeys {
     throw new CairnError('unavailable', `the keys of ${url} cannot be fetched; the server's log has the cause`);
   };
 
+  /** Whether the last fetch failed. If so, starts another, so that the result recovers without a caller. */
+  checkUnreachable(): boolean {
+    const hasFailed = this.#fetchedAt < this.#triedAt;
+    if (hasFailed) void this.#refresh();
+    return hasFailed;
+  }
+
   /** Never rejects. */
   #refresh(): Promise<void> | undefined {
     const { clock, logger, url } = this.deps;

@@ -53,6 +53,11 @@ export class Issuers {
     return this.#all.find((issuer) => issuer.stamp === stamp);
   }
 
+  /** The URLs of the issuers whose keys could not be fetched the last time. */
+  findUnreachable(): string[] {
+    return this.#all.filter(({ keys }) => keys.checkUnreachable()).map(({ url }) => url);
+  }
+
   /** Takes a JSON Web Token. Throws `unauthenticated` with the cause, or `unavailable` if the keys cannot be had. */
   async authenticate(token: string): Promise<Principal> {
     const { iss } = decodeJwt(token);

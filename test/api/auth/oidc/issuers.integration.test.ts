@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import type { IssuerSettings } from '../../../../src/api/auth/oidc/issuer-settings.js';
 import { Issuers } from '../../../../src/api/auth/oidc/issuers.js';
 import { limits } from '../../../../src/base/limits.js';
+import { accessCheck } from '../../../../src/server/health/access-check.js';
 import { basic } from '../../../support/accounts.js';
 import { formHeaders, formOf } from '../../../support/multipart.js';
 import { startIssuer, type TestIssuer } from '../../../support/oidc-provider.js';
@@ -40,6 +41,7 @@ it('gives the grants of all rules that match', async () => {
   expect(await grantsOf({ ...pullRequest, ref: 'refs/pull/../main' })).toEqual(['web/main']);
   expect(await grantsOf({ repository: ['other/a', 'acme/mobile'] })).toEqual(['mobile/main']);
   expect(issuer.discoveriesCount).toBe(1);
+  expect(issuers.findUnreachable()).toEqual([]);
 });
 
 it.each(['acme/web/x', 'acmeX/web', 'x/acme/web', 'acme/web\n', 'acme/..', 'ACME/web'])(
@@ -89,6 +91,7 @@ it('admits known keys while a fetch hangs, and reports that the issuer is away f
   await expect.poll(() => issuer.discoveriesCount).toBe(2);
   issuer.close();
   expect(await waiting).toMatchObject(Array(2).fill({ reason: { code: 'unavailable' } }));
+  expect(accessCheck(issuers, undefined).read(true)).toMatchObject([{ code: 'issuer_unreachable' }]);
 });
 
 it('a server takes the token as a bearer token or a password, and exchanges it for a longer one', async () => {
