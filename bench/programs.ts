@@ -14,6 +14,7 @@ export type Program =
   | 'etcd'
   | 'h2load'
   | 'nginx'
+  | 'postgres'
   | 'rclone'
   | 'restic'
   | 'rsync'

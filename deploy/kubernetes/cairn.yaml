@@ -1,14 +1,21 @@
-# Three stateless servers backed by an existing bucket and etcd: docs/operating/bucket.md lists the required settings.
+# Three stateless servers backed by an existing bucket and PostgreSQL: see bucket.md and postgres.md in docs/operating.
 # Their disks hold only caches, and are deleted with the pods. Replace the <…> placeholders, then run `kubectl apply -f
 # cairn.yaml`. The servers start once the job has created the first account. Before you delete a pod, run `cairn cluster
 # ok-to-stop cairn-0`.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: cairn
+  annotations:
+    # The pods reach the bucket with this role. Outside EKS, put AWS_ACCESS_KEY_ID and its secret key into the Secret.
+    eks.amazonaws.com/role-arn: <ARN of the role>
+---
 apiVersion: v1
 kind: Secret
 metadata:
   name: cairn
 stringData:
-  AWS_ACCESS_KEY_ID: <access key id>
-  AWS_SECRET_ACCESS_KEY: <secret access key>
+  PGPASSWORD: <password of the database>
   AWS_REGION: <region of the bucket>
 ---
 apiVersion: v1
@@ -24,12 +31,14 @@ kind: ConfigMap
 metadata:
   name: cairn
 data:
+  postgres-ca.pem: |
+    <CA certificate of the database>
   cairn.toml: |
     data = "/data"
     store = "s3://<bucket>/cairn"
     cache-size = "10GiB"
-    meta = "etcd"
-    etcd = ["http://etcd:2379"]
+    meta = "postgres"
+    postgres = "postgres://cairn@<host>/cairn?sslmode=verify-full&sslrootcert=/etc/cairn/postgres-ca.pem"
     index-memory = "1GiB"
     drain-seconds = 30
 ---
@@ -41,6 +50,7 @@ spec:
   backoffLimit: 10
   template:
     spec:
+      serviceAccountName: cairn
       restartPolicy: OnFailure
       containers:
         - name: cairn
@@ -52,7 +62,7 @@ spec:
             - |
               cairn serve --config /etc/cairn/cairn.toml --data /tmp/data --node-id cairn-0 &
               server=$!
-              # If the server cannot start, for example without etcd, the command below fails and the job retries.
+              # If the server cannot start, for example without its database, the command below fails and the job retries.
               ready='fetch("http://127.0.0.1:9000/healthz").then(({ ok }) => process.exit(ok ? 0 : 1))'
               until node -e "$ready" 2>/dev/null || ! kill -0 $server; do sleep 1; done
               printf '%s' "$ROOT_PASSWORD" | cairn user add root --role admin
@@ -91,6 +101,7 @@ spec:
     metadata:
       labels: { app: cairn }
     spec:
+      serviceAccountName: cairn
       # Covers the preStop delay, the drain time, and closing the store.
       terminationGracePeriodSeconds: 60
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
@@ -108,7 +119,8 @@ spec:
             - --config=/etc/cairn/cairn.toml
             - --listen=0.0.0.0:9000
             - --node-id=$(NAME)
-            - --advertise=$(ADDRESS):9000
+            # The brackets are required for IPv6, and allowed for IPv4.
+            - --advertise=[$(ADDRESS)]:9000
           env:
             - name: NAME
               valueFrom:

@@ -1,5 +1,5 @@
-// The metadata interface: a small, ordered, transactional key-value store with revisions, modeled on etcd. Three
-// engines implement it (local LevelDB, Cairn's Raft group, and etcd), and all pass one conformance suite. Guarantees:
+// The metadata interface: a small, ordered, transactional key-value store with revisions, modeled on etcd. Four
+// engines implement it (LevelDB, Cairn's Raft group, etcd and PostgreSQL), and pass one conformance suite. Guarantees:
 //   - Transactions are atomic, totally ordered, and durable once acknowledged.
 //   - A transaction that changes something takes the next revision. One that only reads, or deletes absent keys, takes
 //     none. Revisions are never reused, even after a crash.
@@ -147,8 +147,8 @@ export interface PeerStatus {
 }
 
 export interface KvStatus {
-  readonly engine: 'level' | 'raft' | 'etcd';
-  /** The responding node; for etcd, the member that was queried. */
+  readonly engine: 'level' | 'raft' | 'etcd' | 'postgres';
+  /** The responding node; for etcd, the member that was queried; for PostgreSQL, its address. */
   readonly nodeId: string;
   readonly role: NodeRole;
   readonly term: number;

@@ -1,7 +1,6 @@
 // The single-node metadata engine, on LevelDB. Transactions take effect in call order, with group commit: those that
 // arrive during a sync share the next one. Reads never wait, and see every acknowledged write.
 
-import { Batcher, type Queued } from '../base/async/batcher.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { LevelDbOptions } from '../lib/leveldb/level-db.js';
@@ -32,6 +31,7 @@ import type {
 import { KvState } from './kv-state.js';
 import { openLevelRowDb } from './level-row-db.js';
 import { watchState } from './watch-state.js';
+import { type QueuedWrite, WriteQueue } from './write-queue.js';
 
 export interface LevelKvOptions {
   /** The database directory, created if it is missing. */
@@ -41,15 +41,10 @@ export interface LevelKvOptions {
   readonly level?: LevelDbOptions;
 }
 
-type Pending = Queued<{ readonly command: KvCommand; readonly bytes: number }, TxnResult | undefined>;
+type Pending = QueuedWrite<KvCommand, TxnResult | undefined>;
 
 export class LevelKv implements KvStore {
-  readonly #batcher = new Batcher({
-    select: (queue: readonly Pending[]) => this.#select(queue),
-    run: (batch) => this.#apply(batch),
-  });
-  #queuedBytes = 0;
-  #isClosed = false;
+  readonly #writes = new WriteQueue(limits.kvBatchBytesMax, (batch: readonly Pending[]) => this.#apply(batch));
 
   constructor(
     private readonly state: KvState,
@@ -80,7 +75,7 @@ export class LevelKv implements KvStore {
 
   async txn(txn: Txn): Promise<TxnResult> {
     checkTxn(txn);
-    const result = await this.#submit({ kind: 'txn', txn }, txnBytes(txn));
+    const result = await this.#writes.add({ kind: 'txn', txn }, txnBytes(txn));
     return result!;
   }
 
@@ -91,7 +86,7 @@ export class LevelKv implements KvStore {
 
   async compact(revision: number): Promise<void> {
     checkRevision(revision);
-    await this.#submit({ kind: 'compact', revision }, limits.kvOperationBytes);
+    await this.#writes.add({ kind: 'compact', revision }, limits.kvOperationBytes);
   }
 
   async status(): Promise<KvStatus> {
@@ -111,18 +106,8 @@ export class LevelKv implements KvStore {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    await this.#batcher.idle();
+    await this.#writes.close();
     await this.state.close();
-  }
-
-  async #submit(command: KvCommand, bytes: number): Promise<TxnResult | undefined> {
-    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata store is closed');
-    if (this.#queuedBytes + bytes > limits.kvQueueBytesMax) {
-      throw new CairnError('overloaded', `the metadata write queue is full (${this.#queuedBytes} bytes)`);
-    }
-    this.#queuedBytes += bytes;
-    return this.#batcher.add({ command, bytes });
   }
 
   async #apply(batch: readonly Pending[]): Promise<void> {
@@ -135,15 +120,5 @@ export class LevelKv implements KvStore {
       else resolve(outcome);
     }
     if (outcomes.length < batch.length) await this.#apply(batch.slice(outcomes.length));
-  }
-
-  #select(queue: readonly Pending[]): Pending[] {
-    let bytes = 0;
-    let count = 0;
-    while (count < queue.length && count < limits.kvBatchCountMax && bytes < limits.kvBatchBytesMax) {
-      bytes += queue[count++]!.request.bytes;
-    }
-    this.#queuedBytes -= bytes;
-    return queue.slice(0, count);
   }
 }

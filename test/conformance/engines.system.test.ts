@@ -10,6 +10,7 @@ import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
 import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
 import { describeWith } from '../support/shared.js';
 import { liveStreamsSuite } from './live-streams.js';
@@ -63,4 +64,15 @@ describeWith('with a real etcd', 'etcd', etcdProgram, (program) => {
     await cluster.stop();
   });
   suites('etcd', async () => kv);
+});
+
+describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
+  let postgres: Postgres;
+  let kv: KvStore;
+  beforeAll(async () => {
+    postgres = await startPostgres(programs);
+    kv = await postgres.open();
+  });
+  afterAll(() => postgres.stop());
+  suites('PostgreSQL', async () => kv);
 });

@@ -17,6 +17,7 @@ import { type CertificateFile, useAuthority } from '../support/certificates.js';
 import { etcdProgram, startEtcd } from '../support/etcd.js';
 import { freePorts } from '../support/free-ports.js';
 import { LmofClient } from '../support/lmof-client.js';
+import { postgresPrograms, startPostgres } from '../support/postgres.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 
@@ -164,6 +165,13 @@ describeWith('a server over etcd', 'etcd', etcdProgram, (program) => {
     } finally {
       await etcd.stop();
     }
+  });
+});
+
+describeWith('a server over PostgreSQL', 'postgres', postgresPrograms, (programs) => {
+  it('with workers and TLS keeps its files', async () => {
+    const { url, stop } = await startPostgres(programs);
+    await live(() => ['--meta', 'postgres', '--postgres', url, ...workers, ...tlsFlags()], 'SIGTERM').finally(stop);
   });
 });
 

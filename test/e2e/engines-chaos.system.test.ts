@@ -1,6 +1,6 @@
-// Chaos test of three servers backed by a bucket and etcd, while clients store and delete. Servers, etcd members and
-// the object store are killed or paused, and the network to the bucket is unreliable. Every acknowledged operation must
-// hold.
+// Chaos test of three servers backed by a bucket, and by etcd or PostgreSQL, while clients store and delete. Servers, the
+// metadata engine and the object store are killed or paused, and the network to the bucket is unreliable. Every
+// acknowledged operation must hold.
 
 import { expect } from 'vitest';
 import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
@@ -13,12 +13,19 @@ import { startFaultyProxy } from '../support/faulty-proxy.js';
 import { freePorts } from '../support/free-ports.js';
 import { itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
+import { postgresPrograms, startPostgres } from '../support/postgres.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
 import { describeWith } from '../support/shared.js';
 
-const programs =
-  etcdProgram === undefined || weedProgram === undefined ? undefined : { etcd: etcdProgram, weed: weedProgram };
+/** Each starts the processes of a metadata engine. */
+const engines = {
+  etcd: () => startEtcd(etcdProgram!, 3),
+  async postgres() {
+    const { server, stop } = await startPostgres(postgresPrograms!);
+    return { members: [server], stop };
+  },
+};
 
 const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
@@ -36,7 +43,7 @@ async function lose(
   const names = [...processes.keys()];
   for (let turn = 0; turn < 4 || Date.now() < until; turn++) {
     // Every run includes one fault of each kind.
-    const name = ['server-1', 'etcd-1', 'bucket'][turn] ?? random.pick(names);
+    const name = ['server-1', 'metadata-1', 'bucket'][turn] ?? random.pick(names);
     const one = processes.get(name)!;
     const isKilled = random.chance(0.6);
     events.push(`${new Date().toISOString()} ${name} ${isKilled ? 'is killed' : 'hangs'}`);
@@ -52,18 +59,18 @@ async function lose(
   }
 }
 
-describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed }) => {
+function chaosTest(engine: keyof typeof engines, weed: string): void {
   itChaos('loses nothing that was acknowledged', 20, async ({ seed, seconds }) => {
     await withDirectory(async (directory) => {
       const random = seededRandom(seed);
       const bucket = await startSeaweed(weed);
       const proxy = await startFaultyProxy(bucket.url, random);
-      const cluster = await startEtcd(etcd, 3);
+      const cluster = await engines[engine]();
       const ports = await freePorts(3);
-      const flags = ['--store', 's3://cairn/chaos', '--meta', 'etcd'];
+      const flags = ['--store', 's3://cairn/chaos', '--meta', engine];
       const deps = {
         directory,
-        flags: [...flags, ...cluster.endpoints.flatMap((url) => ['--etcd', url])],
+        flags: [...flags, ...cluster.members.flatMap(({ url }) => [`--${engine}`, url])],
         variables: { ...bucket.variables, AWS_ENDPOINT_URL: proxy.url },
       };
       const servers = ports.map((port, at) => cairnServer(bundledCairn, `server-${at + 1}`, { ...deps, port }));
@@ -77,7 +84,7 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
         const processes = new Map<string, LocalProcess>([
           ['bucket', bucket],
           ...servers.map((server, at) => [`server-${at + 1}`, server] as const),
-          ...cluster.members.map((member, at) => [`etcd-${at + 1}`, member] as const),
+          ...cluster.members.map((member, at) => [`metadata-${at + 1}`, member] as const),
         ]);
         await lose(processes, lost, random, seconds).finally(() => load.end());
         proxy.share = 0;
@@ -106,4 +113,9 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
       }
     });
   });
-});
+}
+
+describeWith('with SeaweedFS and etcd', 'weed and etcd', etcdProgram && weedProgram, (weed) => chaosTest('etcd', weed));
+describeWith('with SeaweedFS and PostgreSQL', 'weed and postgres', postgresPrograms && weedProgram, (weed) =>
+  chaosTest('postgres', weed),
+);

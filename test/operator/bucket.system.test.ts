@@ -17,7 +17,7 @@ describeWith('with etcd and SeaweedFS', 'etcd and weed', etcdProgram && weedProg
   describeOperator(
     'a bucket',
     1,
-    (directory, seed) => bucket(etcdProgram!, seaweed, directory, `round-${seed}`),
+    (directory, seed) => bucket('etcd', seaweed, directory, `round-${seed}`),
     bucketActions,
   );
 });

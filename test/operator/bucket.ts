@@ -1,4 +1,4 @@
-// Two servers backed by a real object store, with their metadata in etcd, and the operator's actions on them.
+// Two servers backed by a real object store, with their metadata in etcd or PostgreSQL, and the operator's actions.
 
 import { cp, rename, rm } from 'node:fs/promises';
 import { createServer, request } from 'node:http';
@@ -7,8 +7,11 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { etcdMembers } from '../../src/cli/demo/engine-processes.js';
 import type { LocalProcess } from '../../src/cli/demo/local-process.js';
+import { postgresServer } from '../../src/cli/demo/postgres-process.js';
 import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
+import { etcdProgram } from '../support/etcd.js';
 import { freePorts } from '../support/free-ports.js';
+import { postgresPrograms } from '../support/postgres.js';
 import type { Seaweed } from '../support/seaweedfs.js';
 import { makeSmallDisk } from '../support/small-disk.js';
 import {
@@ -28,19 +31,20 @@ import { diskSize } from './single-node.js';
 
 export interface Bucket extends Setup {
   readonly objects: ObjectStore;
-  readonly etcd: Etcd;
-  /** Starts a new etcd on the data in this directory. */
-  startEtcd(directory: string): Promise<Etcd>;
+  readonly engine: 'etcd' | 'postgres';
+  readonly database: Database;
+  /** Starts a new server of the engine on the data in this directory. */
+  startDatabase(directory: string): Promise<Database>;
   /** The object store denies every PUT, as after a change of the key's permissions. */
   refusesWrites: boolean;
 }
 
-interface Etcd extends LocalProcess {
+interface Database extends LocalProcess {
   readonly directory: string;
 }
 
 export async function bucket(
-  etcdProgram: string,
+  engine: Bucket['engine'],
   seaweed: Seaweed,
   directory: string,
   folder: string,
@@ -60,11 +64,14 @@ export async function bucket(
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
   const endpoint = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 
-  const etcds: Etcd[] = [];
-  const startEtcd = async (at: string) => {
-    etcds.push({ ...etcdMembers(etcdProgram, at, await freePorts(2))[0]!, directory: at });
-    await etcds.at(-1)!.start();
-    return etcds.at(-1)!;
+  const databases: Database[] = [];
+  const startDatabase = async (at: string) => {
+    const ports = await freePorts(2);
+    const started =
+      engine === 'etcd' ? etcdMembers(etcdProgram!, at, ports)[0]! : postgresServer(postgresPrograms!, at, ports[0]!);
+    databases.push({ ...started, directory: at });
+    await databases.at(-1)!.start();
+    return databases.at(-1)!;
   };
   const servers: ServerProcess[] = [];
   for (const name of ['n1', 'n2']) {
@@ -73,17 +80,19 @@ export async function bucket(
   }
   const setup: Bucket = {
     servers,
-    startEtcd,
+    engine,
+    isUnknownToRelease: engine === 'postgres',
+    startDatabase,
     refusesWrites: false,
     objects: await seaweed.open(folder),
-    etcd: await startEtcd(join(directory, 'etcd')),
-    flagsOf: () => ['--store', `s3://cairn/${folder}`, '--meta', 'etcd', '--etcd', setup.etcd.url],
+    database: await startDatabase(join(directory, 'database')),
+    flagsOf: () => ['--store', `s3://cairn/${folder}`, '--meta', engine, `--${engine}`, setup.database.url],
     async close() {
       proxy.closeAllConnections();
       proxy.close();
       await Promise.all([
         setup.objects.close(),
-        ...etcds.map((etcd) => etcd.kill()),
+        ...databases.map((database) => database.kill()),
         ...servers.map(({ disk }) => disk.remove()),
       ]);
     },
@@ -91,11 +100,11 @@ export async function bucket(
   return setup;
 }
 
-async function snapshotOfEtcd(operator: Operator<Bucket>): Promise<string> {
-  const { etcd } = operator.setup;
-  const snapshot = operator.newPath('etcd');
-  etcd.freeze();
-  await cp(etcd.directory, snapshot, { recursive: true }).finally(() => etcd.thaw());
+async function snapshotOfDatabase(operator: Operator<Bucket>): Promise<string> {
+  const { database } = operator.setup;
+  const snapshot = operator.newPath('database');
+  database.freeze();
+  await cp(database.directory, snapshot, { recursive: true }).finally(() => database.thaw());
   return snapshot;
 }
 
@@ -133,12 +142,12 @@ export const bucketActions: Actions<Bucket> = {
     await operator.untilHealthy();
   },
 
-  async 'stop etcd'(operator) {
-    await operator.setup.etcd.kill();
+  async 'stop the metadata engine'(operator) {
+    await operator.setup.database.kill();
     await operator.until('status notices', async () =>
-      (await operator.problems()).some(({ code }) => code === 'etcd_unreachable'),
+      (await operator.problems()).some(({ code }) => code === `${operator.setup.engine}_unreachable`),
     );
-    await operator.setup.etcd.start();
+    await operator.setup.database.start();
     await operator.untilHealthy();
   },
 
@@ -170,9 +179,9 @@ export const bucketActions: Actions<Bucket> = {
     await rollingRestart(operator);
   },
 
-  async 'restore an old snapshot of etcd, and rebuild'(operator) {
-    const { etcd, servers } = operator.setup;
-    const snapshot = await snapshotOfEtcd(operator);
+  async 'restore an old snapshot of the metadata, and rebuild'(operator) {
+    const { database, servers } = operator.setup;
+    const snapshot = await snapshotOfDatabase(operator);
     const before = new Set(operator.ledger.items.map(({ handle }) => handle));
     const stopped = operator.random.seed % 2 === 0 ? servers : [];
     await operator.stop(stopped, 'SIGTERM');
@@ -186,10 +195,10 @@ export const bucketActions: Actions<Bucket> = {
       await operator.run(['rm', blake3Of(unwanted.bytes)], { server: server.url });
     }
     await operator.stop(stopped);
-    await etcd.kill();
-    await rm(etcd.directory, { recursive: true });
-    await rename(snapshot, etcd.directory);
-    await etcd.start();
+    await database.kill();
+    await rm(database.directory, { recursive: true });
+    await rename(snapshot, database.directory);
+    await database.start();
     // Names that are newer than the snapshot are lost, and a rebuild may resurrect deleted blobs.
     for (const item of operator.ledger.items) {
       const isNamed = !item.via.isEvictable;
@@ -197,6 +206,13 @@ export const bucketActions: Actions<Bucket> = {
       else if (!isNamed && item.state === 'deleted') item.state = 'either';
     }
     await operator.start(...stopped);
+    if (stopped.length === 0 && operator.setup.engine === 'postgres') {
+      await operator.until('status notices', async () =>
+        (await operator.problems()).some(({ code }) => code === 'metadata_replaced'),
+      );
+      await operator.stop(servers, 'SIGTERM');
+      await operator.start(...servers);
+    }
     if (stopped.length > 0) await operator.expectUnwell('the metadata is older than the bucket');
     await operator.attempt(['gc']);
     await rebuild(operator, ['forgotten_objects']);
@@ -211,9 +227,9 @@ export const bucketActions: Actions<Bucket> = {
     }
   },
 
-  async 'run a drill with a copy of etcd on the same bucket'(operator) {
+  async 'run a drill with a copy of the metadata on the same bucket'(operator) {
     const [first] = operator.setup.servers;
-    const copy = await operator.setup.startEtcd(await snapshotOfEtcd(operator));
+    const copy = await operator.setup.startDatabase(await snapshotOfDatabase(operator));
     await operator.traffic();
     const drill = await operator.sideServer('drill');
     drill.env = first!.env;

@@ -17,6 +17,8 @@ import { ServerProcess } from './server-process.js';
 
 /** What differs between one node, a Raft cluster and a bucket. */
 export interface Setup {
+  /** Release 0.2.0 cannot run this deployment, so no round starts on it. */
+  readonly isUnknownToRelease?: boolean;
   readonly servers: readonly ServerProcess[];
   /** The flags with which a server finds its metadata and its blobs. */
   flagsOf(server: ServerProcess): string[];

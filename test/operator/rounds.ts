@@ -54,7 +54,7 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
   // To run a single action, set CAIRN_ACTIONS=drain, for example.
   const waiting = Object.entries(actions).filter(([name]) => name.match(process.env.CAIRN_ACTIONS ?? ''));
   try {
-    const isUpgraded = random.seed % 2 === 1;
+    const isUpgraded = random.seed % 2 === 1 && setup.isUnknownToRelease !== true;
     if (isUpgraded) for (const server of setup.servers) server.program = release;
     await operator.start(...setup.servers);
     for (const via of interfaces) {

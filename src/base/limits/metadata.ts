@@ -37,6 +37,21 @@ export const metadataLimits = {
   etcdPageBytesMax: 4 * mib,
   /** Largest transaction response from etcd: a full page for every range that it may contain. */
   etcdResponseBytesMax: 320 * mib,
+  /** Connections of one server to PostgreSQL. Range reads use at most half of them. */
+  postgresConnectionsCountMax: 8,
+  /** Timeout of one PostgreSQL request, and the time after which a call makes no further attempt. */
+  postgresAttemptMillisecondsMax: 8000,
+  postgresCallMillisecondsMax: 20_000,
+  /** Interval between polls for other servers' changes: right after a change, and when the metadata is quiet. */
+  postgresPollMilliseconds: { first: 10, most: 100 },
+  /** A server whose poll has had no response for this long stops relying on its watches. */
+  postgresCutOffMilliseconds: 5000,
+  /** Bytes that end a group commit in PostgreSQL. All other servers' commits wait for it. */
+  postgresBatchBytesMax: 256 * kib,
+  /** Rows that one PostgreSQL request counts or sweeps. */
+  postgresStepRowsMax: 5000,
+  /** Pages of changes that stay in memory for the watches that have not read them yet. */
+  postgresRecentPagesCountMax: 8,
   /** Largest transaction in text form, where bytes may be Base64. */
   kvInputBytesMax: 4 * mib,
   /** Rows read synchronously instead of on the thread pool, if the disk is fast enough. */

@@ -1,6 +1,6 @@
 // `npm run cluster`: an interactive failure demo. Starts three masters and five data nodes on this machine or, with
-// `--engines`, three servers backed by an object store and etcd. The user kills and restarts processes by name and
-// watches the cluster react. All data is deleted on exit.
+// `--engines`, three servers backed by an object store and etcd (with `--engines postgres`, PostgreSQL). The user kills and
+// restarts processes by name and watches the cluster react. All data is deleted on exit.
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,6 +16,7 @@ import { connect } from '../../client/connect.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import { etcdMembers, findEngine, seaweedPortsCount, seaweedServer, seaweedVariables } from './engine-processes.js';
 import { cairnServer, type LocalProcess } from './local-process.js';
+import { findPostgres, postgresServer } from './postgres-process.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const cairn = join(root, 'bin/cairn');
@@ -54,22 +55,29 @@ async function planNodes(directory: string): Promise<Plan> {
 }
 
 async function planEngines(directory: string): Promise<Plan> {
-  const [etcd, weed] = [findEngine('etcd'), findEngine('weed')];
-  if (etcd === undefined || weed === undefined) {
+  const engine = process.argv.includes('postgres') ? 'postgres' : 'etcd';
+  const [program, weed] = [engine === 'etcd' ? findEngine('etcd') : findPostgres(), findEngine('weed')];
+  if (program === undefined || weed === undefined) {
     throw new Error(
-      'This needs etcd and SeaweedFS. `bench/install-peers etcd weed` installs them, which takes a while.',
+      `This needs ${engine} and SeaweedFS. \`bench/install-peers ${engine} weed\` installs them, which takes a while.`,
     );
   }
   const names = ['server-1', 'server-2', 'server-3'];
   const ports = await freePorts(names.length + 6 + seaweedPortsCount);
-  const members = etcdMembers(etcd, directory, ports.splice(0, 6));
+  const members =
+    engine === 'etcd'
+      ? etcdMembers(program, directory, ports.splice(0, 6))
+      : [postgresServer(program, join(directory, 'postgres'), ports.pop()!)];
   const bucket = await seaweedServer(weed, join(directory, 'bucket'), ports.splice(0, seaweedPortsCount));
-  const flags = ['--store', 's3://cairn/demo', '--meta', 'etcd', ...members.flatMap(({ url }) => ['--etcd', url])];
+  const flags = ['--store', 's3://cairn/demo', '--meta', engine, ...members.flatMap(({ url }) => [`--${engine}`, url])];
   const variables = seaweedVariables(bucket.url);
   const nodes = names.map(
     (name, at) => [name, cairnServer(cairn, name, { port: ports[at]!, directory, flags, variables })] as const,
   );
-  const engines = [['bucket', bucket], ...members.map((member, at) => [`etcd-${at + 1}`, member] as const)] as const;
+  const engines = [
+    ['bucket', bucket],
+    ...members.map((member, at) => [`${engine}-${at + 1}`, member] as const),
+  ] as const;
   return {
     engines: new Map(engines),
     nodes: new Map(nodes),
@@ -141,7 +149,7 @@ async function demo(stopping: AbortSignal): Promise<void> {
     const run = (...args: string[]) => promisify(execFile)(process.execPath, [cairn, ...args, '--server', first.url]);
     await run('sync', join(root, 'src'), '--name', 'src');
     say(`The directory src/ of this checkout is stored, ${says}.\n`);
-    for (const [name, { url }] of [...nodes, ...engines]) say(`  ${name.padEnd(10)}${url}`);
+    for (const [name, { url }] of [...nodes, ...engines]) say(`  ${name.padEnd(12)}${url}`);
     say(`
 Type one of these names, such as ${[...nodes.keys()].at(-1)}, to kill it as a power failure would. Then see in another terminal that nothing is missing:
 

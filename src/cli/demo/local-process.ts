@@ -24,6 +24,8 @@ export interface LocalProcessDeps {
   readonly directory?: string | undefined;
   /** Added to the environment of this process. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
+  /** The user that runs the process, if not the current one. */
+  readonly user?: { readonly uid: number; readonly gid: number } | undefined;
   /** Readiness probe, polled after a start. A rejection counts as not ready. */
   isServing(): Promise<boolean>;
 }
@@ -33,7 +35,7 @@ process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-export function localProcess({ url, command, directory, variables, isServing }: LocalProcessDeps): LocalProcess {
+export function localProcess({ url, command, directory, variables, user, isServing }: LocalProcessDeps): LocalProcess {
   const [program, ...args] = command;
   let child: ChildProcess | undefined;
   return {
@@ -43,7 +45,7 @@ export function localProcess({ url, command, directory, variables, isServing }: 
     },
     async start() {
       const env = { ...process.env, ...variables };
-      const started = spawn(program!, args, { cwd: directory, env, stdio: ['ignore', 'ignore', 'pipe'] });
+      const started = spawn(program!, args, { cwd: directory, env, stdio: ['ignore', 'ignore', 'pipe'], ...user });
       child = started;
       running.add(started);
       started.once('exit', () => running.delete(started));

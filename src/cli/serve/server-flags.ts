@@ -26,7 +26,10 @@ import { readOidcFile } from './oidc-file.js';
 import { parseUpstream, type UpstreamFlags, upstreamSettings } from './upstream-flags.js';
 
 /** The options that need translation, as commander returns them. The others have the name and value of a setting. */
-interface ServeFlags extends RaftFlags, UpstreamFlags {
+interface ServeFlags
+  extends RaftFlags,
+    UpstreamFlags,
+    Partial<Pick<ServerConfig, 'meta' | 'postgres' | 'postgresSchema'>> {
   allowRegistration?: NonNullable<ServerConfig['registrationRole']>;
   oidc?: string;
   tlsCert?: string;
@@ -193,7 +196,16 @@ export function addServerFlags(command: Command): void {
     'level',
     'raft',
     'etcd',
+    'postgres',
   ]);
+  command.option(
+    '--postgres <url>',
+    'postgres://USER@HOST:PORT/DATABASE; PGPASSWORD and the other PG* variables supply what it omits',
+  );
+  command.option(
+    '--postgres-schema <name>',
+    `schema of this cluster's tables in PostgreSQL (default: ${defaults.postgresSchema})`,
+  );
   option('--node-id <name>', `unique name of this node (default: ${defaults.nodeId})`, parseNodeName);
   choice('--role <role>', `a master votes in Raft, a data node stores replicas (default: ${defaults.role})`, [
     'master',
@@ -282,6 +294,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
   const ofTier = upstreamSettings(flags, process.env);
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
+  }
+  if ((flags.postgres ?? flags.postgresSchema) !== undefined && flags.meta !== 'postgres') {
+    throw new CairnError('invalid_argument', '--postgres and --postgres-schema need --meta postgres');
   }
   if (keep !== undefined && maxSize === undefined) {
     throw new CairnError('invalid_argument', '--keep needs --max-size: without it, blobs stay until they are deleted');

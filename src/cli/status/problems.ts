@@ -66,7 +66,7 @@ function ofError({ code, message }: CairnError, credentialsAdvice: string | unde
     return {
       ...{ ...unknown, part: 'metadata', code: 'no_metadata' },
       message: 'the metadata is unavailable, and the server cannot authenticate callers without it',
-      advice: 'start or reconnect the members of the Raft group or of etcd until a majority runs',
+      advice: 'start or reconnect PostgreSQL, or the members of the Raft group or of etcd until a majority runs',
     };
   }
   if (code === 'not_found') {

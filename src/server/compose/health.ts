@@ -7,7 +7,7 @@ import { ensureClusterId } from '../../cluster/cluster-id.js';
 import type { Scrubbing } from '../backend/backend.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
-import { diverged, etcdCheck, quorumCheck } from '../health/metadata-checks.js';
+import { diverged, etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { cacheCheck, diskFailure, earlyEvictionCheck, scrubCheck, serverCheck } from '../health/node-checks.js';
 import type { Cache } from '../open/open-cache.js';
 import type { Foundation } from './foundation.js';
@@ -21,7 +21,7 @@ export interface HealthDeps extends Foundation {
 export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { config, clock, monitor, backend, cache, scrub } = deps;
   const { replication } = backend;
-  const { kv, members } = deps.metadata;
+  const { kv, members, postgres } = deps.metadata;
   const { rows, nodes, peers } = deps.nodeView;
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
@@ -32,7 +32,8 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   if (cache !== undefined && deps.config.upstream === undefined) monitor.add(earlyEvictionCheck(cache.evictor));
   if (scrub !== undefined)
     monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, isReplicated, state: () => scrub.scrubber.state }));
-  if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows, deps.serving));
+  if (postgres !== undefined) monitor.add(postgresCheck(postgres, rows));
+  if (config.meta === 'raft' || config.meta === 'etcd') monitor.add(quorumCheck(config.meta, rows, deps.serving));
   if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));
   return new ClusterHealth({
     ...{ nodeId: config.nodeId, monitor, clock, rows, nodes, members, isOnBucket },

@@ -40,7 +40,7 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
 
 /** Returns the LevelDB directories that hold metadata on this machine. */
 async function metadataDirectories({ data, store, meta }: Foundation['config']): Promise<string[]> {
-  if (store !== undefined || meta === 'etcd') return [];
+  if (store !== undefined || meta === 'etcd' || meta === 'postgres') return [];
   if (meta === 'level') return [join(data, 'meta')];
   const state = join(data, 'raft/state');
   return (await nodeFileSystem.list(state)).filter((name) => /^\d+$/.test(name)).map((name) => join(state, name));

@@ -102,8 +102,12 @@ export interface ServerConfig {
   readonly role: 'master' | 'data' | 'both';
   /** The failure domain of this node, such as its rack. Replicas are placed in different zones. Empty if unknown. */
   readonly zone: string;
-  /** The metadata engine: LevelDB in `data`, a Raft group of nodes, or the etcd cluster at the endpoints in `etcd`. */
-  readonly meta: 'level' | 'raft' | 'etcd';
+  /** The metadata engine: LevelDB in `data`, a Raft group of nodes, an etcd cluster, or a PostgreSQL database. */
+  readonly meta: 'level' | 'raft' | 'etcd' | 'postgres';
+  /** The URL of the database. The PG* environment variables supply what it omits. */
+  readonly postgres: string;
+  /** The schema of this cluster's tables. */
+  readonly postgresSchema: string;
   readonly raft: RaftConfig;
   readonly etcd: readonly string[];
   /** The prefix of this cluster's keys in etcd. */
@@ -186,6 +190,8 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
       tls: undefined,
     },
     meta: 'level',
+    postgres: 'postgres://',
+    postgresSchema: 'cairn',
     etcd: ['http://127.0.0.1:2379'],
     etcdPrefix: 'cairn/',
     durability: 'disk',

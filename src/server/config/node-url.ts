@@ -29,13 +29,14 @@ export function nodeUrl(
   return url.origin;
 }
 
-/** Whether `url` is a loopback address although a peer or an etcd endpoint is on another machine. */
+/** Whether `url` is a loopback address although a peer, an etcd endpoint or the database is on another machine. */
 export function isUnreachableByPeers(
-  { meta, raft, etcd }: Pick<ServerConfig, 'meta' | 'raft' | 'etcd'>,
+  { meta, raft, etcd, postgres }: Pick<ServerConfig, 'meta' | 'raft' | 'etcd' | 'postgres'>,
   url: string,
 ): boolean {
   const isHere = (each: string) => isLoopback(new URL(each).hostname.replace(/^\[|\]$/g, ''));
   if (meta === 'level' || !isHere(url)) return false;
+  if (meta === 'postgres') return URL.canParse(postgres) && /^[\w[]/.test(new URL(postgres).host) && !isHere(postgres);
   const peers = [raft.advertise ?? [], raft.initialMembers.map(({ address }) => address), raft.join].flat();
   const others = meta === 'etcd' ? etcd : peers.map((address) => `http://${address}`);
   return !others.every(isHere);

@@ -1,4 +1,4 @@
-// Health checks of metadata that several servers share: a Raft group or etcd, and this node's registration there.
+// Health checks of metadata that several servers share (a Raft group, etcd or PostgreSQL), and of this node's registration.
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
@@ -9,6 +9,7 @@ import type { ClusterMember } from '../../cluster/cluster-member.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { PostgresFailure, PostgresKv } from '../../meta/postgres/postgres-kv.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 const refusal = { state: 'failing', refusesWrites: true } as const;
@@ -89,6 +90,32 @@ export function etcdCheck(
         if (!rows.isCurrent) return [];
         return [{ ...etcdUnreachable, message: `a write failed (${(error as CairnError).message})` }];
       }
+    },
+  };
+}
+
+const postgresFindings: Record<PostgresFailure['kind'], Pick<Finding, 'code' | 'advice'>> = {
+  unreachable: { code: 'postgres_unreachable', advice: 'start PostgreSQL, or correct what the message names' },
+  refusesWrites: {
+    code: 'postgres_refuses_writes',
+    advice: "check the database's free space, locks and synchronous standbys, and that Cairn's role may write",
+  },
+  rolledBack: {
+    code: 'metadata_replaced',
+    advice: 'stop all servers, and then start them again: see docs/operating/postgres.md#restore-the-database',
+  },
+};
+
+/** The engine's polls and the cluster's heartbeats exercise the database, so this check costs no request. */
+export function postgresCheck(kv: Pick<PostgresKv, 'failure'>, rows: Pick<FollowedRows, 'isCurrent'>): HealthCheck {
+  return {
+    part: 'metadata',
+    everyMilliseconds: limits.healthCheckMilliseconds,
+    read() {
+      const { failure } = kv;
+      if (failure === undefined && rows.isCurrent) return [];
+      const message = failure?.error.message ?? 'the server is reloading the metadata from PostgreSQL';
+      return [{ ...refusal, ...postgresFindings[failure?.kind ?? 'unreachable'], message }];
     },
   };
 }

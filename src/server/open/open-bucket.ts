@@ -77,7 +77,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       throw new CairnError(
         'failed_precondition',
         'this metadata belongs to servers with blobs on their own disks, which could no longer start: use other metadata, ' +
-          'such as another --etcd-prefix, or omit --store',
+          'such as another --etcd-prefix or --postgres-schema, or omit --store',
       );
     }
     const directory = bucketDirectory(data);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { systemRandom } from '../../base/random.js';
 import type { Tracer } from '../../base/tracer.js';
 import { convertToCluster } from '../../cluster/convert-to-cluster.js';
 import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
@@ -15,6 +16,7 @@ import type { KvStore } from '../../meta/kv.js';
 import { KvState } from '../../meta/kv-state.js';
 import { LevelKv } from '../../meta/level-kv.js';
 import { MemoryRowDb } from '../../meta/memory-row-db.js';
+import type { PostgresKv } from '../../meta/postgres/postgres-kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
@@ -27,7 +29,10 @@ import { tracedKv } from './traced-engines.js';
 type Logger = ReturnType<typeof createLogger>;
 
 export interface MetadataDeps {
-  readonly config: Pick<ServerConfig, 'data' | 'store' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix'>;
+  readonly config: Pick<
+    ServerConfig,
+    'data' | 'store' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix' | 'postgres' | 'postgresSchema'
+  >;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly tracer?: Tracer | undefined;
@@ -43,6 +48,8 @@ export interface OpenedMetadata {
   readonly kv: KvStore;
   /** The members of the Raft group; undefined for other engines. */
   readonly members: Members | undefined;
+  /** Reports why the database is unusable; undefined for other engines. */
+  readonly postgres?: Pick<PostgresKv, 'failure'> | undefined;
   close(): Promise<void>;
 }
 
@@ -54,7 +61,7 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
     const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
     try {
       await checkEtcdPrefix(kv, deps);
-      await refuseEmptyEtcd(config, kv);
+      await refuseEmptyEngine(config, kv);
     } catch (error) {
       await kv.close();
       throw error;
@@ -68,19 +75,38 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
     if (err === undefined) logger.info('the metadata accepts writes again');
     else logger.error({ err }, 'a metadata write failed; the database will be reopened before the next write');
   };
-  const { kv, members } =
-    config.meta === 'raft' ? await openGroup(deps) : await openLocal(config, { clock, makeSpace, onTrouble });
+  const engines = {
+    raft: openGroup,
+    postgres: openPostgres,
+    level: () => openLocal(config, { clock, makeSpace, onTrouble }),
+  };
+  const { kv, members, postgres }: Omit<OpenedMetadata, 'close'> = await engines[config.meta](deps);
   const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
     logger.warn({ err: error }, "compacting the metadata's history failed"),
   );
   return {
     kv: tracedKv(kv, tracer),
     members,
+    postgres,
     async close() {
       stopCompacting();
       await kv.close();
     },
   };
+}
+
+async function openPostgres({ config, clock }: MetadataDeps): Promise<Omit<OpenedMetadata, 'close'>> {
+  // Other deployments need not load the driver.
+  const { PostgresKv } = await import('../../meta/postgres/postgres-kv.js');
+  const { postgres: url, postgresSchema: schema } = config;
+  const kv = await PostgresKv.open({ url, schema, variables: process.env, clock, random: systemRandom });
+  try {
+    await refuseEmptyEngine(config, kv);
+  } catch (error) {
+    await kv.close();
+    throw error;
+  }
+  return { kv, members: undefined, postgres: kv };
 }
 
 /** With an injected store, the metadata is only in memory. */
@@ -89,7 +115,10 @@ async function openLocal(
   level: LevelDbOptions,
 ): Promise<Omit<OpenedMetadata, 'close'>> {
   if (role === 'data') {
-    throw new CairnError('invalid_argument', 'a data node has no metadata of its own: join a Raft group, or use etcd');
+    throw new CairnError(
+      'invalid_argument',
+      'a data node has no metadata of its own: join a Raft group, or use etcd or PostgreSQL',
+    );
   }
   if (store !== undefined) {
     return { kv: new LevelKv(await KvState.open(new MemoryRowDb()), nodeId), members: undefined };
@@ -114,14 +143,14 @@ async function hasLocal(data: string): Promise<boolean> {
   return (await nodeFileSystem.list(data)).includes('meta');
 }
 
-/** Throws `failed_precondition` if the directory has metadata and etcd has none: all names would appear to be lost. */
-async function refuseEmptyEtcd({ data, store }: MetadataDeps['config'], kv: KvStore): Promise<void> {
+/** Throws `failed_precondition` if the directory has metadata and the engine has none: all names would appear to be lost. */
+async function refuseEmptyEngine({ data, store, meta }: MetadataDeps['config'], kv: KvStore): Promise<void> {
   if (store !== undefined || !(await hasLocal(data))) return;
   if ((await kv.range(prefixRange(textKey('')), { limit: 1 })).items.length > 0) return;
   throw new CairnError(
     'failed_precondition',
-    `etcd has no metadata yet, and the metadata in ${data} would be ignored: start with --meta level and save it with ` +
-      `\`cairn meta export\`, move ${join(data, 'meta')} away, then start with --meta etcd and run \`cairn meta import\``,
+    `${meta} has no metadata yet, and the metadata in ${data} would be ignored: start with --meta level and save it with ` +
+      `\`cairn meta export\`, move ${join(data, 'meta')} away, then start with --meta ${meta} and run \`cairn meta import\``,
   );
 }
 

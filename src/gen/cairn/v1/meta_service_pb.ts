@@ -688,7 +688,7 @@ export const GetMetaStatusRequestSchema: GenMessage<GetMetaStatusRequest> = /*@_
  */
 export type GetMetaStatusResponse = Message<"cairn.v1.GetMetaStatusResponse"> & {
   /**
-   * level, raft or etcd.
+   * level, raft, etcd or postgres.
    *
    * @generated from field: string engine = 1;
    */
