@@ -83,13 +83,11 @@ export function addFileCommand(program: Command): void {
     .argument('[prefix]', 'only names with this prefix')
     .action((prefix: string | undefined, _: object, command: Command) =>
       run(command, async (client, context) => {
-        for (let page = 1; ; page++) {
-          const { files, total, page_size } = await client.list({ prefix, page, pageSize: limits.filesPageCountMax });
+        for await (const files of client.listPages({ prefix })) {
           for (const entry of files) {
             show(context, entry, `${entry.file_id}\t${entry.file_size}\t${formatPath(entry.file_name)}`);
           }
           await context.output.ready();
-          if (page * page_size >= total || files.length === 0) return;
         }
       }),
     );

@@ -79,6 +79,8 @@ describe('grants', () => {
     const listed = async (path: string) => String(await caller.get(path)).match(/(?<=_name":")[^"]*|"total":\d+/g);
     expect(await listed('/api/v1/files?page_size=3')).toEqual(['"total":4', 'a', 'a/1', 'a/2']);
     expect(await listed('/api/v1/files?page_size=3&page=2')).toEqual(['"total":4', 'c/d/1']);
+    expect(await listed('/api/v1/files?page_size=2&after=')).toEqual(['a', 'a/1']);
+    expect(await listed('/api/v1/files?after=a/1')).toEqual(['a/2', 'c/d/1']);
     expect(await listed('/api/v1/folders')).toEqual(['a', 'a/', 'c/']);
     expect(await listed('/api/v1/folders?prefix=c/')).toEqual(['c/d/']);
   });

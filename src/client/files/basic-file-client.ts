@@ -6,6 +6,7 @@ import { formatHash } from '../../base/digest.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import { comparePaths } from '../../format/tree/tree-item.js';
 import { type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
 import {
   type BytesInput,
@@ -16,8 +17,10 @@ import {
 } from '../content-argument.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
 import type {
+  CursorQuery,
   FileDetails,
   FileEntry,
+  FilesPage,
   FolderEntries,
   NumberedPage,
   PageQuery,
@@ -170,7 +173,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.#deps.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));
   }
 
-  /** Returns one page of files, sorted bytewise by name. */
+  /** Returns one page of files, sorted bytewise by name, and their total. To read all files, use `listPages`. */
   list({
     prefix,
     page,
@@ -181,22 +184,43 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.#deps.calls.data(get(`/api/v1/files${query({ prefix, page, page_size: pageSize })}`));
   }
 
-  /** Lists the files and folders directly under `prefix`, such as `photos/`, starting after the name `after`. */
-  folder({
+  /**
+   * Yields all files in non-empty pages, sorted bytewise by name, starting after the name `after`. A file that exists
+   * throughout is listed exactly once. Servers before 0.3.0 have no cursors, and may skip files if others are deleted.
+   */
+  async *listPages({
     prefix,
-    after,
-    pageSize,
-  }: {
-    readonly prefix?: string | undefined;
-    readonly after?: string | undefined;
-    readonly pageSize?: number | undefined;
-  } = {}): Promise<FolderEntries> {
+    after = '',
+    pageSize = limits.filesPageCountMax,
+  }: CursorQuery = {}): AsyncGenerator<readonly FileEntry[], undefined> {
+    let last = after;
+    let page = await this.#listAfter({ prefix, after, pageSize });
+    for (;;) {
+      const files = page.files.filter(({ file_name }) => comparePaths(file_name, last) > 0);
+      last = files.at(-1)?.file_name ?? last;
+      if (files.length > 0) yield files;
+      const more = 'more' in page ? page.more : page.page * page.page_size < page.total;
+      if (!more || page.files.length === 0) return undefined;
+      page =
+        'more' in page
+          ? await this.#listAfter({ prefix, after: last, pageSize })
+          : await this.list({ prefix, page: page.page + 1, pageSize });
+    }
+  }
+
+  /** A server without cursors ignores `after`, and returns the first numbered page. */
+  #listAfter({ prefix, after = '', pageSize }: CursorQuery): Promise<FilesPage> {
+    return this.#deps.calls.data(get(`/api/v1/files${query({ prefix, after, page_size: pageSize })}`));
+  }
+
+  /** Lists the files and folders directly under `prefix`, such as `photos/`, starting after the name `after`. */
+  folder({ prefix, after, pageSize }: CursorQuery = {}): Promise<FolderEntries> {
     return this.#deps.calls.data(get(`/api/v1/folders${query({ prefix, after, page_size: pageSize })}`));
   }
 
   /** Returns the file with exactly this name, or undefined. */
   async find(name: string): Promise<FileEntry | undefined> {
-    const { files } = await this.list({ prefix: name, pageSize: 1 });
+    const { files } = await this.#listAfter({ prefix: name, pageSize: 1 });
     // An exact match sorts before every other name with this prefix.
     return files.find(({ file_name }) => file_name === name);
   }

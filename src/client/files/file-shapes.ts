@@ -66,6 +66,14 @@ export interface NumberedPage {
   readonly page_size: number;
 }
 
+export type FilesPage = { readonly files: readonly FileEntry[] } & (NumberedPage | { readonly more: boolean });
+
+export interface CursorQuery {
+  readonly prefix?: string | undefined;
+  readonly after?: string | undefined;
+  readonly pageSize?: number | undefined;
+}
+
 export interface PageQuery {
   readonly page?: number | undefined;
   readonly pageSize?: number | undefined;

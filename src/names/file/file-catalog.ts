@@ -6,11 +6,20 @@ import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
+import type { Within } from '../../base/namespace.js';
 import { noWriteRules, overwriteRefusal, type WriteRules } from '../../base/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
-import { type FileCounts, type FileInfo, fileNotFound, type PageOf, type PageRequest } from './file-info.js';
+import {
+  type CursorPage,
+  type CursorRequest,
+  type FileCounts,
+  type FileInfo,
+  fileNotFound,
+  type PageOf,
+  type PageRequest,
+} from './file-info.js';
 import { FileRemover } from './file-remover.js';
 import { manifestsReferrer } from './file-roots.js';
 import {
@@ -110,10 +119,6 @@ export class FileCatalog {
     const { page, pageSize, skip } = resolvePage(request);
     const kv = fileNamesWithin(this.deps.kv, within);
     const range = prefixRange(fileKeys.byName(prefix));
-    const infoOf = ({ value }: KeyValue) => {
-      const row = decodeFileRow(value);
-      return fileInfo(row, row.latest);
-    };
     if (within !== undefined) {
       const [rows, total] = await Promise.all([readPage(kv, range, { page, pageSize, skip }), kv.count(range)]);
       return { items: rows.map(infoOf), total, page, pageSize };
@@ -124,6 +129,15 @@ export class FileCatalog {
     const found = await readPage(kv, range, { page, pageSize, skip }, this.#cursors.nearest(prefix, skip));
     this.#cursors.remember(revision, prefix, total, skip + found.length, found.at(-1)?.key);
     return { items: found.map(infoOf), total, page, pageSize };
+  }
+
+  /** Lists the files whose names sort after `after`. Reads only that page, and counts nothing. */
+  async listAfter({ prefix = '', after, pageSize, within }: CursorRequest & Within): Promise<CursorPage> {
+    const { items, more } = await fileNamesWithin(this.deps.kv, within).range(prefixRange(fileKeys.byName(prefix)), {
+      after: fileKeys.byName(after),
+      limit: resolvePage({ pageSize }).pageSize,
+    });
+    return { items: items.map(infoOf), more };
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */
@@ -245,4 +259,9 @@ function isFileId(text: string): boolean {
 
 function notFound(message: string, fileId: string, version?: number): CairnError {
   return new CairnError('not_found', message, { subject: { kind: 'file', id: fileId, version } });
+}
+
+function infoOf({ value }: KeyValue): FileInfo {
+  const row = decodeFileRow(value);
+  return fileInfo(row, row.latest);
 }

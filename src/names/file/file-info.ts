@@ -60,3 +60,14 @@ export function fileNotFound(fileId: string): CairnError {
     subject: { kind: 'file', id: fileId },
   });
 }
+
+export interface CursorRequest extends Pick<PageRequest, 'pageSize'> {
+  readonly prefix?: string | undefined;
+  /** The last name of the previous page, which need not exist any more. Empty for the first page. */
+  readonly after: string;
+}
+
+export interface CursorPage {
+  readonly items: readonly FileInfo[];
+  readonly more: boolean;
+}

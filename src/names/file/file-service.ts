@@ -23,7 +23,7 @@ import type { Retention } from '../../store/gc/retaining-store.js';
 import { StoreSpill } from './chunk-spill.js';
 import { ChunkWriter } from './chunk-writer.js';
 import { FileCatalog } from './file-catalog.js';
-import type { FileCounts, FileInfo, PageOf, PageRequest, StoredFile } from './file-info.js';
+import type { CursorPage, CursorRequest, FileCounts, FileInfo, PageOf, PageRequest, StoredFile } from './file-info.js';
 import { checkContentType, checkFileName } from './file-name.js';
 import { builderReferrer, manifestsReferrer } from './file-roots.js';
 import { fileNamesWithin } from './file-rows.js';
@@ -192,6 +192,11 @@ export class FileService {
     ...page
   }: PageRequest & Within & { readonly prefix?: string | undefined } = {}): Promise<PageOf<FileInfo>> {
     return this.#catalog.list(prefix, page, within);
+  }
+
+  /** Like `list`, but with a cursor and without a total, so that every page costs the same. */
+  listAfter(request: CursorRequest & Within): Promise<CursorPage> {
+    return this.#catalog.listAfter(request);
   }
 
   /** Lists the files and folders directly under a prefix, with the same page sizes as `list`. */

@@ -32,10 +32,11 @@ export function DeleteFolder({ folder }: { readonly folder: string }) {
     });
     if (!isConfirmed) return;
     for (let done = 0; ; ) {
-      const page = await files.list({ prefix: folder, pageSize: 100 });
-      if (page.files.length === 0) break;
-      for (let at = 0; at < page.files.length; at += deleteConcurrency) {
-        const batch = page.files.slice(at, at + deleteConcurrency);
+      // Always the first page, since the earlier ones are deleted.
+      const { value: page } = await files.listPages({ prefix: folder }).next();
+      if (page === undefined) break;
+      for (let at = 0; at < page.length; at += deleteConcurrency) {
+        const batch = page.slice(at, at + deleteConcurrency);
         setLeft({ done, all: Math.max(total, done + batch.length) });
         await Promise.all(batch.map(({ file_id: id }) => files.delete(id).catch(unlessGone)));
         done += batch.length;

@@ -283,6 +283,37 @@ describe('uploads', () => {
   });
 });
 
+describe('listPages', () => {
+  // In UTF-16, the last two sort the other way round.
+  const names = ['a', 'a b', 'a-b', 'a/b', 'b&+', '\uff5e', '\u{1f600}'];
+
+  it('skips no file when earlier ones are deleted', async () => {
+    const files = client();
+    for (const name of names) await files.upload(name, Buffer.from('x'));
+    const listed: string[] = [];
+    for await (const page of files.listPages({ pageSize: 1 })) {
+      listed.push(...page.map(({ file_name }) => file_name));
+      await files.delete(page[0]!.file_id);
+    }
+    expect(listed).toEqual(names);
+  });
+
+  it.each([0, 2])('uses page numbers if the server ignores the cursor after %i pages', async (pagesCount) => {
+    for (const name of names) await client().upload(name, Buffer.from('x'));
+    let requests = 0;
+    const old = await fake((request, response) => {
+      const url = new URL(request.url!, served.url);
+      if (requests++ >= pagesCount) url.searchParams.delete('after');
+      get(url, { agent: false }, (reply) => reply.pipe(response.writeHead(reply.statusCode!, reply.headers)));
+    });
+    const listed: string[] = [];
+    for await (const page of client({ addresses: [old] }).listPages({ after: 'a', pageSize: 2 })) {
+      listed.push(...page.map(({ file_name }) => file_name));
+    }
+    expect(listed).toEqual(names.slice(1));
+  });
+});
+
 describe('a failing server', () => {
   const busy: RequestListener = (_request, response) => {
     response.writeHead(503, { 'content-type': 'application/json' });

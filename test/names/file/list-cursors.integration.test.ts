@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { ListCursors } from '../../../src/names/file/list-cursors.js';
@@ -57,3 +57,15 @@ describe('cached listing cursors', () => {
       expect((await files.list({ prefix: 'name', page: 7, pageSize: 5 })).total).toBe(31);
     }));
 });
+
+it.each([{ within: undefined }, { within: ['team'] }])('listAfter reads only its page within $within', ({ within }) =>
+  withFiles(async ({ files, deps: { kv } }) => {
+    for (let i = 10; i < 30; i++) await files.upload(`team/${i}`, new Uint8Array(1));
+    const [range, count] = [vi.spyOn(kv, 'range'), vi.spyOn(kv, 'count')];
+    const page = await files.listAfter({ prefix: 'team/', after: 'team/25', pageSize: 2, within });
+    expect(page).toMatchObject({ items: [{ name: 'team/26' }, { name: 'team/27' }], more: true });
+    const ofNames = range.mock.calls.filter(([{ start }]) => Buffer.from(start).includes('team'));
+    expect(ofNames.map(([, options]) => options?.limit)).toEqual([2]);
+    expect(count).not.toHaveBeenCalled();
+  }),
+);

@@ -42,6 +42,9 @@ const keepRule = {
   keep_weekly: Type.Optional(count),
   keep_monthly: Type.Optional(count),
 };
+const cursor = Type.String({
+  description: 'The last name of the previous page, or empty for the first. The response then has `more`, and no total',
+});
 const folder = Type.Object({ folder_name: Type.String() }, { $id: 'Folder' });
 
 /** The request's file id, if the caller may do this to the file. */
@@ -65,11 +68,20 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/files',
       need: 'read:name',
-      summary: 'List files, sorted by name',
-      query: Type.Object({ ...pageQuery, prefix: Type.Optional(Type.String()) }),
-      data: Type.Object({ ...pageData, files: Type.Array(listedFile) }),
-      async handle({ exchange, query: { prefix, page, page_size: pageSize } }) {
-        const found = await files.list({ prefix, page, pageSize, within: namespacesOf(exchange.principal, 'read') });
+      summary: 'List files, sorted by name, by page number or with a cursor',
+      query: Type.Object({ ...pageQuery, prefix: Type.Optional(Type.String()), after: Type.Optional(cursor) }),
+      data: Type.Union([
+        Type.Object({ ...pageData, files: Type.Array(listedFile) }),
+        Type.Object({ files: Type.Array(listedFile), more: Type.Boolean() }),
+      ]),
+      async handle({ exchange, query: { prefix, after, page = 1, page_size: pageSize } }) {
+        const within = namespacesOf(exchange.principal, 'read');
+        if (after !== undefined) {
+          if (page !== 1) throw invalidParameter('page', 'must not be combined with after');
+          const { items, more } = await files.listAfter({ prefix, after, pageSize, within });
+          return { files: items.map(listedFileData), more };
+        }
+        const found = await files.list({ prefix, page, pageSize, within });
         return { ...pageOf(found), files: found.items.map(listedFileData) };
       },
     }),

@@ -415,7 +415,23 @@ describe('the list', () => {
     expect(all.data?.total).toBe(status.data?.file_count);
   });
 
-  it.each(['page=0', 'page_size=0', 'page=x', 'page=9007199254740991&page_size=100'])('refuses %s', async (query) => {
-    expect(await server.call('GET', `/api/v1/files?${query}`)).toMatchObject({ status: 400, code: 1001 });
+  it('continues after a name, which need not exist or have the prefix', async () => {
+    for (const name of ['p-1', 'q-', 'q-1', 'q-2', 'r-1']) await stored(name, name);
+    const pageAfter = async (name: string) =>
+      (await server.call('GET', `/api/v1/files?prefix=q-&page_size=2&after=${name}`)).data;
+    const page = (more: boolean, ...names: string[]) => ({
+      files: names.map((file_name) => expect.objectContaining({ file_name })),
+      more,
+    });
+    for (const name of ['', 'a']) expect(await pageAfter(name)).toEqual(page(true, 'q-', 'q-1'));
+    for (const name of ['q-', 'q-0']) expect(await pageAfter(name)).toEqual(page(false, 'q-1', 'q-2'));
+    for (const name of ['q-2', 'z'.repeat(1024)]) expect(await pageAfter(name)).toEqual(page(false));
   });
+
+  it.each(['page=0', 'page=2&after=a', 'page_size=0', 'page=x', 'page=9007199254740991&page_size=100'])(
+    'refuses %s',
+    async (query) => {
+      expect(await server.call('GET', `/api/v1/files?${query}`)).toMatchObject({ status: 400, code: 1001 });
+    },
+  );
 });
