@@ -49,7 +49,8 @@ class HashTable {
     const words = this.words;
     const slotWords = this.#slotWords;
     const last = this.#slotsCount - 1;
-    let slot = a & last;
+    // Listings are sorted, so consecutive hashes share the low bits of `a`, which alone would form long clusters.
+    let slot = (a ^ b) & last;
     for (let at = slot * slotWords; this.#isTaken(at); at = slot * slotWords) {
       if (words[at] === a && words[at + 1] === b && words[at + 2] === c && words[at + 3] === d) break;
       slot = (slot + 1) & last;

@@ -32,7 +32,8 @@ interface Group {
 class MarkedGroups {
   readonly #byPrefix = new Map<string, Group>();
   readonly #byNumber = new Map<number, Group>();
-  readonly #isInUse = (number: number) => this.#byNumber.has(number);
+  /** Each rehash calls this for every mark. Until a group is dropped, it needs no lookup. */
+  readonly #isInUse = (number: number) => this.#byNumber.size === this.#lastNumber || this.#byNumber.has(number);
   readonly #blobs = new HashGroups({ keptWords: 2, isInUse: this.#isInUse });
   /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashGroups({ keptWords: 4, isInUse: this.#isInUse });
