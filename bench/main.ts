@@ -131,7 +131,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   hashing: (directory) => compare(hashing(directory, quick ? 4 : 512), effort),
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),
   'sync-warm': (directory) => compare(syncs(directory, quick ? 200 : 50_000, true), effort),
-  backups: (directory) => backupsAndRestore(directory, quick ? 200 : 50_000),
+  backups: (directory) => backupsAndRestore(directory, quick ? 200 : 100_000),
   files: (directory) => fileEdits(directory, quick ? 8 : 256),
   'less-data': (directory) => withCorpus(directory, (corpus) => lessData(directory, corpus)),
   'cold-reads': (directory) =>

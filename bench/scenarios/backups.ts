@@ -81,18 +81,15 @@ export async function backups(directory: string, count: number): Promise<Backups
     baselineCount: 1,
     close: async () => {},
   });
+  const backUp = (tool: Tool) => tool.backUp();
+  const first = scenarioOf('First backup', (tool) => tool.empty(), backUp);
+  const next = scenarioOf('Next backup, without changes,', async () => {}, backUp);
+  const ourFirst = { ...first.subjects.at(-1)!, name: 'cairn, first backup' };
+  const ourNext = { ...next.subjects.at(-1)!, cpuAtLeast: { [ourFirst.name]: 10 } };
   return {
     scenarios: [
-      scenarioOf(
-        'First backup',
-        (tool) => tool.empty(),
-        (tool) => tool.backUp(),
-      ),
-      scenarioOf(
-        'Next backup, without changes,',
-        async () => {},
-        (tool) => tool.backUp(),
-      ),
+      first,
+      { ...next, subjects: [...next.subjects.slice(0, -1), ourFirst, ourNext] },
       scenarioOf(
         'Restore',
         () => rm(target, { recursive: true, force: true }),

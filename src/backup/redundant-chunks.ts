@@ -19,7 +19,7 @@ export interface RedundantChunksDeps {
   collectableBlobs(): AsyncIterable<{ readonly hash: BlobHash }>;
 }
 
-export async function findRedundantChunks(deps: RedundantChunksDeps): Promise<Pick<HashSet, 'has'>> {
+export async function findRedundantChunks(deps: RedundantChunksDeps): Promise<Pick<HashSet, 'has' | 'size'>> {
   const { kinds, store } = deps;
   const redundant = new HashSet();
   let isComplete = true;

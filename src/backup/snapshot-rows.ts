@@ -41,6 +41,12 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
     return { items, more: false, revision: 1 };
   }
 
+  /** Returns the page for the row's key, with that row in place of the stored one. Changes nothing. */
+  async pageReplacing(row: MetadataRow): Promise<{ index: number; rows: MetadataRow[] }> {
+    const index = await this.#pageWith(row.key);
+    return { index, rows: (await this.#read(index)).map((old) => (compareKeys(old.key, row.key) === 0 ? row : old)) };
+  }
+
   /** Binary search for the last page whose first key is at most `key`. */
   async #pageWith(key: Uint8Array): Promise<number> {
     let [from, to] = [0, this.pages.length];

@@ -21,6 +21,8 @@ export interface About {
   readonly cluster: string;
   /** Milliseconds since the Unix epoch. */
   readonly taken: number;
+  /** In the order of `fingerprintsOf`. Absent if the snapshot lacks something that the server listed or referenced. */
+  readonly fingerprints?: readonly string[] | undefined;
 }
 
 /** A snapshot's folders, in sorted order: standalone blobs, metadata pages, key record pages, collectable blobs. */
@@ -46,6 +48,7 @@ function file(path: string, digest: Digest): FileItem {
 export class BackupSnapshot {
   private constructor(
     private readonly tree: TreeReader,
+    readonly about: About,
     readonly rows: SnapshotRows,
     readonly keyRecords: SnapshotRows,
   ) {}
@@ -54,11 +57,11 @@ export class BackupSnapshot {
   static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<BackupSnapshot> {
     const read = nodesOf(store);
     const reader = await TreeReader.open(read, tree);
-    const about = await reader.find(aboutPath);
-    const bytes = about?.kind === 'file' ? await read(about.digest.hash) : undefined;
-    const format = bytes && (decodeJsonRow(bytes) as Partial<About>).version;
-    if (format !== 1) {
-      const what = format === undefined ? 'not a backup' : 'written by a newer release';
+    const item = await reader.find(aboutPath);
+    const bytes = item?.kind === 'file' ? await read(item.digest.hash) : undefined;
+    const about = bytes && (decodeJsonRow(bytes) as About);
+    if (about?.version !== 1) {
+      const what = about?.version === undefined ? 'not a backup' : 'written by a newer release';
       throw new CairnError('failed_precondition', `${name}@${version} is ${what}`);
     }
     const rowsIn = async (folder: 'metadata' | 'keyRecords') => {
@@ -66,7 +69,7 @@ export class BackupSnapshot {
       for await (const page of digestsIn(reader, folder)) pages.push(page);
       return new SnapshotRows(store, pages);
     };
-    return new BackupSnapshot(reader, await rowsIn('metadata'), await rowsIn('keyRecords'));
+    return new BackupSnapshot(reader, about, await rowsIn('metadata'), await rowsIn('keyRecords'));
   }
 
   get view(): StoreView {

@@ -18,29 +18,25 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
 import { BlobBatcher } from './blob-batcher.js';
-import { addingTo, type BlobReader, type CopyDeps, type CopyProgress, copyBlobs } from './copy-blobs.js';
+import { type BlobReader, type CopyDeps, type CopyProgress, copyBlobs } from './copy-blobs.js';
+import { Fingerprint } from './fingerprint.js';
 import { summarizeNames } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import { except, findRedundantChunks } from './redundant-chunks.js';
 import type { BackupRepository } from './repository.js';
+import { type FingerprintedSource, reuseSnapshot, type SnapshotTree } from './reuse-snapshot.js';
 import { allBlobs, BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
 import { SnapshotRows } from './snapshot-rows.js';
 
 /** The admin interface of a running server. */
-export interface BackupSource extends BlobReader {
+export interface BackupSource extends BlobReader, FingerprintedSource {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   open: BlobStore['open'];
   /** Yields all key records, sorted by key. */
   keyRecords(): AsyncIterable<MetadataRow>;
   /** Yields all blobs, or only the collectable ones, sorted by hash. */
   list(options: { readonly collectableOnly: boolean }): AsyncIterable<Digest>;
-  /**
-   * Yields the blobs that the server knows to be damaged, which `list` omits. `vanished` are the standalone blobs of
-   * the previous snapshot that were not listed. A server that does not know of all damage in its cluster is queried for
-   * each.
-   */
-  damaged(vanished: readonly Digest[]): AsyncIterable<Digest>;
   /** Suspends GC until the returned function is called. Calls `onLost` if the hold ends before that. */
   holdAll(onLost: () => void): Promise<() => void>;
 }
@@ -54,15 +50,19 @@ export interface TakeBackupDeps {
   readonly host: string;
   readonly signal: AbortSignal;
   readonly progress: CopyProgress;
+  /** The repository has damaged blobs, possibly of older snapshots, which only a full backup copies again. */
+  readonly needsRepair?: boolean;
   /** Called for data that cannot be backed up completely, because the server has lost some of it. */
   readonly onLoss: (error: CairnError) => void;
 }
 
 export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
-  const { source, repository, host, onLoss } = deps;
+  const { source, repository, clock, host, needsRepair, onLoss } = deps;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
   await repository.belongTo(cluster);
   await repository.begin();
+  const reused = needsRepair ? undefined : await reuseSnapshot(deps, clock.now());
+  if (reused !== undefined) return repository.add({ ...reused, host });
   for (let round = 1; ; round++) {
     let isHeld = true;
     const release = await source.holdAll(() => {
@@ -83,7 +83,7 @@ export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
   }
 }
 
-interface CopiedSnapshot extends Pick<NamedTree, 'tree' | 'itemCount' | 'fileBytes'> {
+interface CopiedSnapshot extends SnapshotTree {
   readonly losses: readonly CairnError[];
 }
 
@@ -92,17 +92,24 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const { store } = repository;
   const batcher = new BlobBatcher(store);
   const taken = clock.now();
-  const storePages = async (rows: AsyncIterable<MetadataRow>) => {
+  const [ofBlobs, ofCollectable] = [new Fingerprint(), new Fingerprint()];
+  const [ofKeyRecords, ofMetadata] = [new Fingerprint(), new Fingerprint()];
+  const storePages = async (rows: AsyncIterable<MetadataRow>, fingerprint: Fingerprint) => {
     const pages: Digest[] = [];
-    for await (const page of pagesOf(rows)) pages.push(await batcher.add(encodePage(page)));
+    for await (const page of pagesOf(rows)) {
+      for (const row of page) fingerprint.addRow(row);
+      pages.push(await batcher.add(encodePage(page)));
+    }
     await batcher.finish();
     return pages;
   };
-  const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)));
-  const keyRecords = await storePages(source.keyRecords());
+  const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)), ofMetadata);
+  const keyRecords = await storePages(source.keyRecords(), ofKeyRecords);
   const listed = new HashSet();
   const unreadable: BlobHash[] = [];
+  let hasGaps = false;
   const onLost: CopyDeps['onLost'] = ({ hash }, error) => {
+    hasGaps = true;
     // A missing blob is no loss: it was deleted after it was listed.
     if (error !== undefined) unreadable.push(hash);
   };
@@ -115,10 +122,15 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
     keyRecords: () => allRows(new SnapshotRows(store, keyRecords)),
     collectableBlobs: () => source.list({ collectableOnly: true }),
   });
-  await copyBlobs(copy, except(addingTo(source.list({ collectableOnly: false }), listed), redundant));
+  await copyBlobs(copy, except(recording(source.list({ collectableOnly: false }), listed, ofBlobs), redundant));
   // List these last, so that collectable blobs stored during the copy are not taken for standalone ones.
   const listedCollectable = new HashSet();
-  for await (const { hash } of source.list({ collectableOnly: true })) listedCollectable.add(hash);
+  let redundantCount = 0;
+  for await (const { hash } of recording(source.list({ collectableOnly: true }), listedCollectable, ofCollectable)) {
+    if (redundant.has(hash)) redundantCount++;
+  }
+  // A chunk that was left out may have become a standalone blob since.
+  if (redundantCount !== redundant.size) hasGaps = true;
   const present = new HashSet();
   for await (const { hash } of allBlobs(store)) present.add(hash);
   const incomplete: IncompleteRoot[] = [];
@@ -142,7 +154,11 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const losses = unreadable.length > 0 ? [cannotRead(unreadable)] : [];
   if (carried.all.length > 0) losses.push(carriedOver(carried.all));
   for (const root of incomplete) losses.push(await describeIncomplete(root, 'is only partly backed up'));
-  const about = await batcher.add(encodeAbout({ version: 1, cluster, taken }));
+  const fingerprints =
+    hasGaps || losses.length > 0
+      ? undefined
+      : [ofBlobs, ofCollectable, ofKeyRecords, ofMetadata].map((each) => each.finish());
+  const about = await batcher.add(encodeAbout({ version: 1, cluster, taken, fingerprints }));
   const blobs = { isStandalone, reachable, metadata, keyRecords, about };
   const root = await buildTree(
     itemsOf(repository, blobs),
@@ -150,6 +166,14 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   );
   await batcher.finish();
   return { tree: root.digest.hash, itemCount: root.itemCount, fileBytes: root.fileBytes, losses };
+}
+
+async function* recording(blobs: AsyncIterable<Digest>, hashes: HashSet, fingerprint: Fingerprint) {
+  for await (const blob of blobs) {
+    hashes.add(blob.hash);
+    fingerprint.addBlob(blob);
+    yield blob;
+  }
 }
 
 /** A damaged blob was not deleted, so the new snapshot keeps the repository's copy, which may be the last good one. */

@@ -7,11 +7,11 @@ import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { createHasher } from '../lib/blake3/hasher.js';
+import { createHasher, hashBytes } from '../lib/blake3/hasher.js';
 import type { CopyProgress } from './copy-blobs.js';
 
 export interface VerifyDeps {
-  readonly store: Pick<BlobStore, 'open'>;
+  readonly store: Pick<BlobStore, 'open' | 'readNow'>;
   readonly signal: AbortSignal;
   readonly progress?: Pick<CopyProgress, 'advance'> | undefined;
   /** Selects the blobs to read (default: all). The others are only checked for the existence of their files. */
@@ -23,14 +23,17 @@ export async function verifyBlobs(
   deps: VerifyDeps,
   blobs: AsyncIterable<Digest> | Iterable<Digest>,
 ): Promise<Digest[]> {
-  const { signal, progress, reads = () => true } = deps;
+  const { store, signal, progress, reads = () => true } = deps;
   const damaged: Digest[] = [];
+  const scratch = new Uint8Array(limits.packedBlobBytesMax);
   for await (const blob of blobs) {
     throwIfCanceled(signal);
     const isRead = reads(blob.hash);
     if (!isRead && blob.size <= limits.packedBlobBytesMax) continue;
     try {
-      if (!(await isWhole(deps, blob, isRead))) damaged.push(blob);
+      const size = isRead ? store.readNow?.(blob.hash, scratch) : undefined;
+      const isVerified = size !== undefined && hashesEqual(hashBytes(scratch.subarray(0, size)), blob.hash);
+      if (!isVerified && !(await isWhole(deps, blob, isRead))) damaged.push(blob);
     } catch (error) {
       if (!['corrupt', 'storage', 'not_found'].includes(errorCode(error))) throw error;
       damaged.push(blob);

@@ -103,6 +103,8 @@ it('starts over if a server restart has ended the GC hold', async () => {
       return source.holdAll(onLost);
     },
   });
+  // A backup of an unchanged server would need no hold.
+  await original.store.write(Buffer.from('a change'));
   await expect(backUp(original, repository, { adapt: always })).rejects.toMatchObject({ code: 'unavailable' });
 });
 

@@ -1,6 +1,7 @@
 // Helpers that back up an in-memory store to a repository and restore it.
 
 import { type BlobReader, readerOf } from '../../src/backup/copy-blobs.js';
+import { fingerprintsOf } from '../../src/backup/fingerprint.js';
 import { BackupRepository, type RepositoryStore } from '../../src/backup/repository.js';
 import { restoreAll } from '../../src/backup/restore-all.js';
 import { allBlobs, BackupSnapshot } from '../../src/backup/snapshot.js';
@@ -51,6 +52,10 @@ export async function backUp(original: Original, repository: BackupRepository, o
   const { plain, kv, holds } = original;
   const losses: string[] = [];
   let copiedBytes = 0;
+  const listKeyRecords = async (after: unknown) => {
+    const { value: row } = await keyRecordsOf(original).next();
+    return row && after === undefined ? [{ key: row.key, bytes: row.value }] : [];
+  };
   const taken = await takeBackup({
     source: adapt({
       ...(readerOf(plain) satisfies BlobReader),
@@ -58,6 +63,7 @@ export async function backUp(original: Original, repository: BackupRepository, o
       open: (hash) => plain.open(hash),
       keyRecords: () => keyRecordsOf(original),
       list: ({ collectableOnly }) => listed(plain, collectableOnly),
+      fingerprints: () => fingerprintsOf({ store: plain, kv, kinds: dataKinds, listKeyRecords }, signal),
       async *damaged() {},
       holdAll: async () => holds.begin(true),
     }),

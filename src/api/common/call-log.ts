@@ -64,7 +64,7 @@ export function callLogger(logger: DebugLogger): CallObserver {
 
 /** Calls that are expected to take long: open-ended streams and bulk operations. */
 const longCalls =
-  /^\S+\/(Watch\w*|\w*Hold\w*|SyncEvents|MessageStream|Publish|Subscribe|NegotiateBlobs|Fill|AwaitWrites|CollectParts|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ServerReflectionInfo)$| \/streams\//;
+  /^\S+\/(Watch\w*|\w*Hold\w*|SyncEvents|MessageStream|Publish|Subscribe|NegotiateBlobs|Fill|AwaitWrites|CollectParts|GetFingerprints|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ServerReflectionInfo)$| \/streams\//;
 
 /** Logs calls that take longer than `milliseconds` plus an allowance for the bytes they transfer. */
 export function slowCallLogger(logger: SlowCallLogger, milliseconds: number): CallObserver {

@@ -224,6 +224,7 @@ async function backUp(
     const damaged = await repository.verifySome(signal);
     const taken = await takeBackup({
       ...{ source, repository, kinds: dataKinds, clock, host: hostname(), signal, progress },
+      needsRepair: damaged.length > 0,
       onLoss: fail,
     });
     const left = await verifyBlobs({ store: repository.store, signal }, damaged);
@@ -253,6 +254,7 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
     list: ({ collectableOnly }: { readonly collectableOnly: boolean }) =>
       client.list({ partsOnly: collectableOnly, signal }),
     damaged: (vanished: readonly Digest[]) => damagedAt(client, signal, vanished),
+    fingerprints: () => retention.fingerprints({ signal }),
     holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
   };
 }

@@ -273,6 +273,13 @@ export class RetentionClient {
     }
   }
 
+  /** Yields hashes of the server's blobs, collectable blobs, key records and metadata, for backups. Each takes a scan. */
+  async *fingerprints({ signal }: CallOptions = {}): AsyncGenerator<string> {
+    for await (const { fingerprint } of streamed((options) => this.#service.getFingerprints({}, options), signal)) {
+      if (fingerprint !== '') yield fingerprint;
+    }
+  }
+
   /** Restores key records that `notes` returned, from any server. Existing aliases and newer values are kept. */
   async writeNotes(notes: readonly ListedKeyValue[], { signal }: CallOptions = {}): Promise<void> {
     for (const run of inRunsOf(notes, limits.keyRecordsInResponseCountMax)) {

@@ -9,7 +9,7 @@ const long =
   /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteKeys|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
 const watches = /\/Watch\w*$/;
 const streams =
-  /\/(Download|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|MeasureNames|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold|TakeBlob|RunSavingStep|ShareBlob)$/;
+  /\/(Download|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|GetFingerprints|MeasureNames|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold|TakeBlob|RunSavingStep|ShareBlob)$/;
 
 /** Services that carry names and text, which compress well, unlike blobs and digests. */
 const texts = /\.(Tree|Account|Meta|Member|Cluster|Event)Service\//;

@@ -126,7 +126,7 @@ function emptyNode(): OpenNode {
 }
 
 /** Builds a parent's reference to a node. `firstPath` is empty for the empty tree, which has no parent. */
-function partOf(node: Digest, items: readonly TreeItem[], parts: readonly TreePart[]): TreePart {
+export function partOf(node: Digest, items: readonly TreeItem[], parts: readonly TreePart[]): TreePart {
   let itemCount = items.length;
   let fileBytes = 0;
   for (const item of items) if (item.kind === 'file') fileBytes += item.digest.size;

@@ -3,6 +3,7 @@
 
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
+import { fingerprintsOf } from '../../backup/fingerprint.js';
 import type { BackgroundTime } from '../../base/async/background-time.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -133,6 +134,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       if (keyRecords === undefined) throw new CairnError('failed_precondition', 'this store has no key records');
       await mergeKeyRecords(keyRecords, records);
     },
+    fingerprints: (signal) => fingerprintsOf({ store: blobs, kv, kinds: dataKinds, listKeyRecords: listNotes }, signal),
     checkMetadata: () => guard.verify(),
     async beginHold(ofAll) {
       const ends = [holds.begin(ofAll), await backend.replication?.shareHold()];

@@ -4,6 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { BackupSnapshot } from '../../../src/backup/snapshot.js';
+import { withRepository } from '../../../src/cli/admin/backup.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
@@ -53,6 +55,20 @@ afterAll(async () => {
 });
 
 const digestOf = async (path: string) => (await runCairn(['hash', path])).stdout.split(' ')[0]!;
+
+it('records the fingerprints that the server computes, also of accounts and cache keys', async () => {
+  const repository = join(work, 'unchanged');
+  for (let night = 0; night < 2; night++) await printed('backup', repository, '--keep-last', '1');
+  await printed('backup', repository, '--check');
+  const client = connect(server.url, { user: 'root', password });
+  const computed: string[] = [];
+  for await (const fingerprint of (await client.retention()).fingerprints()) computed.push(fingerprint);
+  client.close();
+  const { about } = await withRepository(repository, false, async (opened) =>
+    BackupSnapshot.open(opened.store, await opened.find()),
+  );
+  expect(about.fingerprints).toEqual(computed);
+});
 
 it('restores everything into an empty data directory', async () => {
   const rest = keepBusy({ addresses: [server.url], user: 'root', password });

@@ -31,6 +31,8 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
   /** Throws while the metadata may be missing GC roots. */
   checkMetadata(): Promise<void>;
+  /** Yields the fingerprints of the listings that a backup reads. */
+  fingerprints(signal: AbortSignal): AsyncIterator<string>;
   readonly usage: Pick<UsageMeter, 'measure' | 'referrerWithin'>;
   collect(options: CollectAndSaveOptions): Promise<Collected & { readonly space?: SpaceReport }>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
@@ -106,6 +108,16 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     async checkMetadata() {
       await deps.checkMetadata();
       return {};
+    },
+    async *getFingerprints(_request, { signal }) {
+      const fingerprints = deps.fingerprints(signal);
+      for (;;) {
+        const computing = fingerprints.next();
+        for await (const isDone of untilDone(computing, clock)) if (!isDone) yield {};
+        const next = await computing;
+        if (next.done) return;
+        yield { fingerprint: next.value };
+      }
     },
     async listNotes({ after }) {
       const start = after.length === 0 ? undefined : toHash(after);
