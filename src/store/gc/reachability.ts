@@ -15,72 +15,40 @@ import { keyText } from '../../meta/keys.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../meta/kv.js';
 import { HashGroups } from './hash-groups.js';
 import type { Root, RootKind } from './root.js';
+import { RootGroups } from './root-groups.js';
 import { rootRows } from './root-rows.js';
 
-/** Roots whose keys share a prefix. */
-interface Group {
-  readonly kind: RootKind;
-  readonly prefix: string;
-  /** A new number is assigned each time the group is marked from scratch. */
-  readonly number: number;
-  /** A root was deleted or changed since the group was marked, so some marks may be stale. */
-  hasLostRoot: boolean;
-  /** A root with an unreadable tree node, which may therefore reference any blob. */
-  unreadable: Root | undefined;
-}
-
-class MarkedGroups {
-  readonly #byPrefix = new Map<string, Group>();
-  readonly #byNumber = new Map<number, Group>();
-  /** Each rehash calls this for every mark. Until a group is dropped, it needs no lookup. */
-  readonly #isInUse = (number: number) => this.#byNumber.size === this.#lastNumber || this.#byNumber.has(number);
+/** A group gets a new number each time it is marked from scratch. */
+class MarkedGroups extends RootGroups {
+  readonly #isInUse = (group: number) => this.has(group);
   readonly #blobs = new HashGroups({ keptWords: 2, isInUse: this.#isInUse });
   /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashGroups({ keptWords: 4, isInUse: this.#isInUse });
-  readonly unreadable = new Set<Group>();
-  #lastNumber = 0;
+  /** By group, a root with an unreadable tree node, which may therefore reference any blob. */
+  readonly unreadable = new Map<number, Root>();
 
-  /** Creates a group that `find` does not return until it is passed to `keep`. */
-  begin(kind: RootKind, prefix: string): Group {
-    const group: Group = { kind, prefix, number: ++this.#lastNumber, hasLostRoot: false, unreadable: undefined };
-    this.#byNumber.set(group.number, group);
-    return group;
-  }
-
-  /** Installs the group, replacing the one with the same prefix. */
-  keep(group: Group): void {
-    const old = this.find(group.prefix);
-    if (old !== undefined) this.drop(old);
-    this.#byPrefix.set(group.prefix, group);
-  }
-
-  drop(group: Group): void {
-    this.#byNumber.delete(group.number);
+  override drop(group: number): void {
+    super.drop(group);
     this.unreadable.delete(group);
-    if (this.find(group.prefix) === group) this.#byPrefix.delete(group.prefix);
   }
 
-  find(prefix: string): Group | undefined {
-    return this.#byPrefix.get(prefix);
-  }
-
-  groupsOf(blob: BlobHash): Group[] {
-    return this.#blobs.groupsOf(blob).map((number) => this.#byNumber.get(number)!);
+  groupsOf(blob: BlobHash): number[] {
+    return this.#blobs.groupsOf(blob);
   }
 
   /** Marks the blobs that are reachable from the root, and calls `onMark` with each. */
-  async mark(group: Group, root: Root, onMark: (blob: BlobHash) => void = () => {}): Promise<void> {
+  async mark(group: number, root: Root, onMark: (blob: BlobHash) => void = () => {}): Promise<void> {
     const add = (blob: BlobHash) => {
-      this.#blobs.add(blob, group.number);
+      this.#blobs.add(blob, group);
       onMark(blob);
     };
     const enter = (node: BlobHash) => {
       add(node);
-      return this.#nodes.add(node, group.number);
+      return this.#nodes.add(node, group);
     };
     if (await root.mark({ enter, add })) return;
-    group.unreadable ??= root;
-    this.unreadable.add(group);
+    // If another root has failed meanwhile, the group is dropped, and the one that it was to replace remains.
+    if (this.has(group) && !this.unreadable.has(group)) this.unreadable.set(group, root);
   }
 }
 
@@ -120,7 +88,7 @@ export class Reachability {
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, Root>> {
     const revision = await this.#bringUpToDate();
     const search = new Search(blobs);
-    for (const group of [...this.#marked.unreadable]) await this.#markAgain(group, revision, { search });
+    for (const group of [...this.#marked.unreadable.keys()]) await this.#markAgain(group, revision, { search });
     for (const blob of blobs) {
       for (const group of this.#marked.groupsOf(blob)) {
         if (!search.reachable.has(hashKey(blob))) await this.#markAgain(group, revision, { search });
@@ -132,17 +100,17 @@ export class Reachability {
   /** Fails with `failed_precondition` while any root is unreadable, since that root may reference any blob. */
   async findUnreachable(blobs: readonly BlobHash[], pause?: Pause): Promise<BlobHash[]> {
     const revision = await this.#bringUpToDate(pause);
-    for (const group of [...this.#marked.unreadable]) await this.#markAgain(group, revision, { pause });
+    for (const group of [...this.#marked.unreadable.keys()]) await this.#markAgain(group, revision, { pause });
     const unreachable: BlobHash[] = [];
     for (const blob of blobs) {
       let groups = this.#marked.groupsOf(blob);
-      while (groups.length > 0 && groups.every(({ hasLostRoot }) => hasLostRoot)) {
+      while (groups.length > 0 && groups.every((group) => this.#marked.hasLostRoot(group))) {
         await this.#markAgain(groups[0]!, revision, { pause });
         groups = this.#marked.groupsOf(blob);
       }
       if (groups.length === 0) unreachable.push(blob);
     }
-    for (const { unreadable } of this.#marked.unreadable) throw await unreadableRootError(unreadable!);
+    for (const root of this.#marked.unreadable.values()) throw await unreadableRootError(root);
     return unreachable;
   }
 
@@ -213,7 +181,7 @@ export class Reachability {
     return this.#follow(reached, await currentRevision(this.deps.kv));
   }
 
-  #groupOf(key: Uint8Array): Pick<Group, 'kind' | 'prefix'> | undefined {
+  #groupOf(key: Uint8Array): { readonly kind: RootKind; readonly prefix: string } | undefined {
     const text = keyText(key);
     const kind = this.deps.kinds.find(({ prefix }) => text.startsWith(prefix));
     return kind && { kind, prefix: kind.groupOf(text) };
@@ -233,16 +201,16 @@ export class Reachability {
   #recordLostRoot(key: Uint8Array): void {
     const found = this.#groupOf(key);
     const group = found && this.#marked.find(found.prefix);
-    if (group !== undefined) group.hasLostRoot = true;
+    if (group !== undefined) this.#marked.recordLostRoot(group);
   }
 
   /** Marks a group from scratch, and records the blobs that `search` is looking for. */
   async #markAgain(
-    old: Group,
+    old: number,
     revision: number,
     { search, pause }: { readonly search?: Search; readonly pause?: Pause | undefined },
   ): Promise<void> {
-    const { kind, prefix } = old;
+    const [kind, prefix] = [this.#marked.kindOf(old), this.#marked.prefixOf(old)];
     const group = this.#marked.begin(kind, prefix);
     let isEmpty = true;
     try {
