@@ -10,8 +10,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { hashHex } from '../../src/base/digest.js';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { frameFlags, frameTypes, settingNames } from '../../src/lib/http2/protocol.js';
 import { basic, password } from '../support/accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
@@ -103,7 +105,10 @@ async function withFixtures(round: (fixtures: Fixtures) => Promise<unknown>): Pr
   expect(await response.text()).toBe(untouched.bytes.toString());
   const log = server.stderr().slice(checkedLogLength);
   checkedLogLength += log.length;
-  expect(log.split('\n').filter((line) => /"level":[56]0|Warning/.test(line))).toEqual([]);
+  // A forced delete of the blob may overtake a download of the file that consists of it.
+  const forced = `chunk c_${hashHex(digestBlob(blob).hash)} is missing`;
+  const lines = log.split('\n').filter((line) => !line.includes(forced));
+  expect(lines.filter((line) => /"level":[56]0|Warning/.test(line))).toEqual([]);
   if (process.platform !== 'linux') return;
   const status = await readFile(`/proc/${server.child.pid}/status`, 'utf8');
   expect(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024).toBeLessThan(memoryMebibytesMax);
