@@ -34,6 +34,7 @@ import { memoryUnderLoad } from './scenarios/memory.js';
 import { aboutMetadata, metadataScenarios } from './scenarios/metadata.js';
 import { negotiations } from './scenarios/negotiate.js';
 import { placements } from './scenarios/placement.js';
+import { postgresFiles } from './scenarios/postgres-files.js';
 import { provenReads } from './scenarios/proven-reads.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
@@ -142,6 +143,12 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   blocks: (directory) => blocks(directory, quick ? 16 : 2048),
   streams: (directory) => compare(liveStreams(directory, quick ? 2 : 256), effort),
   metadata: (directory) => metadata(directory, quick ? 0.02 : 1),
+  'postgres-files': (directory) =>
+    postgresFiles(
+      directory,
+      quick ? { few: 10, many: 100, requests: 32 } : { few: 10_000, many: 1_000_000, requests: 2000 },
+      effort,
+    ),
   elections: (directory) => elections(directory, quick ? 1 : 30),
   placement: async () => (quick ? placements([10], 10) : placements([10, 30, 100, 1000, 5000], 1000)),
   replicas: (directory) => replicas(directory, quick ? 0.02 : 1, effort),

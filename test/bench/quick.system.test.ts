@@ -53,6 +53,7 @@ it('runs every scenario to its end', async () => {
     'Blocks',
     'Live',
     ...Array(5).fill('Metadata'),
+    'PostgreSQL',
     'Elections',
     'Placement',
     'Replication',
