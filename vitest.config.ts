@@ -8,6 +8,12 @@ import { compiledSource } from './test/support/compiled-source.js';
 // With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
+// No test may use the developer's AWS account, or query a real instance metadata service. Child processes inherit this.
+for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
+process.env.AWS_EC2_METADATA_DISABLED = 'true';
+process.env.AWS_CONFIG_FILE = '/nowhere/config';
+process.env.AWS_SHARED_CREDENTIALS_FILE = '/nowhere/credentials';
+
 const minute = 60_000;
 
 /** In the order in which they run. */

@@ -46,6 +46,9 @@ import { liveStreams } from './scenarios/streams.js';
 import { syncs } from './scenarios/sync.js';
 import { closeSharedServers, shareServers } from './servers.js';
 
+// No process that starts from here may query a real instance metadata service.
+process.env.AWS_EC2_METADATA_DISABLED = 'true';
+
 const quick = process.argv.includes('--quick');
 const flag = (name: string) => (process.argv.includes(name) ? process.argv[process.argv.indexOf(name) + 1] : undefined);
 const only = flag('--only');

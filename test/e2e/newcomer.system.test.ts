@@ -45,7 +45,7 @@ describeWith('a new user', 'script of util-linux', terminalProgram, () => {
     }
     [taken, free] = (await freePorts(2)) as [number, number];
     webServer = createServer((_, reply) => reply.end('<h1>Something else</h1>')).listen(taken, '127.0.0.1');
-    const env = { PATH: process.env.PATH, HOME: checkout, NO_UPDATE_NOTIFIER: '1' };
+    const env = { PATH: process.env.PATH, HOME: checkout, NO_UPDATE_NOTIFIER: '1', AWS_EC2_METADATA_DISABLED: 'true' };
     server = new ShellTerminal(checkout, env);
     person = new ShellTerminal(checkout, env);
   });

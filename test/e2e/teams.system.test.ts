@@ -34,7 +34,12 @@ async function followGuide(directory: string) {
   const [addRoot, serve] = first!.replaceAll('\\\n', '').trim().split('\n');
   const bash = (code: string, server?: string) => {
     const cairn = `cairn() { '${process.execPath}' '${bundledCairn}' "$@" <<< '${password}'; }\n`;
-    const env = { PATH: process.env.PATH, CAIRN_SERVER: server, XDG_CONFIG_HOME: directory };
+    const env = {
+      PATH: process.env.PATH,
+      CAIRN_SERVER: server,
+      XDG_CONFIG_HOME: directory,
+      AWS_EC2_METADATA_DISABLED: 'true',
+    };
     return run('bash', ['--norc', '-euc', cairn + code], [0], { cwd: directory, env });
   };
   await bash(addRoot!);

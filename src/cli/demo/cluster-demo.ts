@@ -18,6 +18,9 @@ import { etcdMembers, findEngine, seaweedPortsCount, seaweedServer, seaweedVaria
 import { cairnServer, type LocalProcess } from './local-process.js';
 import { findPostgres, postgresServer } from './postgres-process.js';
 
+// No process that starts from here may query a real instance metadata service.
+process.env.AWS_EC2_METADATA_DISABLED = 'true';
+
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const cairn = join(root, 'bin/cairn');
 const pollMilliseconds = 1000;

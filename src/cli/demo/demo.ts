@@ -14,6 +14,9 @@ import { serverConfig } from '../../server/config/config.js';
 import { startServer } from '../../server/server.js';
 import { demoTrees } from './demo-trees.js';
 
+// No process that starts from here may query a real instance metadata service.
+process.env.AWS_EC2_METADATA_DISABLED = 'true';
+
 interface DemoFile {
   /** Relative to the repository root. */
   readonly path: string;

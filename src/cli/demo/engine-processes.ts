@@ -43,6 +43,7 @@ export const seaweedVariables = (url: string) => ({
   AWS_ENDPOINT_URL: url,
   AWS_ACCESS_KEY_ID: 'cairn',
   AWS_SECRET_ACCESS_KEY: 'only-on-loopback',
+  AWS_EC2_METADATA_DISABLED: 'true',
 });
 
 /** A SeaweedFS server with the bucket `cairn`, which syncs writes before acknowledging them. `url` is its S3 endpoint. */
