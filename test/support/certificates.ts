@@ -77,6 +77,11 @@ export class TestAuthority {
     return readFileSync(this.ca);
   }
 
+  /** Node's TLS options for a server with the certificate `server`. */
+  get serverOptions() {
+    return { cert: readFileSync(this.server.cert), key: readFileSync(this.server.key), ca: this.trusted };
+  }
+
   remove(): void {
     if (this.#directory !== undefined) rmSync(this.#directory, { recursive: true });
   }

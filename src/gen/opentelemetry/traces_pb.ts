@@ -2,7 +2,7 @@
 // @generated from file opentelemetry/traces.proto (package opentelemetry, syntax proto3)
 /* eslint-disable */
 
-// The fields of OTLP 1's ExportTraceServiceRequest that Cairn sets, under their published numbers.
+// The fields of OTLP 1's ExportTraceServiceRequest and its response that Cairn uses, under their published numbers.
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file opentelemetry/traces.proto.
  */
 export const file_opentelemetry_traces: GenFile = /*@__PURE__*/
-  fileDesc("ChpvcGVudGVsZW1ldHJ5L3RyYWNlcy5wcm90bxINb3BlbnRlbGVtZXRyeSJFCg1FeHBvcnRSZXF1ZXN0EjQKDnJlc291cmNlX3NwYW5zGAEgAygLMhwub3BlbnRlbGVtZXRyeS5SZXNvdXJjZVNwYW5zImoKDVJlc291cmNlU3BhbnMSKQoIcmVzb3VyY2UYASABKAsyFy5vcGVudGVsZW1ldHJ5LlJlc291cmNlEi4KC3Njb3BlX3NwYW5zGAIgAygLMhkub3BlbnRlbGVtZXRyeS5TY29wZVNwYW5zIjcKCFJlc291cmNlEisKCmF0dHJpYnV0ZXMYASADKAsyFy5vcGVudGVsZW1ldHJ5LktleVZhbHVlIlUKClNjb3BlU3BhbnMSIwoFc2NvcGUYASABKAsyFC5vcGVudGVsZW1ldHJ5LlNjb3BlEiIKBXNwYW5zGAIgAygLMhMub3BlbnRlbGVtZXRyeS5TcGFuIiYKBVNjb3BlEgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoCSLZAgoEU3BhbhIQCgh0cmFjZV9pZBgBIAEoDBIPCgdzcGFuX2lkGAIgASgMEhMKC3RyYWNlX3N0YXRlGAMgASgJEhYKDnBhcmVudF9zcGFuX2lkGAQgASgMEgwKBG5hbWUYBSABKAkSJgoEa2luZBgGIAEoDjIYLm9wZW50ZWxlbWV0cnkuU3Bhbi5LaW5kEhwKFHN0YXJ0X3RpbWVfdW5peF9uYW5vGAcgASgGEhoKEmVuZF90aW1lX3VuaXhfbmFubxgIIAEoBhIrCgphdHRyaWJ1dGVzGAkgAygLMhcub3BlbnRlbGVtZXRyeS5LZXlWYWx1ZRIlCgZzdGF0dXMYDyABKAsyFS5vcGVudGVsZW1ldHJ5LlN0YXR1cyI9CgRLaW5kEg8KC1VOU1BFQ0lGSUVEEAASDAoISU5URVJOQUwQARIKCgZTRVJWRVIQAhIKCgZDTElFTlQQAyJpCgZTdGF0dXMSDwoHbWVzc2FnZRgCIAEoCRIoCgRjb2RlGAMgASgOMhoub3BlbnRlbGVtZXRyeS5TdGF0dXMuQ29kZSIkCgRDb2RlEgkKBVVOU0VUEAASBgoCT0sQARIJCgVFUlJPUhACIjwKCEtleVZhbHVlEgsKA2tleRgBIAEoCRIjCgV2YWx1ZRgCIAEoCzIULm9wZW50ZWxlbWV0cnkuVmFsdWUiPQoFVmFsdWUSFgoMc3RyaW5nX3ZhbHVlGAEgASgJSAASEwoJaW50X3ZhbHVlGAMgASgDSABCBwoFdmFsdWVCFVoTY2Fpcm4vb3BlbnRlbGVtZXRyeWIGcHJvdG8z");
+  fileDesc("ChpvcGVudGVsZW1ldHJ5L3RyYWNlcy5wcm90bxINb3BlbnRlbGVtZXRyeSJFCg1FeHBvcnRSZXF1ZXN0EjQKDnJlc291cmNlX3NwYW5zGAEgAygLMhwub3BlbnRlbGVtZXRyeS5SZXNvdXJjZVNwYW5zIkgKDkV4cG9ydFJlc3BvbnNlEjYKD3BhcnRpYWxfc3VjY2VzcxgBIAEoCzIdLm9wZW50ZWxlbWV0cnkuUGFydGlhbFN1Y2Nlc3MiPwoOUGFydGlhbFN1Y2Nlc3MSFgoOcmVqZWN0ZWRfc3BhbnMYASABKAMSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJqCg1SZXNvdXJjZVNwYW5zEikKCHJlc291cmNlGAEgASgLMhcub3BlbnRlbGVtZXRyeS5SZXNvdXJjZRIuCgtzY29wZV9zcGFucxgCIAMoCzIZLm9wZW50ZWxlbWV0cnkuU2NvcGVTcGFucyI3CghSZXNvdXJjZRIrCgphdHRyaWJ1dGVzGAEgAygLMhcub3BlbnRlbGVtZXRyeS5LZXlWYWx1ZSJVCgpTY29wZVNwYW5zEiMKBXNjb3BlGAEgASgLMhQub3BlbnRlbGVtZXRyeS5TY29wZRIiCgVzcGFucxgCIAMoCzITLm9wZW50ZWxlbWV0cnkuU3BhbiImCgVTY29wZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAki2QIKBFNwYW4SEAoIdHJhY2VfaWQYASABKAwSDwoHc3Bhbl9pZBgCIAEoDBITCgt0cmFjZV9zdGF0ZRgDIAEoCRIWCg5wYXJlbnRfc3Bhbl9pZBgEIAEoDBIMCgRuYW1lGAUgASgJEiYKBGtpbmQYBiABKA4yGC5vcGVudGVsZW1ldHJ5LlNwYW4uS2luZBIcChRzdGFydF90aW1lX3VuaXhfbmFubxgHIAEoBhIaChJlbmRfdGltZV91bml4X25hbm8YCCABKAYSKwoKYXR0cmlidXRlcxgJIAMoCzIXLm9wZW50ZWxlbWV0cnkuS2V5VmFsdWUSJQoGc3RhdHVzGA8gASgLMhUub3BlbnRlbGVtZXRyeS5TdGF0dXMiPQoES2luZBIPCgtVTlNQRUNJRklFRBAAEgwKCElOVEVSTkFMEAESCgoGU0VSVkVSEAISCgoGQ0xJRU5UEAMiaQoGU3RhdHVzEg8KB21lc3NhZ2UYAiABKAkSKAoEY29kZRgDIAEoDjIaLm9wZW50ZWxlbWV0cnkuU3RhdHVzLkNvZGUiJAoEQ29kZRIJCgVVTlNFVBAAEgYKAk9LEAESCQoFRVJST1IQAiI8CghLZXlWYWx1ZRILCgNrZXkYASABKAkSIwoFdmFsdWUYAiABKAsyFC5vcGVudGVsZW1ldHJ5LlZhbHVlIj0KBVZhbHVlEhYKDHN0cmluZ192YWx1ZRgBIAEoCUgAEhMKCWludF92YWx1ZRgDIAEoA0gAQgcKBXZhbHVlQhVaE2NhaXJuL29wZW50ZWxlbWV0cnliBnByb3RvMw");
 
 /**
  * @generated from message opentelemetry.ExportRequest
@@ -30,6 +30,45 @@ export type ExportRequest = Message<"opentelemetry.ExportRequest"> & {
  */
 export const ExportRequestSchema: GenMessage<ExportRequest> = /*@__PURE__*/
   messageDesc(file_opentelemetry_traces, 0);
+
+/**
+ * @generated from message opentelemetry.ExportResponse
+ */
+export type ExportResponse = Message<"opentelemetry.ExportResponse"> & {
+  /**
+   * @generated from field: opentelemetry.PartialSuccess partial_success = 1;
+   */
+  partialSuccess?: PartialSuccess | undefined;
+};
+
+/**
+ * Describes the message opentelemetry.ExportResponse.
+ * Use `create(ExportResponseSchema)` to create a new message.
+ */
+export const ExportResponseSchema: GenMessage<ExportResponse> = /*@__PURE__*/
+  messageDesc(file_opentelemetry_traces, 1);
+
+/**
+ * @generated from message opentelemetry.PartialSuccess
+ */
+export type PartialSuccess = Message<"opentelemetry.PartialSuccess"> & {
+  /**
+   * @generated from field: int64 rejected_spans = 1;
+   */
+  rejectedSpans: bigint;
+
+  /**
+   * @generated from field: string error_message = 2;
+   */
+  errorMessage: string;
+};
+
+/**
+ * Describes the message opentelemetry.PartialSuccess.
+ * Use `create(PartialSuccessSchema)` to create a new message.
+ */
+export const PartialSuccessSchema: GenMessage<PartialSuccess> = /*@__PURE__*/
+  messageDesc(file_opentelemetry_traces, 2);
 
 /**
  * @generated from message opentelemetry.ResourceSpans
@@ -51,7 +90,7 @@ export type ResourceSpans = Message<"opentelemetry.ResourceSpans"> & {
  * Use `create(ResourceSpansSchema)` to create a new message.
  */
 export const ResourceSpansSchema: GenMessage<ResourceSpans> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 1);
+  messageDesc(file_opentelemetry_traces, 3);
 
 /**
  * @generated from message opentelemetry.Resource
@@ -68,7 +107,7 @@ export type Resource = Message<"opentelemetry.Resource"> & {
  * Use `create(ResourceSchema)` to create a new message.
  */
 export const ResourceSchema: GenMessage<Resource> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 2);
+  messageDesc(file_opentelemetry_traces, 4);
 
 /**
  * @generated from message opentelemetry.ScopeSpans
@@ -90,7 +129,7 @@ export type ScopeSpans = Message<"opentelemetry.ScopeSpans"> & {
  * Use `create(ScopeSpansSchema)` to create a new message.
  */
 export const ScopeSpansSchema: GenMessage<ScopeSpans> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 3);
+  messageDesc(file_opentelemetry_traces, 5);
 
 /**
  * @generated from message opentelemetry.Scope
@@ -112,7 +151,7 @@ export type Scope = Message<"opentelemetry.Scope"> & {
  * Use `create(ScopeSchema)` to create a new message.
  */
 export const ScopeSchema: GenMessage<Scope> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 4);
+  messageDesc(file_opentelemetry_traces, 6);
 
 /**
  * @generated from message opentelemetry.Span
@@ -180,7 +219,7 @@ export type Span = Message<"opentelemetry.Span"> & {
  * Use `create(SpanSchema)` to create a new message.
  */
 export const SpanSchema: GenMessage<Span> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 5);
+  messageDesc(file_opentelemetry_traces, 7);
 
 /**
  * @generated from enum opentelemetry.Span.Kind
@@ -211,7 +250,7 @@ export enum Span_Kind {
  * Describes the enum opentelemetry.Span.Kind.
  */
 export const Span_KindSchema: GenEnum<Span_Kind> = /*@__PURE__*/
-  enumDesc(file_opentelemetry_traces, 5, 0);
+  enumDesc(file_opentelemetry_traces, 7, 0);
 
 /**
  * @generated from message opentelemetry.Status
@@ -233,7 +272,7 @@ export type Status = Message<"opentelemetry.Status"> & {
  * Use `create(StatusSchema)` to create a new message.
  */
 export const StatusSchema: GenMessage<Status> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 6);
+  messageDesc(file_opentelemetry_traces, 8);
 
 /**
  * @generated from enum opentelemetry.Status.Code
@@ -259,7 +298,7 @@ export enum Status_Code {
  * Describes the enum opentelemetry.Status.Code.
  */
 export const Status_CodeSchema: GenEnum<Status_Code> = /*@__PURE__*/
-  enumDesc(file_opentelemetry_traces, 6, 0);
+  enumDesc(file_opentelemetry_traces, 8, 0);
 
 /**
  * @generated from message opentelemetry.KeyValue
@@ -281,7 +320,7 @@ export type KeyValue = Message<"opentelemetry.KeyValue"> & {
  * Use `create(KeyValueSchema)` to create a new message.
  */
 export const KeyValueSchema: GenMessage<KeyValue> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 7);
+  messageDesc(file_opentelemetry_traces, 9);
 
 /**
  * @generated from message opentelemetry.Value
@@ -310,5 +349,5 @@ export type Value = Message<"opentelemetry.Value"> & {
  * Use `create(ValueSchema)` to create a new message.
  */
 export const ValueSchema: GenMessage<Value> = /*@__PURE__*/
-  messageDesc(file_opentelemetry_traces, 8);
+  messageDesc(file_opentelemetry_traces, 10);
 

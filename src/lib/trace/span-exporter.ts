@@ -1,24 +1,39 @@
 // Exports spans in batches over OTLP/HTTP. Transient failures are retried with backoff while a bounded queue fills.
 // Calls never wait for the export.
 
+import { Agent, type IncomingMessage, request } from 'node:http';
+import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import type { SecureContext } from 'node:tls';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { fromBinary } from '@bufbuild/protobuf';
 import { backoff } from '../../base/async/backoff.js';
-import { type Clock, sleep } from '../../base/clock.js';
+import { type Clock, parseTime, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+import { ExportResponseSchema, type PartialSuccess } from '../../gen/opentelemetry/traces_pb.js';
 import { encodeSpans, type FinishedSpan } from './finished-span.js';
 import type { TraceSettings } from './trace-settings.js';
 
 export interface SpanExporterDeps {
-  readonly settings: Omit<TraceSettings, 'sampling'>;
+  readonly settings: Omit<TraceSettings, 'sampling' | 'tlsFiles'>;
+  /** The contents of the settings' `tlsFiles`. */
+  readonly secureContext?: SecureContext | undefined;
   /** Cairn's version. */
   readonly version: string;
   readonly clock: Clock;
   readonly random: Random;
   /** Called with an error when export starts failing, and with the count of dropped spans when it recovers. */
   readonly onTrouble: (error: CairnError | undefined, lostCount: number) => void;
+}
+
+interface Outcome {
+  /** Its code is `unavailable` if a retry may succeed. */
+  readonly error?: CairnError;
+  /** Set if the collector rejected only some of the spans. */
+  readonly rejectedCount?: number;
+  readonly retryAfterMilliseconds?: number;
 }
 
 const retryableStatuses = [429, 502, 503, 504];
@@ -32,8 +47,16 @@ export class SpanExporter {
   /** The first aborts backoff pauses; the second aborts the request in flight. */
   readonly #closing = new AbortController();
   readonly #closed = new AbortController();
+  readonly #agent: Agent;
 
-  constructor(private readonly deps: SpanExporterDeps) {}
+  constructor(private readonly deps: SpanExporterDeps) {
+    const options = {
+      keepAlive: true,
+      timeout: limits.spansIdleConnectionMilliseconds,
+      secureContext: deps.secureContext,
+    };
+    this.#agent = deps.settings.url.protocol === 'https:' ? new TlsAgent(options) : new Agent(options);
+  }
 
   readonly add = (span: FinishedSpan): void => {
     const { clock, settings } = this.deps;
@@ -54,6 +77,7 @@ export class SpanExporter {
     this.#send();
     await this.#sending;
     cancel();
+    this.#agent.destroy();
   }
 
   #send(): void {
@@ -66,17 +90,19 @@ export class SpanExporter {
     for (let failures = 0; this.#waiting.length > 0; ) {
       const spans = this.#waiting.slice(0, limits.spansPerRequestCountMax);
       const isLast = this.#closing.signal.aborted;
-      const error = await this.#post(encodeSpans(this.deps.settings.source, this.deps.version, spans));
+      const outcome = await this.#post(encodeSpans(this.deps.settings.source, this.deps.version, spans));
+      const { error, rejectedCount = spans.length, retryAfterMilliseconds = 0 } = outcome;
       const isRetryable = error?.code === 'unavailable';
       if (error === undefined || !isRetryable) this.#waiting.splice(0, spans.length);
-      if (error !== undefined && !isRetryable) this.#lostCount += spans.length;
+      if (error !== undefined && !isRetryable) this.#lostCount += rejectedCount;
       this.#report(error);
       if (!isRetryable) {
         failures = 0;
         continue;
       }
       if (isLast) break;
-      await sleep(clock, backoff(failures++, limits.spansRetryMilliseconds, random), this.#closing.signal);
+      const pause = Math.max(backoff(failures++, limits.spansRetryMilliseconds, random), retryAfterMilliseconds);
+      await sleep(clock, pause, this.#closing.signal);
     }
     this.#sending = undefined;
   }
@@ -88,33 +114,73 @@ export class SpanExporter {
     if (error === undefined) this.#lostCount = 0;
   }
 
-  /** Resolves with the error, if any. Its code is `unavailable` if a retry may succeed. */
-  async #post(spans: Uint8Array): Promise<CairnError | undefined> {
+  async #post(spans: Uint8Array): Promise<Outcome> {
     const { clock, settings } = this.deps;
     const { url, headers, isCompressed, timeoutMilliseconds } = settings;
     const late = new AbortController();
-    const cancel = clock.after(timeoutMilliseconds, () => late.abort(new Error('timed out')));
+    const cancel =
+      timeoutMilliseconds === 0
+        ? undefined
+        : clock.after(timeoutMilliseconds, () => late.abort(new Error('timed out')));
     try {
-      const response = await fetch(url, {
+      const body = isCompressed ? await promisify(gzip)(spans) : spans;
+      const options = {
+        agent: this.#agent,
         method: 'POST',
         headers: {
           ...headers,
           'content-type': 'application/x-protobuf',
           ...(isCompressed && { 'content-encoding': 'gzip' }),
         },
-        body: isCompressed ? await promisify(gzip)(spans) : spans,
-        redirect: 'error',
         signal: AbortSignal.any([late.signal, this.#closed.signal]),
-      });
-      // Drain the body, so that the connection can be reused.
-      await response.arrayBuffer();
-      if (response.ok) return undefined;
-      const code = retryableStatuses.includes(response.status) ? 'unavailable' : 'failed_precondition';
-      return new CairnError(code, `${url.host} responded with status ${response.status}`);
+      };
+      const send = url.protocol === 'https:' ? tlsRequest : request;
+      const response = await new Promise<IncomingMessage>((resolve, reject) =>
+        send(url, options, resolve).on('error', reject).end(body),
+      );
+      return this.#outcomeOf(response, await readBody(response));
     } catch (cause) {
-      return new CairnError('unavailable', `no response from ${url.host}`, { cause });
+      return { error: new CairnError('unavailable', `no response from ${url.host}`, { cause }) };
     } finally {
-      cancel();
+      cancel?.();
     }
+  }
+
+  #outcomeOf({ statusCode: status = 0, headers }: IncomingMessage, body: Uint8Array): Outcome {
+    const { host } = this.deps.settings.url;
+    if (status >= 300) {
+      const code = retryableStatuses.includes(status) ? 'unavailable' : 'failed_precondition';
+      const after = headers['retry-after'] ?? '0';
+      const pause = /^\d+$/.test(after) ? 1000 * Number(after) : parseTime(after) - this.deps.clock.now();
+      return {
+        error: new CairnError(code, `${host} responded with status ${status}`),
+        retryAfterMilliseconds: Math.min(pause || 0, limits.spansRetryAfterMillisecondsMax),
+      };
+    }
+    const { rejectedSpans = 0n, errorMessage } = partialSuccessIn(body) ?? {};
+    if (rejectedSpans <= 0n) return {};
+    return {
+      error: new CairnError('failed_precondition', `${host} rejected some spans: ${errorMessage}`),
+      rejectedCount: Number(rejectedSpans),
+    };
+  }
+}
+
+/** Truncates a long body. */
+async function readBody(response: IncomingMessage): Promise<Uint8Array> {
+  let body = Buffer.alloc(0);
+  for await (const piece of response) {
+    body = Buffer.concat([body, piece]);
+    if (body.length > limits.spansResponseBytesMax) break;
+  }
+  return body;
+}
+
+function partialSuccessIn(body: Uint8Array): PartialSuccess | undefined {
+  try {
+    return fromBinary(ExportResponseSchema, body).partialSuccess;
+  } catch {
+    // Some collectors acknowledge with text.
+    return undefined;
   }
 }

@@ -1,5 +1,6 @@
-// Reads trace settings from OpenTelemetry's environment variables for the SDK and the OTLP exporter. Invalid values
-// throw `invalid_argument`.
+// Reads trace settings from OpenTelemetry's environment variables for the SDK and the OTLP exporter. As its
+// specification requires, choices are case-insensitive, and an unknown choice or a malformed number is ignored with a
+// warning.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -13,8 +14,10 @@ export interface TraceSettings {
   /** Sent with each request, for collectors that need an API key. */
   readonly headers: Readonly<Record<string, string>>;
   readonly isCompressed: boolean;
-  /** Timeout of one export request. */
+  /** Timeout of one export request; 0 means none. */
   readonly timeoutMilliseconds: number;
+  /** Paths of PEM files: the authorities to trust, and the client's certificate and key. */
+  readonly tlsFiles: Readonly<Record<'ca' | 'cert' | 'key', string | undefined>>;
   /** How long spans are held back for batching. */
   readonly delayMilliseconds: number;
   readonly sampling: Sampling;
@@ -22,34 +25,41 @@ export interface TraceSettings {
   readonly source: Attributes;
 }
 
-/** Returns undefined if tracing is off. */
-export function readTraceSettings(variables: Variables): TraceSettings | undefined {
-  /** The trace-specific variable overrides the general one. An empty value counts as unset. */
-  const exporter = (name: string): [name: string, value: string] | undefined => {
-    const names = [`OTEL_EXPORTER_OTLP_TRACES_${name}`, `OTEL_EXPORTER_OTLP_${name}`];
-    const found = names.find((each) => variables[each]);
-    return found === undefined ? undefined : [found, variables[found]!];
-  };
+type Setting = readonly [name: string, value: string];
+type Warn = (message: string) => void;
+
+/** Returns undefined if tracing is off. Throws `invalid_argument` if no export could succeed with these settings. */
+export function readTraceSettings(variables: Variables, warn: Warn): TraceSettings | undefined {
+  /** An empty value counts as unset. */
+  const setting = (name: string): Setting | undefined => (variables[name] ? [name, variables[name]] : undefined);
+  const exporter = (name: string) =>
+    setting(`OTEL_EXPORTER_OTLP_TRACES_${name}`) ?? setting(`OTEL_EXPORTER_OTLP_${name}`);
   const endpoint = exporter('ENDPOINT');
-  const isOff = variables.OTEL_SDK_DISABLED?.toLowerCase() === 'true' || variables.OTEL_TRACES_EXPORTER === 'none';
+  const isOff =
+    variables.OTEL_SDK_DISABLED?.toLowerCase() === 'true' || variables.OTEL_TRACES_EXPORTER?.toLowerCase() === 'none';
   if (endpoint === undefined || isOff) return undefined;
-  const [protocolName, protocol] = exporter('PROTOCOL') ?? ['', 'http/protobuf'];
-  if (protocol !== 'http/protobuf') {
-    throw wrong(protocolName, protocol, 'http/protobuf, which collectors accept on port 4318');
+  const protocol = exporter('PROTOCOL');
+  // An OTLP/HTTP collector accepts both encodings on the same path.
+  if (readChoice(protocol, ['http/protobuf', 'http/json', 'grpc'], warn) === 'grpc') {
+    throw new CairnError(
+      'invalid_argument',
+      `${protocol![0]} is grpc: expected http/protobuf, which collectors accept on port 4318`,
+    );
   }
-  const [compressionName, compression] = exporter('COMPRESSION') ?? ['', 'none'];
-  if (!['gzip', 'none'].includes(compression)) throw wrong(compressionName, compression, 'gzip or none');
+  const sampler = readChoice(setting('OTEL_TRACES_SAMPLER'), Object.keys(samplers), warn) ?? 'parentbased_always_on';
   const { OTEL_RESOURCE_ATTRIBUTES: attributes, OTEL_SERVICE_NAME: name } = variables;
   return {
     url: readEndpoint(...endpoint),
     headers: readPairs(...(exporter('HEADERS') ?? ['', ''])),
-    isCompressed: compression === 'gzip',
-    timeoutMilliseconds: readMilliseconds(...(exporter('TIMEOUT') ?? ['', `${limits.spansExportTimeoutMilliseconds}`])),
-    delayMilliseconds: readMilliseconds(
-      'OTEL_BSP_SCHEDULE_DELAY',
-      variables.OTEL_BSP_SCHEDULE_DELAY || `${limits.spansDelayMilliseconds}`,
-    ),
-    sampling: readSampling(variables),
+    isCompressed: readChoice(exporter('COMPRESSION'), ['gzip', 'none'], warn) === 'gzip',
+    timeoutMilliseconds: readMilliseconds(exporter('TIMEOUT'), warn) ?? limits.spansExportTimeoutMilliseconds,
+    tlsFiles: {
+      ca: exporter('CERTIFICATE')?.[1],
+      cert: exporter('CLIENT_CERTIFICATE')?.[1],
+      key: exporter('CLIENT_KEY')?.[1],
+    },
+    delayMilliseconds: readMilliseconds(setting('OTEL_BSP_SCHEDULE_DELAY'), warn) ?? limits.spansDelayMilliseconds,
+    sampling: samplers[sampler]!(() => readShare(setting('OTEL_TRACES_SAMPLER_ARG'), warn) ?? 1),
     source: {
       'service.name': 'cairn',
       ...readPairs('OTEL_RESOURCE_ATTRIBUTES', attributes ?? ''),
@@ -61,7 +71,8 @@ export function readTraceSettings(variables: Variables): TraceSettings | undefin
 function readEndpoint(name: string, text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || url.username + url.password !== '') {
-    throw wrong(name, text, 'http://HOST:PORT or https://HOST:PORT');
+    // Do not quote the value, which may contain a password.
+    throw new CairnError('invalid_argument', `${name} must have the form http://HOST:PORT or https://HOST:PORT`);
   }
   // A trace-specific endpoint is used as it is.
   if (name === 'OTEL_EXPORTER_OTLP_ENDPOINT') url.pathname = `${url.pathname.replace(/\/$/, '')}/v1/traces`;
@@ -83,11 +94,6 @@ function readPairs(name: string, text: string): Record<string, string> {
   );
 }
 
-function readMilliseconds(name: string, text: string): number {
-  if (/^\d{1,9}$/.test(text)) return Number(text);
-  throw wrong(name, text, 'a number of milliseconds');
-}
-
 const samplers: Readonly<Record<string, (share: () => number) => Sampling>> = {
   always_on: () => ({ followsCaller: false, share: 1 }),
   always_off: () => ({ followsCaller: false, share: 0 }),
@@ -97,16 +103,23 @@ const samplers: Readonly<Record<string, (share: () => number) => Sampling>> = {
   parentbased_traceidratio: (share) => ({ followsCaller: true, share: share() }),
 };
 
-function readSampling({ OTEL_TRACES_SAMPLER: name, OTEL_TRACES_SAMPLER_ARG: share }: Variables): Sampling {
-  const sampler = Object.hasOwn(samplers, name || 'parentbased_always_on') && samplers[name || 'parentbased_always_on'];
-  if (!sampler) throw wrong('OTEL_TRACES_SAMPLER', name!, `one of ${Object.keys(samplers).join(', ')}`);
-  return sampler(() => {
-    const part = Number(share || 1);
-    if (part >= 0 && part <= 1) return part;
-    throw wrong('OTEL_TRACES_SAMPLER_ARG', share!, 'a number from 0 to 1');
-  });
+function readChoice(setting: Setting | undefined, choices: readonly string[], warn: Warn): string | undefined {
+  const choice = choices.find((each) => each === setting?.[1].toLowerCase());
+  return choice ?? ignore(setting, `one of ${choices.join(', ')}`, warn);
 }
 
-function wrong(name: string, value: string, expected: string): CairnError {
-  return new CairnError('invalid_argument', `${name} is ${JSON.stringify(value)}: expected ${expected}`);
+function readMilliseconds(setting: Setting | undefined, warn: Warn): number | undefined {
+  return setting && /^\d{1,9}$/.test(setting[1])
+    ? Number(setting[1])
+    : ignore(setting, 'a number of milliseconds', warn);
+}
+
+function readShare(setting: Setting | undefined, warn: Warn): number | undefined {
+  const share = Number(setting?.[1]);
+  return share >= 0 && share <= 1 ? share : ignore(setting, 'a number from 0 to 1', warn);
+}
+
+function ignore(setting: Setting | undefined, expected: string, warn: Warn): undefined {
+  if (setting !== undefined)
+    warn(`${setting[0]} is ${JSON.stringify(setting[1])}, and is ignored: expected ${expected}`);
 }

@@ -1,6 +1,7 @@
 // Sets up OpenTelemetry tracing if the environment names a collector. Otherwise the tracing code is not loaded.
 
 import type { IncomingHttpHeaders } from 'node:http';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import type { RequestListeners } from '../../api/common/request-listener.js';
 import { isForNodes } from '../../api/listener/dispatcher.js';
 import type { Clock } from '../../base/clock.js';
@@ -9,6 +10,7 @@ import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { TraceSettings } from '../../lib/trace/trace-settings.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
+import { readPem } from '../config/read-pem.js';
 import { version } from '../version.js';
 
 export interface TracingDeps {
@@ -29,10 +31,20 @@ export async function openTracing({ config, logger, clock, random }: TracingDeps
   if (!Object.keys(config.openTelemetry).some((name) => name.endsWith('_ENDPOINT'))) return undefined;
   const { readTraceSettings } = await import('../../lib/trace/trace-settings.js');
   let settings: TraceSettings | undefined;
+  let secureContext: SecureContext | undefined;
   try {
-    settings = readTraceSettings(config.openTelemetry);
+    settings = readTraceSettings(config.openTelemetry, (message) => logger.warn(message));
+    if (settings?.url.protocol === 'https:') {
+      const { ca, cert, key } = settings.tlsFiles;
+      secureContext = createSecureContext({
+        ca: ca && readPem(ca),
+        cert: cert && readPem(cert),
+        key: key && readPem(key),
+      });
+    }
   } catch (err) {
     logger.warn({ err }, 'invalid OpenTelemetry settings; tracing is off');
+    return undefined;
   }
   if (settings === undefined) return undefined;
   const [{ CallTracer }, { SpanExporter }] = await Promise.all([
@@ -41,7 +53,7 @@ export async function openTracing({ config, logger, clock, random }: TracingDeps
   ]);
   const source = { 'service.instance.id': config.nodeId, 'service.version': version, ...settings.source };
   const exporter = new SpanExporter({
-    ...{ settings: { ...settings, source }, version, clock, random },
+    ...{ settings: { ...settings, source }, secureContext, version, clock, random },
     onTrouble(err, lost) {
       if (err !== undefined) logger.warn({ err }, 'exporting traces failed');
       else logger.info({ lost }, 'exporting traces works again');

@@ -1,10 +1,11 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import type { FinishedSpan } from '../../../src/lib/trace/finished-span.js';
 import { SpanExporter } from '../../../src/lib/trace/span-exporter.js';
 import { readTraceSettings } from '../../../src/lib/trace/trace-settings.js';
 import { seededRandom } from '../../support/random.js';
+import { type ScriptedResponse, startScriptedServer } from '../../support/scripted-server.js';
 import { TraceCollector } from '../../support/trace-collector.js';
 
 const span: FinishedSpan = {
@@ -18,18 +19,23 @@ const timeouts: readonly number[] = [limits.spansExportTimeoutMilliseconds, limi
 let collector: TraceCollector;
 /** The reports of `onTrouble`: an error code, or on recovery the count of dropped spans. */
 let events: (string | number)[];
+/** The duration of each timer that the exporter has set. */
+let timers: number[];
 let exporter: SpanExporter;
 
 function open(variables: Readonly<Record<string, string>> = {}): SpanExporter {
   events = [];
+  timers = [];
   exporter = new SpanExporter({
-    settings: readTraceSettings({ ...collector.variables, ...variables })!,
+    settings: readTraceSettings({ ...collector.variables, ...variables }, expect.fail)!,
     version: '1',
     // Shorten the pauses, but allow responses as long as a busy machine needs.
     clock: {
       ...systemClock,
-      after: (milliseconds, callback) =>
-        systemClock.after(timeouts.includes(milliseconds) ? 60_000 : milliseconds / 50, callback),
+      after: (milliseconds, callback) => {
+        timers.push(milliseconds);
+        return systemClock.after(timeouts.includes(milliseconds) ? 60_000 : milliseconds / 50, callback);
+      },
     },
     random: seededRandom(1),
     onTrouble: (error, lost) => events.push(error?.code ?? lost),
@@ -91,4 +97,33 @@ it('flushes on close, without waiting for an unreachable collector', async () =>
   collector.close();
   await exporter.close();
   expect(events).toEqual(['unavailable']);
+});
+
+/** Opens an exporter whose collector sends this response first, and then accepts everything. */
+async function openWith(first: ScriptedResponse): Promise<SpanExporter> {
+  const server = await startScriptedServer((_, index) => (index === 0 ? first : { body: 'OK' }));
+  onTestFinished(server.close);
+  return open({ OTEL_EXPORTER_OTLP_ENDPOINT: server.url });
+}
+
+it('waits as long as Retry-After requests', async () => {
+  (await openWith({ status: 429, headers: { 'retry-after': '17' } })).add(span);
+  await expect.poll(() => events).toEqual(['unavailable', 0]);
+  expect(timers).toContain(17_000);
+});
+
+it('counts the spans that a partial success rejects', async () => {
+  // partial_success { rejected_spans: 2 }
+  await openWith({ body: Uint8Array.of(0x0a, 2, 0x08, 2) });
+  for (let i = 0; i < 3; i++) exporter.add(span);
+  await expect.poll(() => events).toEqual(['failed_precondition']);
+  exporter.add(span);
+  await expect.poll(() => events).toEqual(['failed_precondition', 2]);
+});
+
+it('treats a timeout of 0 as none', async () => {
+  open({ OTEL_EXPORTER_OTLP_TIMEOUT: '0' }).add(span);
+  await exporter.close();
+  expect(timers).not.toContain(0);
+  expect(collector.spans).toHaveLength(1);
 });

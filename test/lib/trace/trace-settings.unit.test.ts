@@ -2,11 +2,12 @@ import { expect, it } from 'vitest';
 import { readTraceSettings, type Variables } from '../../../src/lib/trace/trace-settings.js';
 
 const endpoint = { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://collector:4318' };
-const read = (variables: Variables) => readTraceSettings({ ...endpoint, ...variables });
+const read = (variables: Variables, warn: (message: string) => void = expect.fail) =>
+  readTraceSettings({ ...endpoint, ...variables }, warn);
 
 it('enables tracing only if an endpoint is set and tracing is not disabled', () => {
-  expect(readTraceSettings({ OTEL_SERVICE_NAME: 'blobs' })).toBeUndefined();
-  expect(readTraceSettings({ OTEL_EXPORTER_OTLP_ENDPOINT: '' })).toBeUndefined();
+  expect(readTraceSettings({ OTEL_SERVICE_NAME: 'blobs' }, expect.fail)).toBeUndefined();
+  expect(read({ OTEL_EXPORTER_OTLP_ENDPOINT: '' })).toBeUndefined();
   expect(read({ OTEL_SDK_DISABLED: 'true' })).toBeUndefined();
   expect(read({ OTEL_TRACES_EXPORTER: 'none' })).toBeUndefined();
   expect(read({ OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: '' })?.url.href).toBe('http://collector:4318/v1/traces');
@@ -44,11 +45,8 @@ it.each([
   { OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4318' },
   { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://user:secret@collector' },
   { OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc' },
-  { OTEL_EXPORTER_OTLP_TIMEOUT: '10s' },
   { OTEL_EXPORTER_OTLP_HEADERS: 'secret' },
   { OTEL_EXPORTER_OTLP_HEADERS: 'key=%' },
-  { OTEL_TRACES_SAMPLER: 'constructor' },
-  { OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '2' },
 ])('refuses %o, and names the variable', (variables) => {
   const names = Object.keys(variables);
   const refusal = expect.objectContaining({
@@ -56,4 +54,26 @@ it.each([
     message: expect.stringContaining(`${names.at(-1)} `),
   });
   expect(() => read(variables)).toThrow(refusal);
+  expect(() => read(variables)).not.toThrow('secret');
+});
+
+it('reads choices in any case', () => {
+  expect(read({ OTEL_TRACES_EXPORTER: 'NONE' })).toBeUndefined();
+  expect(read({ OTEL_TRACES_SAMPLER: 'ALWAYS_ON', OTEL_EXPORTER_OTLP_COMPRESSION: 'GZip' })).toMatchObject({
+    sampling: { followsCaller: false, share: 1 },
+    isCompressed: true,
+  });
+});
+
+it.each([
+  { OTEL_EXPORTER_OTLP_TIMEOUT: '10s' },
+  { OTEL_BSP_SCHEDULE_DELAY: '-1' },
+  { OTEL_EXPORTER_OTLP_COMPRESSION: 'zip' },
+  { OTEL_EXPORTER_OTLP_PROTOCOL: 'other' },
+  { OTEL_TRACES_SAMPLER: 'constructor' },
+  { OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '2' },
+])('ignores %o with a warning', (variables) => {
+  const warnings: string[] = [];
+  expect(read(variables, (message) => warnings.push(message))).toEqual(read({}));
+  expect(warnings).toEqual([expect.stringContaining(`${Object.keys(variables).at(-1)} `)]);
 });

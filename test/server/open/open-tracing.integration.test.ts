@@ -2,10 +2,13 @@
 
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
+import { useAuthority } from '../../support/certificates.js';
 import { MemoryStore } from '../../support/memory-store.js';
+import { startScriptedServer } from '../../support/scripted-server.js';
 import { serve } from '../../support/served.js';
 import { TraceCollector } from '../../support/trace-collector.js';
 
+const authority = useAuthority();
 const caller = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };
 
 it('traces calls of every protocol, and the requests that they wait for', async () => {
@@ -49,4 +52,24 @@ it('starts without tracing if the environment variables are invalid', async () =
   const { server, url } = await serve(new MemoryStore(), { openTelemetry });
   expect((await fetch(`${url}/healthz`)).status).toBe(200);
   await server.close();
+});
+
+it('exports to a collector that has a private CA and requires a client certificate', async () => {
+  const collector = await startScriptedServer(() => ({}), { ...authority.serverOptions, requestCert: true });
+  const { cert, key } = authority.issue('cairn');
+  const openTelemetry = {
+    OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
+    OTEL_EXPORTER_OTLP_CERTIFICATE: authority.ca,
+    OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: cert,
+    OTEL_EXPORTER_OTLP_CLIENT_KEY: key,
+    OTEL_BSP_SCHEDULE_DELAY: '20',
+  };
+  const { server, url } = await serve(new MemoryStore(), { openTelemetry });
+  try {
+    await (await fetch(`${url}/blobs`, { method: 'POST', body: 'a' })).text();
+    await expect.poll(() => collector.requests[0]?.path).toBe('/v1/traces');
+  } finally {
+    await server.close();
+    await collector.close();
+  }
 });
