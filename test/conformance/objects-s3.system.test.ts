@@ -1,16 +1,19 @@
-// The object store suite on a real S3 server.
+// The object store suite on real S3 servers.
 
 import { afterAll, beforeAll } from 'vitest';
-import { type Seaweed, startSeaweed, weedProgram } from '../support/seaweedfs.js';
+import { objectStores } from '../support/object-stores.js';
+import type { Seaweed } from '../support/seaweedfs.js';
 import { describeWith } from '../support/shared.js';
 import { objectStoreSuite } from './objects.js';
 
-describeWith('with SeaweedFS', 'weed', weedProgram, (program) => {
-  let server: Seaweed;
-  beforeAll(async () => {
-    server = await startSeaweed(program);
-  });
-  afterAll(() => server?.stop());
+for (const { title, needs, found, start } of objectStores) {
+  describeWith(`with ${title}`, needs, found, (program) => {
+    let server: Seaweed;
+    beforeAll(async () => {
+      server = await start(program);
+    });
+    afterAll(() => server?.stop());
 
-  objectStoreSuite({ name: 'S3ObjectStore', open: () => server.open('in/it') });
-});
+    objectStoreSuite({ name: 'S3ObjectStore', open: () => server.open('in/it') });
+  });
+}

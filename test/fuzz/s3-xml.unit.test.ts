@@ -9,14 +9,16 @@ import { mutateText, tryDecode } from './fuzzing.js';
 
 function randomElement(random: SeededRandom, depth: number): XmlElement {
   const children = Array.from({ length: depth > 0 ? random.below(4) : 0 }, () => randomElement(random, depth - 1));
-  const text = children.length > 0 ? '' : mutateText(random, ['log/0001', ']]>', '&amp;'], '<>&"\'é ;#');
+  const given = children.length > 0 ? '' : mutateText(random, ['log/0001', ']]>', '&amp;'], '<>&"\'é ;#');
+  // XML cannot represent NUL or half of a surrogate pair.
+  const text = given.replace(/[\0\p{Cs}]/gu, '');
   return { name: random.pick(['Key', 'Contents', 'ETag', 'a.b-c']), text, children };
 }
 
 function written(random: SeededRandom, { name, text, children }: XmlElement): string {
   const tag = random.pick(['', '', 's3:']) + name;
   const attributes = random.pick(['', '', ' xmlns="http://example.com/doc/"', "\n a = '>' b=\"'\" "]);
-  const spellings = [encodeXml(text), text.replaceAll('&', '&amp;').replaceAll('<', '&#x3C;')];
+  const spellings = [encodeXml(text), text.replaceAll('&', '&amp;').replaceAll('<', '&#x3C;').replaceAll('>', '&gt;')];
   if (!text.includes(']]>')) spellings.push(`<![CDATA[${text}]]>`);
   const inner = random.pick(spellings) + children.map((child) => written(random, child)).join('');
   if (inner === '' && random.chance(0.5)) return `<${tag}${attributes}/>`;

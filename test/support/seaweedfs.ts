@@ -28,6 +28,11 @@ export async function startSeaweed(program: string): Promise<Seaweed> {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-weed-'));
   const server = await seaweedServer(program, directory, await freePorts(seaweedPortsCount));
   await server.start();
+  return testBucket(server, directory);
+}
+
+/** Wraps a running object store that has its data in `directory`. */
+export function testBucket(server: LocalProcess, directory: string): Seaweed {
   return {
     ...server,
     variables: seaweedVariables(server.url),

@@ -54,6 +54,8 @@ const alternativeNames = der(
     der(
       0x30,
       der(0x82, Buffer.from('localhost')),
+      // For tests of proxies, which clients bypass for loopback.
+      der(0x82, Buffer.from('store.test')),
       der(0x87, Buffer.of(127, 0, 0, 1)),
       der(0x87, Buffer.concat([Buffer.alloc(15), Buffer.of(1)])),
     ),

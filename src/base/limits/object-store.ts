@@ -13,9 +13,10 @@ export const objectStoreLimits = {
   objectPartConnectionsCountMax: 16,
   /** Calls in flight, including those queued for a connection. Further ones are refused. */
   objectCallsCountMax: 16_384,
-  /** How long a failing call is retried, and the extra time per MiB that it sends or receives. */
+  /** How long a failing call is retried. A request that keeps transferring bytes has no deadline. */
   objectCallMillisecondsMax: 20_000,
-  objectMillisecondsPerMebibyte: 1000,
+  /** Extra silence that an upload is allowed, while socket buffers drain and the server stores the bytes. */
+  objectGraceMilliseconds: { perMebibyte: 1000, most: 60_000 },
   /** Inactivity timeout of one attempt. It doubles, so that a consistently slow server eventually succeeds. */
   objectSilenceMilliseconds: { first: 4000, most: 16_000 },
   /** Backoff between attempts. */
@@ -32,6 +33,12 @@ export const objectStoreLimits = {
   /** Temporary credentials are renewed this long before they expire. A failed renewal is retried at this interval. */
   objectKeysRenewedMilliseconds: 5 * 60_000,
   objectKeysRetryMilliseconds: 10_000,
+  /** Least interval between reloads of rejected credentials that have no expiry, such as those in a file. */
+  objectKeysReloadMilliseconds: 1000,
+  /** Timeout of one credential lookup. */
+  objectKeysLookupMillisecondsMax: 30_000,
+  /** Timeout in milliseconds, and retries, of a request to the metadata service of a container or an instance. */
+  objectRoleLookup: { timeout: 2000, maxRetries: 1 },
   /** Longest key prefix in a bucket. S3 allows 1,024 bytes for the whole key. */
   objectFolderBytesMax: 512,
   /** Characters of the object store's message that are quoted in an error. */

@@ -15,6 +15,7 @@ export class RenewedKeys {
   #keys: AccessKeys | undefined;
   #search: Promise<AccessKeys> | undefined;
   #searchedAt = Number.NEGATIVE_INFINITY;
+  #reloadedAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly find: () => Promise<AccessKeys>,
@@ -31,10 +32,19 @@ export class RenewedKeys {
     return keys;
   }
 
-  /** Reloads the credentials after a server has rejected them. Returns whether they have changed. */
+  /**
+   * Reloads the credentials after a server has rejected them, and returns whether they have changed. Reloads are rate
+   * limited, because a missing permission looks the same. A failed reload keeps the old credentials.
+   */
   async replace(refused: AccessKeys): Promise<boolean> {
-    const keys = this.#keys === refused ? await this.#renew() : this.#keys;
-    return keys?.accessKeyId !== refused.accessKeyId || keys.sessionToken !== refused.sessionToken;
+    const interval =
+      refused.expiresAt === undefined ? limits.objectKeysReloadMilliseconds : limits.objectKeysRetryMilliseconds;
+    const isDue = this.#keys === refused && this.clock.monotonic() - this.#reloadedAt >= interval;
+    if (isDue) this.#reloadedAt = this.clock.monotonic();
+    await (isDue ? this.#renew() : this.#search)?.catch(() => {});
+    return (['accessKeyId', 'secretAccessKey', 'sessionToken'] as const).some(
+      (part) => this.#keys?.[part] !== refused[part],
+    );
   }
 
   /** Concurrent callers share one lookup. */
@@ -42,8 +52,10 @@ export class RenewedKeys {
     this.#searchedAt = this.clock.monotonic();
     this.#search ??= this.find()
       .then((keys) => {
-        this.#keys = keys;
-        return keys;
+        // During an outage, EC2 issues expired credentials that S3 still accepts. Do not look up new ones for each request.
+        const isExpired = keys.expiresAt !== undefined && keys.expiresAt <= this.clock.now();
+        this.#keys = isExpired ? { ...keys, expiresAt: this.clock.now() + limits.objectKeysRetryMilliseconds } : keys;
+        return this.#keys;
       })
       .finally(() => {
         this.#search = undefined;

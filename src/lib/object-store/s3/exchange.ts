@@ -1,11 +1,11 @@
 // One HTTP request and its response, over keep-alive connections. Every network failure is a `FailedAttempt`: a
 // truncated response, an idle timeout, or a connection error.
 
-import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
-import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { concatBytes } from '../../../base/bytes.js';
 import { assert, CairnError } from '../../../base/errors.js';
 import { FailedAttempt } from './attempts.js';
+import type { Route } from './route.js';
 
 /** A body too large for memory. It is read again for each attempt. */
 export interface ReadableBody {
@@ -16,9 +16,7 @@ export interface ReadableBody {
 export type HttpBody = readonly Uint8Array[] | ReadableBody;
 
 export interface HttpRequest {
-  readonly agent: Agent;
-  /** `http://HOST:PORT` or `https://HOST:PORT`. */
-  readonly origin: URL;
+  readonly route: Route;
   readonly method: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -36,23 +34,15 @@ export interface S3Response {
   readonly body: Uint8Array;
 }
 
-export function openAgent(origin: URL, connectionsCountMax: number): Agent {
-  const options = { keepAlive: true, maxSockets: connectionsCountMax };
-  return origin.protocol === 'https:' ? new TlsAgent(options) : new Agent(options);
-}
-
 export function sizeOf(body: HttpBody): number {
   return 'read' in body ? body.sizeBytes : body.reduce((sum, piece) => sum + piece.length, 0);
 }
 
 /** Resolves with the whole response, whatever its status. Errors from the body's source are rethrown unchanged. */
 export async function exchange(call: HttpRequest): Promise<S3Response> {
-  const { origin, agent, method, path, headers, signal, idleTimeoutMilliseconds: timeout } = call;
+  const { route, method, path, headers, signal, idleTimeoutMilliseconds: timeout } = call;
   signal.throwIfAborted();
-  const send = origin.protocol === 'https:' ? tlsRequest : request;
-  // Strip the brackets from an IPv6 address, or it would be resolved as a host name.
-  const host = origin.hostname.replace(/^\[(.*)\]$/, '$1');
-  const sent = send({ agent, host, port: origin.port, method, path, headers, timeout });
+  const sent = route.request({ method, path, headers, timeout });
   let abandon = () => {};
   try {
     return await new Promise((resolve, reject) => {
@@ -63,7 +53,9 @@ export async function exchange(call: HttpRequest): Promise<S3Response> {
       };
       abandon = () => reject(signal.reason);
       signal.addEventListener('abort', abandon);
-      sent.on('timeout', () => reject(new FailedAttempt(`the connection was idle for ${timeout} ms`)));
+      sent.on('timeout', () =>
+        reject(new FailedAttempt(`the connection was idle for ${timeout} ms`, { silentMilliseconds: timeout })),
+      );
       sent.on('error', fail);
       sent.on('response', (response) => {
         response.on('error', fail);

@@ -7,9 +7,10 @@ import type { S3Response } from './exchange.js';
 import { isRefusal } from './refusal.js';
 import { readXml, requireEtag, requireText } from './responses.js';
 import type { S3Calls } from './s3-calls.js';
+import type { UploadOptions } from './upload-options.js';
 import { childrenNamed, encodeXml, textOf } from './xml.js';
 
-export interface LargeObject {
+export interface LargeObject extends UploadOptions {
   readonly name: string;
   readonly sizeBytes: number;
   readonly read: ReadPart;
@@ -17,15 +18,13 @@ export interface LargeObject {
 
 export async function putInParts(calls: S3Calls, object: LargeObject, signal: AbortSignal | undefined): Promise<void> {
   const { name, sizeBytes } = object;
-  const begin = { method: 'POST', name, query: { uploads: '' } } as const;
+  const headers = { ...object.headers, ...(object.checksum === 'crc32' && { 'x-amz-checksum-algorithm': 'CRC32' }) };
+  const begin = { method: 'POST', name, query: { uploads: '' }, headers } as const;
   const uploadId = await calls.call(begin, (response) => requireText(readXml(response), 'UploadId'), signal);
   try {
-    const etags = await sendParts(calls, object, uploadId, signal);
-    const parts = etags.map(
-      (etag, i) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${encodeXml(etag)}</ETag></Part>`,
-    );
+    const parts = await sendParts(calls, object, uploadId, signal);
     const body = [Buffer.from(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`)];
-    const end = { method: 'POST', name, query: { uploadId }, body } as const;
+    const end = { method: 'POST', name, query: { uploadId }, body, storedBytes: sizeBytes } as const;
     await calls.call(end, (response) => requireText(readXml(response), 'ETag'), signal);
   } catch (error) {
     // An earlier attempt to complete the upload may have succeeded, with its response lost.
@@ -36,26 +35,31 @@ export async function putInParts(calls: S3Calls, object: LargeObject, signal: Ab
   }
 }
 
-/** Sends several parts concurrently and returns all ETags. The first failure cancels the other parts. */
+/** Sends several parts concurrently and returns the `Part` element of each. The first failure cancels the others. */
 async function sendParts(
   calls: S3Calls,
-  { name, sizeBytes, read }: LargeObject,
+  { name, sizeBytes, read, checksum }: LargeObject,
   uploadId: string,
   signal: AbortSignal | undefined,
 ): Promise<string[]> {
   const partBytes = partSize(sizeBytes);
-  const etags: string[] = new Array(Math.ceil(sizeBytes / partBytes)).fill('');
+  const parts: string[] = new Array(Math.ceil(sizeBytes / partBytes)).fill('');
   const failed = new AbortController();
   const ending = signal === undefined ? failed.signal : AbortSignal.any([signal, failed.signal]);
   let next = 0;
   const sendSome = async () => {
-    while (next < etags.length) {
+    while (next < parts.length) {
       const part = next++;
       const start = part * partBytes;
       const end = Math.min(start + partBytes, sizeBytes);
       const query = { partNumber: String(part + 1), uploadId };
       const body = { sizeBytes: end - start, read: () => read(start, end) };
-      etags[part] = await calls.call({ method: 'PUT', name, query, body, isPart: true }, requireEtag, ending);
+      const request = { method: 'PUT', name, query, body, checksum, isPart: true } as const;
+      parts[part] = await calls.call(
+        request,
+        (response, sent) => partElement(part + 1, requireEtag(response), sent['x-amz-checksum-crc32']),
+        ending,
+      );
     }
   };
   let failure: { readonly error: unknown } | undefined;
@@ -67,7 +71,12 @@ async function sendParts(
   );
   await Promise.all(senders);
   if (failure !== undefined) throw failure.error;
-  return etags;
+  return parts;
+}
+
+function partElement(number: number, etag: string, crc32: string | undefined): string {
+  const checksum = crc32 === undefined ? '' : `<ChecksumCRC32>${crc32}</ChecksumCRC32>`;
+  return `<Part><PartNumber>${number}</PartNumber><ETag>${encodeXml(etag)}</ETag>${checksum}</Part>`;
 }
 
 /** A whole number of MiB, large enough to stay within the limit on the number of parts. */

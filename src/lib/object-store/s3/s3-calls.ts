@@ -1,21 +1,25 @@
-// Signed requests to one bucket, retried until they succeed or time out. Corrects for clock skew and replaces expired
+// Signed requests to one bucket, retried until they succeed or time out. Corrects for clock skew and replaces rejected
 // credentials. Errors name the bucket and its endpoint, but never credentials.
 
-import { createHash } from 'node:crypto';
-import type { Agent } from 'node:http';
 import aws4 from 'aws4';
-import { throwIfCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { formatTime, parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import type { RenewedKeys } from './access-keys.js';
+import type { AccessKeys, RenewedKeys } from './access-keys.js';
 import { type AttemptDeps, FailedAttempt, withRetries } from './attempts.js';
 import type { BucketAddress } from './bucket-address.js';
-import { exchange, type HttpBody, openAgent, type S3Response, sizeOf } from './exchange.js';
+import { ConnectionPool } from './connection-pool.js';
+import { exchange, type HttpBody, type S3Response, sizeOf } from './exchange.js';
+import { type IntegrityHeaders, integrityHeaders } from './integrity-headers.js';
+import type { Network } from './network.js';
 import { RefusedCall, refusalError, refusalIn } from './refusal.js';
+import { openRoute, type Route } from './route.js';
+import type { Checksum } from './upload-options.js';
 
 export interface S3Deps extends AttemptDeps {
   readonly address: BucketAddress;
+  readonly network: Network;
   readonly keys: RenewedKeys;
 }
 
@@ -26,23 +30,35 @@ export interface S3Request {
   readonly query?: Readonly<Record<string, string>> | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly body?: HttpBody | undefined;
-  /** The maximum expected response size, which extends the timeout. */
-  readonly responseBytes?: number | undefined;
+  /** The checksum of the body to send. Default: none. */
+  readonly checksum?: Checksum | undefined;
+  /** The bytes that the server stores before it responds, which extend the idle timeout. Default: those of the body. */
+  readonly storedBytes?: number | undefined;
   /** Whether this uploads a large object or a part of one. Such requests use a separate connection pool. */
   readonly isPart?: boolean | undefined;
 }
 
+/** The state that the attempts of one call share. */
+interface Call {
+  readonly request: S3Request;
+  readonly integrity: IntegrityHeaders;
+  readonly signal: AbortSignal;
+  hasReplacedKeys: boolean;
+}
+
 export class S3Calls {
-  readonly #agent: Agent;
-  readonly #partAgent: Agent;
+  readonly #route: Route;
+  readonly #pool: ConnectionPool;
+  readonly #partPool: ConnectionPool;
   readonly #inFlight = new Set<AbortController>();
   #isClosed = false;
   /** The server's clock minus the local one, in milliseconds. */
   #clockOffset = 0;
 
   constructor(private readonly deps: S3Deps) {
-    this.#agent = openAgent(deps.address.origin, limits.objectConnectionsCountMax);
-    this.#partAgent = openAgent(deps.address.origin, limits.objectPartConnectionsCountMax);
+    this.#route = openRoute(deps.address.origin, deps.network);
+    this.#pool = new ConnectionPool(limits.objectConnectionsCountMax, deps.clock);
+    this.#partPool = new ConnectionPool(limits.objectPartConnectionsCountMax, deps.clock);
   }
 
   /** The bucket and its server, for errors. */
@@ -55,7 +71,11 @@ export class S3Calls {
    * Returns the result of `accept` for a successful response; if it throws a `FailedAttempt`, the request is retried.
    * Fails with a `RefusedCall` on a permanent error, or with `unavailable` if no attempt succeeds in time.
    */
-  async call<T>(request: S3Request, accept: (response: S3Response) => T, signal?: AbortSignal): Promise<T> {
+  async call<T>(
+    request: S3Request,
+    accept: (response: S3Response, sent: IntegrityHeaders) => T,
+    signal?: AbortSignal,
+  ): Promise<T> {
     throwIfCanceled(signal);
     if (this.#isClosed) throw this.#closed();
     if (this.#inFlight.size >= limits.objectCallsCountMax) {
@@ -65,19 +85,15 @@ export class S3Calls {
     const cancel = () => ending.abort(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
     signal?.addEventListener('abort', cancel);
     this.#inFlight.add(ending);
-    const { body = [], responseBytes = 0 } = request;
-    const stopTimer = this.deps.clock.after(millisecondsFor(sizeOf(body) + responseBytes), () =>
-      ending.abort(new FailedAttempt('the request timed out')),
-    );
+    const { body = [], checksum = 'none', storedBytes = sizeOf(body) } = request;
     try {
-      const hash = await this.#hashBody(body);
-      const attempt = (idleTimeout: number) => this.#attempt(request, hash, accept, idleTimeout, ending.signal);
-      // Exclude the response size, which is only an upper bound: a small read would retry a dead server for minutes.
-      return await withRetries(this.deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
+      const integrity = await integrityHeaders(body, checksum, this.deps.address.origin, ending.signal);
+      const call = { request, integrity, signal: ending.signal, hasReplacedKeys: false };
+      const attempt = async (idleTimeout: number) => accept(await this.#attempt(call, idleTimeout), integrity);
+      return await withRetries(this.deps, ending.signal, attempt, graceFor(storedBytes));
     } catch (error) {
-      throw this.#withPlace(error, request);
+      throw ending.signal.aborted ? ending.signal.reason : this.#withPlace(error, request);
     } finally {
-      stopTimer();
       this.#inFlight.delete(ending);
       signal?.removeEventListener('abort', cancel);
     }
@@ -87,20 +103,42 @@ export class S3Calls {
   close(): void {
     this.#isClosed = true;
     for (const ending of this.#inFlight) ending.abort(this.#closed());
-    this.#agent.destroy();
-    this.#partAgent.destroy();
+    this.#route.close();
   }
 
-  async #attempt<T>(
-    request: S3Request,
-    hash: string,
-    accept: (response: S3Response) => T,
+  /** Returns a successful response. */
+  async #attempt(call: Call, idleTimeoutMilliseconds: number): Promise<S3Response> {
+    const { request, signal } = call;
+    const { keys } = this.deps;
+    const startedAt = this.deps.clock.monotonic();
+    const signers = await unlessCanceled(keys.current(), signal).catch((cause: Error) => {
+      throwIfCanceled(signal);
+      throw new FailedAttempt(cause.message, { cause, silentMilliseconds: this.deps.clock.monotonic() - startedAt });
+    });
+    const pool = request.isPart ? this.#partPool : this.#pool;
+    const response = await pool.run(() => this.#send(call, signers, idleTimeoutMilliseconds), signal);
+    const refusal = refusalIn(response, readsObject(request));
+    if (refusal === undefined) return response;
+    const error = refusalError(refusal, response);
+    const retry = () => new FailedAttempt(error.message, { skipsBackoff: true });
+    if (refusal.status === 403 && this.#setClock(response)) throw retry();
+    // Object stores differ in the error code for a deleted key.
+    const mayBeStale =
+      refusal.status === 401 ||
+      refusal.status === 403 ||
+      /^(ExpiredToken|InvalidAccessKeyId|InvalidToken|TokenRefreshRequired)/.test(refusal.reason);
+    if (!mayBeStale || call.hasReplacedKeys) throw error;
+    call.hasReplacedKeys = await unlessCanceled(keys.replace(signers), signal);
+    throw call.hasReplacedKeys ? retry() : error;
+  }
+
+  #send(
+    { request, integrity, signal }: Call,
+    signers: AccessKeys,
     idleTimeoutMilliseconds: number,
-    signal: AbortSignal,
-  ): Promise<T> {
-    const { address, keys, clock } = this.deps;
+  ): Promise<S3Response> {
+    const { address, clock } = this.deps;
     const { method, body = [] } = request;
-    const signers = await keys.current();
     const { accessKeyId, secretAccessKey, sessionToken } = signers;
     const time = formatTime(clock.now() + this.#clockOffset).replace(/[-:]/g, '');
     const { path, headers } = aws4.sign(
@@ -113,32 +151,22 @@ export class S3Calls {
           ...request.headers,
           ...(method === 'PUT' || method === 'POST' ? { 'content-length': String(sizeOf(body)) } : {}),
           host: address.origin.host,
-          'x-amz-content-sha256': hash,
           'x-amz-date': time,
+          ...integrity,
         },
       },
       { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) },
     );
-    const isObject = method === 'GET' && request.query === undefined;
-    const response = await exchange({
-      agent: request.isPart ? this.#partAgent : this.#agent,
-      origin: address.origin,
+    return exchange({
+      route: this.#route,
       method,
       path: path!,
       headers: headers as Record<string, string>,
       body,
-      responseBytesMax: isObject ? limits.objectReadBytesMax : limits.objectResponseBytesMax,
+      responseBytesMax: readsObject(request) ? limits.objectReadBytesMax : limits.objectResponseBytesMax,
       idleTimeoutMilliseconds,
       signal,
     });
-    const refusal = refusalIn(response, isObject);
-    if (refusal === undefined) return accept(response);
-    const error = refusalError(refusal, response);
-    const isFixed =
-      (refusal.status === 403 && this.#setClock(response)) ||
-      (/^(ExpiredToken|InvalidAccessKeyId|InvalidToken|TokenRefreshRequired)/.test(refusal.reason) &&
-        (await keys.replace(signers)));
-    throw isFixed ? new FailedAttempt(error.message, { skipsBackoff: true }) : error;
   }
 
   /** Adopts the server's time if the local clock is skewed. Returns whether it was. */
@@ -149,15 +177,6 @@ export class S3Calls {
     const isWrong = Math.abs(offset - this.#clockOffset) > limits.objectClockSkewMilliseconds;
     if (isWrong) this.#clockOffset = offset;
     return isWrong;
-  }
-
-  /** TLS already protects the body. Without TLS, the server verifies this hash. */
-  async #hashBody(body: HttpBody): Promise<string> {
-    if (this.deps.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
-    const hash = createHash('sha256');
-    if ('read' in body) for await (const piece of body.read()) hash.update(piece);
-    else for (const piece of body) hash.update(piece);
-    return hash.digest('hex');
   }
 
   #withPlace(error: unknown, { method, name }: S3Request): unknown {
@@ -180,8 +199,13 @@ export class S3Calls {
   }
 }
 
-function millisecondsFor(bytes: number): number {
-  return limits.objectCallMillisecondsMax + (bytes / 2 ** 20) * limits.objectMillisecondsPerMebibyte;
+function graceFor(bytes: number): number {
+  const { perMebibyte, most } = limits.objectGraceMilliseconds;
+  return Math.min((bytes / 2 ** 20) * perMebibyte, most);
+}
+
+function readsObject({ method, query }: S3Request): boolean {
+  return method === 'GET' && query === undefined;
 }
 
 function pathOf(folder: string, { name, query }: S3Request): string {

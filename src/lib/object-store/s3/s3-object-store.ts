@@ -1,7 +1,6 @@
-// An `ObjectStore` on S3 or a compatible server. It uses only features that all of them have: no conditional writes,
-// versioning or S3 checksums.
+// An `ObjectStore` on S3 or a compatible server. By default it uses only features that all of them have: no conditional
+// writes or versioning, and `Content-MD5` as the checksum.
 
-import { createHash } from 'node:crypto';
 import { assert } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
@@ -11,37 +10,40 @@ import { deleteUploads, putInParts } from './multipart.js';
 import { isRefusal, RefusedCall } from './refusal.js';
 import { bytesOfRange, readXml, requireAllDeleted, requireEtag, requireText } from './responses.js';
 import { S3Calls, type S3Deps } from './s3-calls.js';
+import type { UploadOptions } from './upload-options.js';
 import { childrenNamed, encodeXml, textOf } from './xml.js';
 
 export class S3ObjectStore implements ObjectStore {
   readonly #calls: S3Calls;
   /** The prefix of all object names. */
   readonly #folder: string;
+  readonly #uploads: UploadOptions;
   /** Set if the server does not support batch deletes. */
   #deletesSingly = false;
 
   constructor(deps: S3Deps) {
     this.#calls = new S3Calls(deps);
     this.#folder = deps.address.folder;
+    this.#uploads = deps.address.uploads;
   }
 
   async put(name: string, pieces: readonly Uint8Array[], { signal }: ObjectCallOptions = {}): Promise<void> {
-    await this.#calls.call({ method: 'PUT', name, body: pieces }, requireEtag, signal);
+    await this.#calls.call({ method: 'PUT', name, body: pieces, ...this.#uploads }, requireEtag, signal);
   }
 
   async putLarge(name: string, sizeBytes: number, read: ReadPart, { signal }: ObjectCallOptions = {}): Promise<void> {
-    if (sizeBytes > limits.objectPartBytes) return putInParts(this.#calls, { name, sizeBytes, read }, signal);
+    if (sizeBytes > limits.objectPartBytes)
+      return putInParts(this.#calls, { name, sizeBytes, read, ...this.#uploads }, signal);
     const body = { sizeBytes, read: () => read(0, sizeBytes) };
-    await this.#calls.call({ method: 'PUT', name, body, isPart: true }, requireEtag, signal);
+    await this.#calls.call({ method: 'PUT', name, body, isPart: true, ...this.#uploads }, requireEtag, signal);
   }
 
   async get(name: string, range?: ByteRange, { signal }: ObjectCallOptions = {}): Promise<Uint8Array | undefined> {
     assert(range === undefined || range.start < range.end, 'a range is not empty');
     const headers = range && { range: `bytes=${range.start}-${range.end - 1}` };
-    const responseBytes = range ? range.end - range.start : limits.objectReadBytesMax;
     try {
       const accept = (response: S3Response) => (range ? bytesOfRange(response, range) : response.body);
-      return await this.#calls.call({ method: 'GET', name, headers, responseBytes }, accept, signal);
+      return await this.#calls.call({ method: 'GET', name, headers }, accept, signal);
     } catch (error) {
       if (isRefusal(error, 'NoSuchKey')) return undefined;
       if (error instanceof RefusedCall && error.refusal.status === 416) return new Uint8Array(0);
@@ -79,12 +81,11 @@ export class S3ObjectStore implements ObjectStore {
   async #deleteTogether(names: readonly string[]): Promise<void> {
     const keys = names.map((name) => `<Object><Key>${encodeXml(this.#folder + name)}</Key></Object>`);
     const body = Buffer.from(`<Delete><Quiet>true</Quiet>${keys.join('')}</Delete>`);
-    const headers = {
-      'content-md5': createHash('md5').update(body).digest('base64'),
-      'content-type': 'application/xml',
-    };
+    const headers = { 'content-type': 'application/xml' };
+    // S3 requires a checksum on this request.
+    const checksum = this.#uploads.checksum === 'crc32' ? 'crc32' : 'md5';
     try {
-      const request = { method: 'POST', query: { delete: '' }, headers, body: [body] } as const;
+      const request = { method: 'POST', query: { delete: '' }, headers, checksum, body: [body] } as const;
       await this.#calls.call(request, requireAllDeleted);
     } catch (error) {
       if (!(error instanceof RefusedCall && [405, 501].includes(error.refusal.status))) throw error;

@@ -51,3 +51,30 @@ it('waits for new credentials once the old ones have expired', async () => {
   searches[1]!(made('b'));
   expect((await next).accessKeyId).toBe('b');
 });
+
+it('limits the rate of reloads, and keeps the old credentials if one fails', async () => {
+  const { clock, keys, searches, made } = open();
+  const first = keys.current();
+  searches[0]!(made('a'));
+  const refused = await first;
+  const failing = keys.replace(refused);
+  searches[1]!(new Error('not now'));
+  expect(await failing).toBe(false);
+  const early = keys.replace(refused);
+  expect(searches.length).toBe(2);
+  expect(await early).toBe(false);
+  clock.advance(minute);
+  const callers = [keys.replace(refused), keys.replace(refused)];
+  searches[2]!({ ...refused, secretAccessKey: 'new' });
+  expect(await Promise.all(callers)).toEqual([true, true]);
+});
+
+it('does not repeat a lookup for each request if it returns expired credentials', async () => {
+  const { keys, searches, made } = open();
+  const first = keys.current();
+  searches[0]!({ ...made('a'), expiresAt: 1 });
+  await first;
+  const next = keys.current();
+  expect(searches.length).toBe(1);
+  await next;
+});

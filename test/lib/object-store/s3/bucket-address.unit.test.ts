@@ -4,7 +4,7 @@ import { bucketAddress } from '../../../../src/lib/object-store/s3/bucket-addres
 type Variables = Readonly<Record<string, string>>;
 
 const address = (url: string, variables: Variables = {}, profile: Variables = {}) =>
-  bucketAddress(url, { variables, profileName: 'default', profile: new Map(Object.entries(profile)) });
+  bucketAddress(url, { variables, profile, services: {} });
 const local = { AWS_ENDPOINT_URL: 'http://127.0.0.1:8333' };
 
 describe('bucketAddress', () => {
@@ -15,6 +15,19 @@ describe('bucketAddress', () => {
     ['s3://photos?endpoint=http://store:9&style=virtual', local, 'http://photos.store:9/'],
     ['s3://photos', { AWS_REGION: 'eu-west-1' }, 'https://photos.s3.eu-west-1.amazonaws.com/'],
     ['s3://my.photos?region=eu-west-1', {}, 'https://s3.eu-west-1.amazonaws.com/my.photos/'],
+    ['s3://photos/a?endpoint=http://store/path/', {}, 'http://store/path/photos/a/'],
+    ['s3://photos?endpoint=http://store/path&style=virtual', {}, 'http://photos.store/path/'],
+    ['s3://photos?region=cn-north-1', {}, 'https://photos.s3.cn-north-1.amazonaws.com.cn/'],
+    [
+      's3://photos?region=us-east-2',
+      { AWS_USE_FIPS_ENDPOINT: 'true' },
+      'https://photos.s3-fips.us-east-2.amazonaws.com/',
+    ],
+    [
+      's3://photos?region=us-east-2',
+      { AWS_USE_DUALSTACK_ENDPOINT: 'true' },
+      'https://photos.s3.dualstack.us-east-2.amazonaws.com/',
+    ],
   ])('%s with %j is %s', (url, variables, want) => {
     const { origin, path, folder } = address(url, variables);
     expect(origin.origin + path + folder).toBe(want);
@@ -37,13 +50,21 @@ describe('bucketAddress', () => {
     's3://photos:80',
     's3://photos?region=a&region2=b',
     's3://photos?endpoint=store:9000',
-    's3://photos?endpoint=http://store/path',
+    's3://photos?endpoint=http://key:secret@store',
+    's3://photos?checksum=sha1',
+    's3://photos?sse=yes',
+    's3://photos?sse=AES256&kms-key=a',
+    's3://photos?kms-key=',
+    's3://photos?storage-class=GLACIER',
+    's3://photos?storage-class=a%0Ab',
     's3://photos?endpoint=http://127.0.0.1&style=virtual',
     's3://photos?style=other',
     's3://photos/100%',
     `s3://photos/${'a'.repeat(600)}`,
   ])('refuses %s', (url) => {
-    expect(() => address(url, local)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
+    expect(() => address(url, local)).toThrow(
+      expect.objectContaining({ code: 'invalid_argument', message: expect.not.stringContaining('secret') }),
+    );
   });
 
   it('requires an endpoint or a region', () => {

@@ -3,60 +3,63 @@
 import { afterAll, beforeAll, expect } from 'vitest';
 import { startFaultyProxy } from '../../../support/faulty-proxy.js';
 import { itRandom } from '../../../support/it-random.js';
+import { objectStores } from '../../../support/object-stores.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
-import { type Seaweed, startSeaweed, weedProgram } from '../../../support/seaweedfs.js';
+import type { Seaweed } from '../../../support/seaweedfs.js';
 import { describeWith } from '../../../support/shared.js';
 
 const mib = 1024 * 1024;
 
-describeWith('with SeaweedFS behind a faulty proxy', 'weed', weedProgram, (program) => {
-  let server: Seaweed;
-  beforeAll(async () => {
-    server = await startSeaweed(program);
-  });
-  afterAll(() => server?.stop());
+for (const { title, needs, found, start } of objectStores) {
+  describeWith(`with ${title} behind a faulty proxy`, needs, found, (program) => {
+    let server: Seaweed;
+    beforeAll(async () => {
+      server = await start(program);
+    });
+    afterAll(() => server?.stop());
 
-  itRandom('returns correct results for puts, gets, lists and deletes', 1, async (random) => {
-    const proxy = await startFaultyProxy(server.url, random);
-    const store = await server.open(String(random.seed), proxy.url);
-    proxy.share = 0.03;
-    const stored = new Map<string, Uint8Array>();
+    itRandom('returns correct results for puts, gets, lists and deletes', 1, async (random) => {
+      const proxy = await startFaultyProxy(server.url, random);
+      const store = await server.open(String(random.seed), proxy.url);
+      proxy.share = 0.03;
+      const stored = new Map<string, Uint8Array>();
 
-    const live = async (client: number, random: SeededRandom) => {
-      for (let step = 0; step < 25; step++) {
-        const name = `${client}/${step}`;
-        const size = random.chance(0.04)
-          ? random.between(17 * mib, 18 * mib)
-          : random.below(random.pick([100, 100_000]));
-        const bytes = random.bytes(size);
-        if (size > mib) {
-          await store.putLarge(name, size, async function* (start, end) {
-            for (let at = start; at < end; at += mib) yield bytes.subarray(at, Math.min(end, at + mib));
-          });
-        } else {
-          await store.put(name, [bytes]);
+      const live = async (client: number, random: SeededRandom) => {
+        for (let step = 0; step < 25; step++) {
+          const name = `${client}/${step}`;
+          const size = random.chance(0.04)
+            ? random.between(17 * mib, 18 * mib)
+            : random.below(random.pick([100, 100_000]));
+          const bytes = random.bytes(size);
+          if (size > mib) {
+            await store.putLarge(name, size, async function* (start, end) {
+              for (let at = start; at < end; at += mib) yield bytes.subarray(at, Math.min(end, at + mib));
+            });
+          } else {
+            await store.put(name, [bytes]);
+          }
+          stored.set(name, bytes);
+          const [other, want] = random.pick([...stored].filter(([name]) => name.startsWith(`${client}/`)));
+          const start = random.below(want.length + 1);
+          const end = start + random.between(1, mib);
+          expect(await store.get(other, { start, end })).toEqual(want.slice(start, end));
+          if (random.chance(0.2)) {
+            await store.delete([other, `${client}/none`]);
+            stored.delete(other);
+          }
         }
-        stored.set(name, bytes);
-        const [other, want] = random.pick([...stored].filter(([name]) => name.startsWith(`${client}/`)));
-        const start = random.below(want.length + 1);
-        const end = start + random.between(1, mib);
-        expect(await store.get(other, { start, end })).toEqual(want.slice(start, end));
-        if (random.chance(0.2)) {
-          await store.delete([other, `${client}/none`]);
-          stored.delete(other);
-        }
-      }
-    };
-    await Promise.all(Array.from({ length: 6 }, (_, client) => live(client, seededRandom(random.below(2 ** 32)))));
+      };
+      await Promise.all(Array.from({ length: 6 }, (_, client) => live(client, seededRandom(random.below(2 ** 32)))));
 
-    proxy.share = 0;
-    const listed = new Set<string>();
-    for await (const { name, sizeBytes } of store.list(''))
-      if (stored.get(name)?.length === sizeBytes) listed.add(name);
-    expect([...stored.keys()].filter((name) => !listed.has(name))).toEqual([]);
-    for (const [name, bytes] of stored) expect(await store.get(name)).toEqual(bytes);
-    expect(proxy.happened.size).toBeGreaterThan(5);
-    await store.close();
-    await proxy.close();
+      proxy.share = 0;
+      const listed = new Set<string>();
+      for await (const { name, sizeBytes } of store.list(''))
+        if (stored.get(name)?.length === sizeBytes) listed.add(name);
+      expect([...stored.keys()].filter((name) => !listed.has(name))).toEqual([]);
+      for (const [name, bytes] of stored) expect(await store.get(name)).toEqual(bytes);
+      expect(proxy.happened.size).toBeGreaterThan(5);
+      await store.close();
+      await proxy.close();
+    });
   });
-});
+}

@@ -1,14 +1,16 @@
 // Runs the client against a scripted server with the typical faults of object stores.
 
+import { createHash } from 'node:crypto';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Clock, formatTime, systemClock } from '../../../../src/base/clock.js';
+import { type Clock, formatTime, sleep, systemClock } from '../../../../src/base/clock.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
 import { type AccessKeys, RenewedKeys } from '../../../../src/lib/object-store/s3/access-keys.js';
 import { bucketAddress } from '../../../../src/lib/object-store/s3/bucket-address.js';
 import { S3ObjectStore } from '../../../../src/lib/object-store/s3/s3-object-store.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import {
   type Script,
   type ScriptedResponse,
@@ -22,16 +24,6 @@ const keys: AccessKeys = { accessKeyId: 'AKID', secretAccessKey: 'very-secret' }
 const hasty: Clock = {
   ...systemClock,
   after: (milliseconds, call) => systemClock.after(milliseconds < 10_000 ? milliseconds / 100 : milliseconds, call),
-};
-/** A clock that brings each call close to its deadline as soon as it starts. */
-const nearTheEnd = (): Clock => {
-  let isFirst = true;
-  const monotonic = () => {
-    const time = isFirst ? 0 : 19_700;
-    isFirst = false;
-    return time;
-  };
-  return { ...hasty, monotonic };
 };
 
 const stored: ScriptedResponse = { headers: { etag: '"1"' } };
@@ -62,8 +54,15 @@ async function open(
 ) {
   const server = await startScriptedServer(script);
   const variables = { AWS_ENDPOINT_URL: server.url, AWS_REGION: 'here' };
-  const address = bucketAddress(url, { variables, profileName: 'default', profile: new Map() });
-  const store = new S3ObjectStore({ address, keys: new RenewedKeys(find, clock), clock, random: systemRandom });
+  const address = bucketAddress(url, { variables, profile: {}, services: {} });
+  const network = { proxyFor: () => undefined };
+  const store = new S3ObjectStore({
+    address,
+    network,
+    keys: new RenewedKeys(find, clock),
+    clock,
+    random: systemRandom,
+  });
   opened.push({ server, store });
   return { server, store };
 }
@@ -111,13 +110,14 @@ describe('retries after', () => {
   });
 
   it('an idle timeout', async () => {
-    const { server, store } = await open(inTurn('silence', stored), { clock: nearTheEnd() });
+    const { server, store } = await open(inTurn('silence', stored));
     await store.put('a', []);
     expect(server.requests.length).toBe(2);
   });
 
   it('failures until the deadline, then reports the cause and the endpoint', async () => {
-    const { server, store } = await open(inTurn(refused(503, 'SlowDown')), { clock: nearTheEnd() });
+    const clock: Clock = { ...hasty, monotonic: () => 7000 * server.requests.length };
+    const { server, store } = await open(inTurn(refused(503, 'SlowDown')), { clock });
     const error = await failed(store.put('a', []));
     expect(errorCode(error)).toBe('unavailable');
     for (const part of ['photos', server.url, 'PUT a', '503 SlowDown: It <is> so'])
@@ -128,11 +128,11 @@ describe('retries after', () => {
     let now = 0;
     const cutLate: Script = (_, index) => {
       now += 25_000;
-      return index % 2 === 0 ? 'cut' : stored;
+      return index % 3 < 2 ? 'cut' : stored;
     };
     const { server, store } = await open(cutLate, { clock: { ...hasty, monotonic: () => now } });
     await store.put('long', [new Uint8Array(8 * mib)]);
-    expect(server.requests.length).toBe(2);
+    expect(server.requests.length).toBe(3);
     expect(errorCode(await failed(store.put('short', [new Uint8Array(1)])))).toBe('unavailable');
   });
 
@@ -210,6 +210,26 @@ describe('a permanent error', () => {
     const old = await open(inTurn(refused(400, 'ExpiredToken')));
     expect(errorCode(await failed(old.store.put('a', [])))).toBe('storage');
   });
+
+  it('with status 403 is retried once with new credentials', async () => {
+    let searches = 0;
+    const find = async () => ({ ...keys, sessionToken: `${searches++}` });
+    const clock = { ...hasty, monotonic: () => 2000 * searches };
+    const { server, store } = await open(inTurn(refused(403, 'AccessDenied')), { find, clock });
+    expect(errorCode(await failed(store.put('a', [])))).toBe('storage');
+    expect(server.requests.map(({ headers }) => headers['x-amz-security-token'])).toEqual(['0', '1']);
+  });
+});
+
+it.each([
+  ['', 'XUFAKrxLKna5cZ2REBfFkg==', undefined],
+  ['checksum=crc32', undefined, 'NhCmhg=='],
+  ['checksum=none', undefined, undefined],
+])('sends the checksum that "%s" selects', async (query, ...want) => {
+  const { server, store } = await open(inTurn(stored), { url: `s3://photos?${query}` });
+  await store.put('a', [Buffer.from('hel'), Buffer.from('lo')]);
+  const { headers } = server.requests[0]!;
+  expect([headers['content-md5'], headers['x-amz-checksum-crc32']]).toEqual(want);
 });
 
 describe('calls end', () => {
@@ -250,6 +270,45 @@ describe('large objects', () => {
     expect(server.requests.at(-1)!.body.toString()).toContain(
       '<Part><PartNumber>2</PartNumber><ETag>&#34;2&#34;</ETag></Part></CompleteMultipartUpload>',
     );
+  });
+
+  it('have a checksum on each upload, and their encryption and storage class only where they are created', async () => {
+    const { server, store } = await open(
+      ({ method, query }) => (method === 'PUT' ? stored : query.has('uploads') ? begun : completed),
+      { url: 's3://photos?kms-key=alias/mine&storage-class=STANDARD_IA' },
+    );
+    await store.putLarge('a', sizeBytes, read);
+    await store.putLarge('b', 2 * mib, read);
+    const names = ['server-side-encryption', 'server-side-encryption-aws-kms-key-id', 'storage-class'];
+    for (const { method, query, headers, body } of server.requests) {
+      const want = query.has('uploadId') ? [] : ['aws:kms', 'alias/mine', 'STANDARD_IA'];
+      expect(names.flatMap((name) => headers[`x-amz-${name}`] ?? [])).toEqual(want);
+      if (method === 'PUT') expect(headers['content-md5']).toBe(createHash('md5').update(body).digest('base64'));
+    }
+  });
+
+  it('may take hours while bytes are sent, and while the server sends spaces', async () => {
+    const clock = new ManualClock();
+    const passHour = () => clock.advance(3_600_000);
+    const { store } = await open(
+      ({ method, query }) => {
+        if (query.has('uploads')) return begun;
+        return method === 'PUT' ? stored : { ...completed, busyUntil: sleep(systemClock, 200).then(passHour) };
+      },
+      {
+        clock: {
+          ...hasty,
+          monotonic: clock.monotonic,
+          after: (time, call) => (time < 10_000 ? hasty : clock).after(time, call),
+        },
+      },
+    );
+    await store.putLarge('a', sizeBytes, async function* (start, end) {
+      for await (const piece of read(start, end)) {
+        passHour();
+        yield piece;
+      }
+    });
   });
 
   it('succeed if only the response was lost', async () => {
