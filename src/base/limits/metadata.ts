@@ -24,6 +24,8 @@ export const metadataLimits = {
   followRetryMilliseconds: 1000,
   /** Longest prefix for Cairn's keys in etcd. */
   etcdPrefixBytesMax: 32,
+  /** Tokens that one call tries. Each change to etcd's users or roles may invalidate a token. */
+  etcdLoginsCountMax: 3,
   /** Ping timeout for etcd. The ping interval is the usual one, since etcd rejects more than one ping in 5 s. */
   etcdPingMillisecondsMax: 4000,
   /** Timeout of one etcd request (etcd itself gives up after 7 s), and of a call including its retries. */

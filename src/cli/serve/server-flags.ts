@@ -245,6 +245,11 @@ export function addServerFlags(command: Command): void {
   command.option('--peer-tls-key <file>', 'private key for --peer-tls-cert');
   command.option('--peer-tls-ca <file>', 'CA that signs the certificates of all nodes');
   repeated('--etcd <url>', `etcd endpoint; repeatable (default: ${defaults.etcd[0]})`, (text) => text);
+  command.option('--etcd-user <name>', 'log in to etcd as this user');
+  command.option('--etcd-password-file <file>', 'password of --etcd-user; read again for each login');
+  command.option('--etcd-ca <file>', "CA that signs etcd's certificates (PEM)");
+  command.option('--etcd-cert <file>', 'client certificate for etcd (PEM)');
+  command.option('--etcd-key <file>', 'private key for --etcd-cert');
   command.option('--etcd-prefix <text>', `prefix of all keys in etcd (default: ${defaults.etcdPrefix})`);
 
   command.optionsGroup('Tuning options:');

@@ -2,10 +2,10 @@
 // sent, are retried. A write that may have taken effect is not: it fails with `unavailable`. Connections are pinged,
 // since a silently dead peer would hang calls forever.
 //
-// https endpoints are verified against Node's CA store, which NODE_EXTRA_CA_CERTS extends. etcd's user authentication
-// is not supported: such a cluster refuses with `invalid_argument` or `permission_denied`.
+// With a user, calls carry a token, which the client replaces when etcd rejects it. A rejected write has had no effect.
 
 import { setMaxListeners } from 'node:events';
+import type { SecureContext } from 'node:tls';
 import { type CallOptions, type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { backoff } from '../../base/async/backoff.js';
@@ -13,7 +13,7 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
-import { Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.js';
+import { Auth, Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.js';
 
 export interface EtcdConnection {
   readonly url: string;
@@ -23,8 +23,19 @@ export interface EtcdConnection {
   readonly watch: Client<typeof Watch>;
   readonly cluster: Client<typeof Cluster>;
   readonly maintenance: Client<typeof Maintenance>;
+  readonly auth: Client<typeof Auth>;
   close(): void;
 }
+
+export interface EtcdAccess {
+  /** The CA and the client certificate for https endpoints. Default: Node's CAs, and no certificate. */
+  readonly secureContext?: SecureContext | undefined;
+  /** The password is read for each login, so that it can be rotated. */
+  readonly user?: { readonly name: string; readPassword(): string } | undefined;
+}
+
+/** The headers that authenticate a call. */
+export type EtcdLogin = Readonly<Record<string, string>>;
 
 type Call<T> = (connection: EtcdConnection, options: CallOptions) => Promise<T>;
 
@@ -33,13 +44,17 @@ export class EtcdClient {
   readonly #clock: Clock;
   readonly #connections = new Map<string, EtcdConnection>();
   readonly #closing = new AbortController();
+  readonly #access: EtcdAccess;
   #current = 0;
+  #login: EtcdLogin | undefined;
+  #loggingIn: Promise<EtcdLogin> | undefined;
 
   /** Throws `invalid_argument` for an endpoint that is not an http or https URL. */
-  constructor(endpoints: readonly string[], clock: Clock) {
+  constructor(endpoints: readonly string[], clock: Clock, access: EtcdAccess = {}) {
     if (endpoints.length === 0) throw new CairnError('invalid_argument', 'etcd needs an endpoint');
     this.#endpoints = endpoints.map(checkEndpoint);
     this.#clock = clock;
+    this.#access = access;
     // Every call adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
   }
@@ -56,7 +71,7 @@ export class EtcdClient {
 
   connectionTo(url: string): EtcdConnection {
     this.refuseWhenClosed();
-    const connection = this.#connections.get(url) ?? connect(url);
+    const connection = this.#connections.get(url) ?? connect(url, this.#access);
     this.#connections.set(url, connection);
     return connection;
   }
@@ -68,11 +83,28 @@ export class EtcdClient {
 
   /** For reads and other idempotent calls. */
   read<T>(call: Call<T>): Promise<T> {
-    return this.#attempt(call, ({ code }) => code === 'unavailable' || code === 'timeout');
+    return this.#call(call, isUnreachable);
   }
 
   write<T>(call: Call<T>): Promise<T> {
-    return this.#attempt(call, (error) => failedToConnect(error));
+    return this.#call(call, (error) => failedToConnect(error));
+  }
+
+  /** Concurrent callers share one login. Fails with `unavailable` if etcd rejects the password. */
+  async login(): Promise<EtcdLogin> {
+    if (this.#login !== undefined) return this.#login;
+    this.#loggingIn ??= this.#authenticate().finally(() => {
+      this.#loggingIn = undefined;
+    });
+    this.#login = await this.#loggingIn;
+    return this.#login;
+  }
+
+  /** Discards the login if the failure shows that it may be outdated, and returns whether that is so. */
+  discardIfRejected(login: EtcdLogin | undefined, { message }: CairnError): boolean {
+    if (this.#access.user === undefined || !outdatedLogin.test(message)) return false;
+    if (this.#login === login) this.#login = undefined;
+    return true;
   }
 
   /** Calls back after the timeout of one attempt, for streams, which have none. Returns a cancel function. */
@@ -94,16 +126,42 @@ export class EtcdClient {
     for (const connection of this.#connections.values()) connection.close();
   }
 
-  async #attempt<T>(call: Call<T>, mayRepeat: (error: CairnError) => boolean): Promise<T> {
+  async #authenticate(): Promise<EtcdLogin> {
+    const { user } = this.#access;
+    if (user === undefined) return {};
+    try {
+      const request = { name: user.name, password: user.readPassword() };
+      const { token } = await this.#attempt((etcd, call) => etcd.auth.authenticate(request, call), isUnreachable, {});
+      return { token };
+    } catch (cause) {
+      const { message, subject } = etcdError(cause);
+      if (message.includes('authentication is not enabled')) return {};
+      // Not `unauthenticated`, which a client of this server would attribute to its own credentials.
+      throw new CairnError('unavailable', `cannot log in to etcd as ${user.name}: ${message}`, { cause, subject });
+    }
+  }
+
+  async #call<T>(call: Call<T>, mayRepeat: (error: CairnError) => boolean): Promise<T> {
+    for (let logins = 1; ; logins++) {
+      const login = this.#login ?? (await this.login());
+      try {
+        return await this.#attempt(call, mayRepeat, login);
+      } catch (error) {
+        if (!this.discardIfRejected(login, etcdError(error)) || logins === limits.etcdLoginsCountMax) throw error;
+      }
+    }
+  }
+
+  async #attempt<T>(call: Call<T>, mayRepeat: (error: CairnError) => boolean, headers: EtcdLogin): Promise<T> {
     const deadline = this.#clock.monotonic() + limits.etcdCallMillisecondsMax;
     for (let failures = 0; ; failures++) {
       const { connection } = this;
       try {
-        return await call(connection, { timeoutMs: limits.etcdAttemptMillisecondsMax, signal: this.closing });
+        return await call(connection, { timeoutMs: limits.etcdAttemptMillisecondsMax, signal: this.closing, headers });
       } catch (error) {
         this.refuseWhenClosed();
         const failure = etcdError(error);
-        if (failure.code === 'unavailable' || failure.code === 'timeout') this.failOver(connection);
+        if (isUnreachable(failure)) this.failOver(connection);
         if (!mayRepeat(failure) || this.#clock.monotonic() >= deadline) throw failure;
       }
       await this.pause(failures);
@@ -111,11 +169,23 @@ export class EtcdClient {
   }
 }
 
-function connect(url: string): EtcdConnection {
-  const sessionManager = new Http2SessionManager(url, {
-    pingIntervalMs: limits.clientPingIntervalMilliseconds,
-    pingTimeoutMs: limits.etcdPingMillisecondsMax,
-  });
+/** Some versions of etcd report the expired token of a watch as a missing permission. */
+const outdatedLogin =
+  /invalid auth token|revision (of auth store|in header) is old|user name is empty|watch: .*permission denied/;
+
+function isUnreachable({ code }: CairnError): boolean {
+  return code === 'unavailable' || code === 'timeout';
+}
+
+function connect(url: string, { secureContext }: EtcdAccess): EtcdConnection {
+  const sessionManager = new Http2SessionManager(
+    url,
+    {
+      pingIntervalMs: limits.clientPingIntervalMilliseconds,
+      pingTimeoutMs: limits.etcdPingMillisecondsMax,
+    },
+    secureContext && { secureContext },
+  );
   const transport = (readMaxBytes: number) => createGrpcTransport({ baseUrl: url, sessionManager, readMaxBytes });
   const any = transport(limits.etcdResponseBytesMax);
   return {
@@ -125,6 +195,7 @@ function connect(url: string): EtcdConnection {
     watch: createClient(Watch, any),
     cluster: createClient(Cluster, any),
     maintenance: createClient(Maintenance, any),
+    auth: createClient(Auth, any),
     close: () => sessionManager.abort(),
   };
 }
@@ -132,7 +203,8 @@ function connect(url: string): EtcdConnection {
 function checkEndpoint(url: string): string {
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   if (parsed === undefined || (parsed.protocol !== 'http:' && parsed.protocol !== 'https:')) {
-    throw new CairnError('invalid_argument', `invalid etcd endpoint ${JSON.stringify(url)}: expected http://HOST:PORT`);
+    const withoutLogin = JSON.stringify(url.replace(/.*@/s, '…@'));
+    throw new CairnError('invalid_argument', `invalid etcd endpoint ${withoutLogin}: expected http://HOST:PORT`);
   }
   return parsed.origin;
 }
@@ -164,6 +236,17 @@ const codeByMessage: readonly (readonly [RegExp, ErrorCode])[] = [
   [/database space exceeded/, 'no_space'],
   [/request is too large/, 'too_large'],
   [/larger than configured readMaxBytes/, 'too_large'],
+  [/revision in header is old/, 'unauthenticated'],
+];
+
+/** Explanations for messages that name no remedy. */
+const adviceByMessage: readonly (readonly [RegExp, string])[] = [
+  [/user name is empty/, 'a login is required: pass --etcd-user and --etcd-password-file'],
+  [
+    /alert (bad certificate|certificate required|unknown ca)/,
+    'a client certificate is required: check --etcd-cert and --etcd-key',
+  ],
+  [/unable to verify|self.signed certificate|local issuer/, 'its certificate is not trusted: check --etcd-ca'],
 ];
 
 export function etcdError(error: unknown): CairnError {
@@ -171,5 +254,7 @@ export function etcdError(error: unknown): CairnError {
   const { code, rawMessage } = ConnectError.from(error);
   const byWords = codeByMessage.find(([words]) => words.test(rawMessage));
   const subject = /no leader|leader changed/.test(rawMessage) ? ({ kind: 'leader', id: '' } as const) : undefined;
-  return new CairnError(byWords?.[1] ?? codeOf[code], `etcd: ${rawMessage}`, { cause: error, subject });
+  const [words, advice] = adviceByMessage.find(([words]) => words.test(rawMessage)) ?? [];
+  const message = words === undefined ? rawMessage : `${advice} (${words.exec(rawMessage)![0]})`;
+  return new CairnError(byWords?.[1] ?? codeOf[code], `etcd: ${message}`, { cause: error, subject });
 }

@@ -26,7 +26,7 @@ import type {
   WatchOptions,
 } from '../kv.js';
 import { PageBuilder } from '../page-builder.js';
-import { EtcdClient } from './etcd-client.js';
+import { type EtcdAccess, EtcdClient } from './etcd-client.js';
 import { etcdCompare, etcdOperation, etcdRead, keyValue, operationResult } from './etcd-messages.js';
 import { etcdStatus } from './etcd-status.js';
 import { watchEtcd } from './etcd-watch.js';
@@ -37,6 +37,7 @@ export interface EtcdKvOptions {
   /** The prefix of Cairn's keys in etcd, 1 to 32 bytes. Other keys are neither read nor changed. */
   readonly prefix: string;
   readonly clock: Clock;
+  readonly access?: EtcdAccess;
 }
 
 export class EtcdKv implements KvStore {
@@ -44,12 +45,12 @@ export class EtcdKv implements KvStore {
   readonly #prefix: Uint8Array;
 
   /** Connects with the first call. Throws `invalid_argument` for an endpoint or a prefix that is not valid. */
-  constructor({ endpoints, prefix, clock }: EtcdKvOptions) {
+  constructor({ endpoints, prefix, clock, access }: EtcdKvOptions) {
     this.#prefix = textKey(prefix);
     if (prefix === '' || this.#prefix.length > limits.etcdPrefixBytesMax) {
       throw new CairnError('invalid_argument', `the etcd prefix must be 1 to ${limits.etcdPrefixBytesMax} bytes`);
     }
-    this.#client = new EtcdClient(endpoints, clock);
+    this.#client = new EtcdClient(endpoints, clock, access);
   }
 
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<KeyValue | undefined> {

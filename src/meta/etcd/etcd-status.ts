@@ -33,8 +33,9 @@ async function peerStatus(client: EtcdClient, member: Member): Promise<PeerStatu
   const status =
     url === undefined
       ? undefined
-      : await Promise.resolve()
-          .then(() => client.connectionTo(url).maintenance.status({}, call))
+      : await client
+          .login()
+          .then((headers) => client.connectionTo(url).maintenance.status({}, { headers, ...call }))
           .catch(() => undefined);
   const matchIndex = Number(status?.raftIndex ?? 0n);
   return {

@@ -3,11 +3,12 @@
 // requires a leader, since a partitioned member would otherwise stay silent forever.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
+import { unlessCanceled } from '../../base/async/interruptible.js';
 import { CairnError, type CairnError as Failure } from '../../base/errors.js';
 import type { WatchRequestSchema, WatchResponse } from '../../gen/etcd/etcdserverpb_pb.js';
 import { compareKeys } from '../keys.js';
 import type { KeyRange, KvEvent, WatchBatch, WatchOptions } from '../kv.js';
-import { type EtcdClient, type EtcdConnection, etcdError } from './etcd-client.js';
+import { type EtcdClient, type EtcdConnection, type EtcdLogin, etcdError } from './etcd-client.js';
 import { etcdRange, kvEvent } from './etcd-messages.js';
 
 export async function* watchEtcd(
@@ -31,8 +32,10 @@ export async function* watchEtcd(
     // A member confirms a watch immediately. Pings cannot replace this timeout: a connection that closes before the
     // call starts does not fail it.
     const cancelTimeout = client.afterAttemptTimeout(end);
+    let login: EtcdLogin | undefined;
     try {
-      for await (const { batches, seen } of readStream(connection, prefix, range, next, stop.signal)) {
+      login = await unlessCanceled(client.login(), signal);
+      for await (const { batches, seen } of readStream(connection, login, prefix, range, next, stop.signal)) {
         cancelTimeout();
         failures = 0;
         for (const batch of batches) {
@@ -49,7 +52,9 @@ export async function* watchEtcd(
     } catch (error) {
       throwIfEnded();
       const failure = etcdError(error);
-      if (!isTransient(failure)) throw failure;
+      const isRejected = client.discardIfRejected(login, failure);
+      if (isRejected && failures === 0) continue;
+      if (!isRejected && !isTransient(failure)) throw failure;
       client.failOver(connection);
       if (endsWhenCutOff) throw failure;
     } finally {
@@ -74,6 +79,7 @@ interface Progress {
 
 async function* readStream(
   connection: EtcdConnection,
+  login: EtcdLogin,
   prefix: Uint8Array,
   range: KeyRange,
   from: number,
@@ -86,7 +92,7 @@ async function* readStream(
   const assembler = new BatchAssembler(prefix, from);
   for await (const response of connection.watch.watch(sendOnce(create, signal), {
     signal,
-    headers: { hasleader: 'true' },
+    headers: { hasleader: 'true', ...login },
   })) {
     if (response.compactRevision > 0n) {
       throw new CairnError('out_of_range', `revision ${from} has been compacted`);

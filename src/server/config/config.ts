@@ -110,6 +110,12 @@ export interface ServerConfig {
   readonly postgresSchema: string;
   readonly raft: RaftConfig;
   readonly etcd: readonly string[];
+  readonly etcdUser?: string | undefined;
+  /** Paths of the user's password, and of the PEM files for https endpoints. */
+  readonly etcdPasswordFile?: string | undefined;
+  readonly etcdCa?: string | undefined;
+  readonly etcdCert?: string | undefined;
+  readonly etcdKey?: string | undefined;
   /** The prefix of this cluster's keys in etcd. */
   readonly etcdPrefix: string;
   /** How durable a write is when it is acknowledged. */
@@ -193,6 +199,11 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     postgres: 'postgres://',
     postgresSchema: 'cairn',
     etcd: ['http://127.0.0.1:2379'],
+    etcdUser: undefined,
+    etcdPasswordFile: undefined,
+    etcdCa: undefined,
+    etcdCert: undefined,
+    etcdKey: undefined,
     etcdPrefix: 'cairn/',
     durability: 'disk',
     chunking: defaultChunking,

@@ -1,4 +1,4 @@
-// Reads the certificates and keys for TLS between nodes.
+// Reads the certificates, keys and passwords for connections to other servers.
 
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../../base/decode-text.js';

@@ -1,15 +1,16 @@
 // Prevents a new cluster from using an etcd prefix that overlaps the prefix of another cluster.
 
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { hasClusterAt, refuseInnerCluster } from '../../cluster/nested-clusters.js';
 import { EtcdKv } from '../../meta/etcd/etcd-kv.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
+import { type EtcdAccessConfig, etcdAccess } from './etcd-access.js';
 
 export interface EtcdPrefixDeps {
-  readonly config: Pick<ServerConfig, 'etcd' | 'etcdPrefix'>;
+  readonly config: EtcdAccessConfig & Pick<ServerConfig, 'etcdPrefix'>;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
   readonly clock: Clock;
 }
@@ -29,11 +30,15 @@ export async function checkEtcdPrefix(kv: KvStore, deps: EtcdPrefixDeps): Promis
 
 async function findOuterPrefix({ config, clock }: EtcdPrefixDeps): Promise<string | undefined> {
   const [first, ...rest] = [...config.etcdPrefix];
-  const around = new EtcdKv({ endpoints: config.etcd, prefix: first!, clock });
+  const around = new EtcdKv({ endpoints: config.etcd, prefix: first!, clock, access: etcdAccess(config) });
   try {
     const shorter = rest.map((_, length) => rest.slice(0, length).join(''));
     const isTaken = await Promise.all(shorter.map((prefix) => hasClusterAt(around, prefix)));
     return isTaken.includes(true) ? first + shorter[isTaken.indexOf(true)]! : undefined;
+  } catch (error) {
+    // The user's role may be limited to its own prefix.
+    if (errorCode(error) === 'permission_denied') return undefined;
+    throw error;
   } finally {
     await around.close();
   }

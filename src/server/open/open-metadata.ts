@@ -22,6 +22,7 @@ import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { readPem } from '../config/read-pem.js';
 import { checkEtcdPrefix } from './check-etcd-prefix.js';
+import { type EtcdAccessConfig, etcdAccess } from './etcd-access.js';
 import { warnIfOpen } from './private-directory.js';
 import { type RaftThread, type RaftThreadDeps, startRaftThread } from './raft-thread.js';
 import { tracedKv } from './traced-engines.js';
@@ -29,10 +30,11 @@ import { tracedKv } from './traced-engines.js';
 type Logger = ReturnType<typeof createLogger>;
 
 export interface MetadataDeps {
-  readonly config: Pick<
-    ServerConfig,
-    'data' | 'store' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix' | 'postgres' | 'postgresSchema'
-  >;
+  readonly config: EtcdAccessConfig &
+    Pick<
+      ServerConfig,
+      'data' | 'store' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix' | 'postgres' | 'postgresSchema'
+    >;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly tracer?: Tracer | undefined;
@@ -58,7 +60,7 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
   const { config, logger, clock, tracer, makeSpace, setReadOnly = () => {} } = deps;
   if (config.meta === 'etcd') {
     // Cairn does not compact etcd's history: other programs may use it, so that is left to its operators.
-    const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
+    const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock, access: etcdAccess(config) });
     try {
       await checkEtcdPrefix(kv, deps);
       await refuseEmptyEngine(config, kv);

@@ -20,6 +20,8 @@ it('delivers each revision once, even if a member replays older ones', async () 
     connection: member,
     closing: new AbortController().signal,
     refuseWhenClosed() {},
+    login: async () => ({}),
+    discardIfRejected: () => false,
     afterAttemptTimeout: () => () => {},
   };
   const seen: number[] = [];
@@ -33,7 +35,7 @@ it('delivers each revision once, even if a member replays older ones', async () 
 
 it('fails over when a member does not confirm the watch in time', async () => {
   async function* silence(_: unknown, { signal }: { signal: AbortSignal }) {
-    await once(signal, 'abort');
+    if (!signal.aborted) await once(signal, 'abort');
     yield await Promise.reject(new ConnectError('aborted', Code.Canceled));
   }
   const timeouts = new Set<() => void>();
@@ -41,6 +43,8 @@ it('fails over when a member does not confirm the watch in time', async () => {
     connection: { watch: { watch: silence } } as unknown,
     closing: new AbortController().signal,
     refuseWhenClosed() {},
+    login: async () => ({}),
+    discardIfRejected: () => false,
     afterAttemptTimeout(callback: () => void) {
       timeouts.add(callback);
       return () => timeouts.delete(callback);
