@@ -124,8 +124,24 @@ export interface BlobHandle {
    * Stored frames are returned unchanged, so a range that starts and ends at multiples of 64 KiB costs no compression.
    */
   readCompressed?(range: ByteRange): Promise<Uint8Array>;
+  /** A hint that the next reads cover this range in order, so that a store with slow reads can prefetch it. */
+  readonly willRead?: ((range: ByteRange) => void) | undefined;
   /** Idempotent. Reading afterwards is a programming error. */
   close(): Promise<void>;
+}
+
+/** A chunk, and its offset in a file. */
+export interface ChunkAt {
+  readonly digest: Digest;
+  readonly offset: number;
+}
+
+/** Fetches a range ahead of a sequential reader. */
+export interface Prefetch {
+  /** The reader awaits this before each read, with the range of that read. */
+  advance(range: ByteRange): Promise<void>;
+  /** Cancels the requests in flight. Idempotent. */
+  close(): void;
 }
 
 export interface DeleteOptions {
@@ -173,6 +189,8 @@ export interface BlobStore {
    * Returns undefined if the read would be slow, or the blob is missing, damaged or too large; then use `open`.
    */
   readNow?(hash: BlobHash, target: Uint8Array): number | undefined;
+  /** Like `BlobHandle.willRead`, for a range of a file and the chunks in it. Undefined if the store does not prefetch. */
+  prefetch?(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch | undefined;
   /** Resolves when the blob is as durable as the result says, and visible to every later call. */
   write(source: BlobSource, options?: WriteOptions): Promise<WriteResult>;
   /**

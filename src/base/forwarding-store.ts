@@ -6,10 +6,12 @@ import type {
   BlobSource,
   BlobStat,
   BlobStore,
+  ChunkAt,
   DeleteOptions,
   ListOptions,
   NamedBlob,
   OpenOptions,
+  Prefetch,
   StatOptions,
   StoreUsage,
   WriteManyOptions,
@@ -18,6 +20,7 @@ import type {
 } from './blob-store.js';
 import type { BlobHash, Digest } from './digest.js';
 import type { CairnError } from './errors.js';
+import type { ByteRange } from './range.js';
 
 export abstract class ForwardingStore implements BlobStore {
   protected readonly store: BlobStore;
@@ -36,6 +39,10 @@ export abstract class ForwardingStore implements BlobStore {
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     return this.store.readNow?.(hash, target);
+  }
+
+  prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch | undefined {
+    return this.store.prefetch?.(range, chunks);
   }
 
   write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {

@@ -12,5 +12,10 @@ export async function readFrames(handle: BlobHandle, range: ByteRange): Promise<
 
 /** A source whose pieces are the frames of the requested ranges. Closing it closes the handle. */
 export function compressedPieces(handle: BlobHandle): PieceSource {
-  return { digest: handle.digest, read: (range) => readFrames(handle, range), close: () => handle.close() };
+  return {
+    digest: handle.digest,
+    willRead: handle.willRead,
+    read: (range) => readFrames(handle, range),
+    close: () => handle.close(),
+  };
 }

@@ -14,7 +14,7 @@ import type { ByteRange } from '../../base/range.js';
 export type Part = Uint8Array | ByteRange;
 
 /** An open blob, or an encoding of one: `read` then returns the encoded form of a range of the blob. */
-export type PieceSource = Pick<BlobHandle, 'digest' | 'read' | 'close'>;
+export type PieceSource = Pick<BlobHandle, 'digest' | 'read' | 'willRead' | 'close'>;
 
 export interface ReadAheadDeps {
   /** Pays for pieces larger than the first. */
@@ -133,6 +133,7 @@ export class ReadAhead {
         this.#position = after;
         return part;
       }
+      if (offset === 0) this.#handle.willRead?.(part);
       const start = part.start + offset;
       // A remainder that fits one piece is read whole, regardless of block boundaries.
       const isLast = part.end - start <= this.#size.bytes;

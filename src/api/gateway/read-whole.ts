@@ -20,6 +20,7 @@ export async function readWhole(
   try {
     if (handle.digest.size !== size) return undefined;
     const bytes = new Uint8Array(size);
+    handle.willRead?.({ start: 0, end: size });
     for (let start = 0; start < size; start += limits.readBytesMax) {
       bytes.set(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }), start);
     }

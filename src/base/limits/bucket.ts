@@ -91,4 +91,17 @@ export const bucketLimits = {
   cacheReadAroundBytes: mib,
   /** Bytes queued for writing to the cache. Beyond this, data is not cached. */
   cacheWritesBytesMax: 64 * mib,
+  /** Memory for prefetched pages, in flight or waiting for their readers, over all reads. */
+  prefetchBytesMax: 128 * mib,
+  /** Prefetch requests in flight. Below `objectConnectionsCountMax`, so that commits and small reads do not queue. */
+  prefetchConcurrencyMax: 48,
+  /** How far a sequential read is prefetched. */
+  prefetchWindowBytes: { first: 4 * mib, most: 32 * mib },
+  /** The window is fetched in this many spans, of at least this size. */
+  prefetchSpansCount: 8,
+  prefetchSpanBytes: mib,
+  /** Chunks that are prefetched per span. */
+  prefetchChunksCountMax: 4096,
+  /** Prefetched pages wait this long in memory for their reader. Afterwards only the cache file has them. */
+  prefetchPinnedMilliseconds: 5000,
 } as const;

@@ -67,6 +67,7 @@ export class Sha256Store implements NamedBlobs {
       handle && {
         digest: toDigest(hash, handle.digest.size),
         localPath: handle.localPath,
+        willRead: handle.willRead,
         read: (range, scratch) => handle.read(range, scratch),
         ...(handle.readCompressed && { readCompressed: handle.readCompressed.bind(handle) }),
         close: () => handle.close(),

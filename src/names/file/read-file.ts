@@ -3,7 +3,7 @@
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -16,7 +16,7 @@ import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-re
 import { type CutPiece, ReadAheadPiece } from './read-ahead-piece.js';
 
 export interface ReadFileDeps {
-  readonly store: Pick<BlobStore, 'open'>;
+  readonly store: Pick<BlobStore, 'open' | 'prefetch'>;
   readonly manifest: Manifest;
   /** Must be within the file. */
   readonly range: ByteRange;
@@ -38,7 +38,8 @@ const readPlain: ReadPiece = (chunk, range, scratch) => chunk.read(range, scratc
 export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const size = new PieceSize(deps.budget);
   const buffers = deps.recycles && new BufferPair();
-  const pieces = cutPieces(deps, size, buffers);
+  const prefetch = prefetchOf(deps);
+  const pieces = cutPieces(deps, size, buffers, prefetch);
   const onStalled = () => {
     size.shrink();
     buffers?.forget();
@@ -52,18 +53,27 @@ export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> 
       yield piece;
     }
   } finally {
+    prefetch?.close();
     await ahead.drop();
     await pieces.return(undefined);
     size.giveBack();
   }
 }
 
+function prefetchOf({ store, manifest, range }: ReadFileDeps): Prefetch | undefined {
+  const isShort = manifest.bytes <= limits.readBytesMax || range.end - range.start <= limits.firstReadBytes;
+  return isShort ? undefined : store.prefetch?.(range, new ManifestReader(store, manifest).chunksIn(range));
+}
+
 async function* cutPieces(
   deps: ReadFileDeps,
   size: PieceSize,
   buffers: BufferPair | undefined,
+  prefetch: Prefetch | undefined,
 ): AsyncGenerator<CutPiece> {
   const { store, manifest, range, signal, readPiece = readPlain } = deps;
+  // Opening the first chunk already reads from it.
+  if (prefetch) await prefetch.advance({ start: range.start, end: range.start + 1 });
   for await (const { chunk, handle } of openChunks(store, new ManifestReader(store, manifest).chunksIn(range))) {
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
@@ -71,6 +81,7 @@ async function* cutPieces(
       // Align pieces to the blob's blocks, so that no block is read twice.
       const aligned = start + size.bytes - ((start + size.bytes) % limits.blockBytes);
       const piece = { start, end: Math.min(aligned, end) };
+      if (prefetch) await prefetch.advance({ start: chunk.offset + piece.start, end: chunk.offset + piece.end });
       const bytes = await readPiece(handle, piece, buffers?.scratchFor(piece, chunk.digest.size));
       yield { bytes, again: () => readChunk(store, chunk, piece, readPiece) };
       start = piece.end;

@@ -2,10 +2,14 @@
 // the checksums of the blocks it touches. On a mismatch it refetches from the bucket; only a second failure counts as
 // damage.
 
-import type { BlobHandle } from '../../base/blob-store.js';
+import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { RecordReader } from '../../lib/log/record-reader.js';
 import { ChunkedBlob } from '../cas/encoding/chunked-blob.js';
 import { CompressedBlob } from '../cas/encoding/compressed-blob.js';
@@ -18,10 +22,13 @@ import { decodeLargeObjectRecord, type LargeObject, largeObjectBytes } from './f
 import { objectChecksum } from './format/log-object.js';
 import type { ObjectRows, Placed } from './log/object-rows.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
+import { type Locate, PrefetchWindow } from './read-cache/prefetch-window.js';
 
 export interface OpenAtRowDeps {
   readonly cache: ObjectCache;
   readonly chunks: ChunkSource;
+  readonly store: Pick<BlobStore, 'prefetch'>;
+  readonly clock: Clock;
   /** Called once, when the handle is closed. */
   readonly release: () => void;
   readonly damaged: DamageReporter;
@@ -33,6 +40,8 @@ interface OpenedBlob {
   readonly content: BlobContent;
   /** The name of its large object, if it has one. */
   readonly large?: string;
+  /** Absent for a blob that is within its record, which read-around fetches. */
+  readonly prefetch?: (range: ByteRange) => Prefetch | undefined;
 }
 
 /** Whether the error means a corrupt or missing object. */
@@ -43,7 +52,9 @@ export function isLoss(error: unknown): boolean {
 export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Placed): Promise<BlobHandle> {
   const { cache, release, damaged } = deps;
   const record = await openRecord(cache, placed);
-  const { digest, content, large } = placed.row.large ? openLarge(deps, record) : openPacked(deps, record, placed);
+  const { digest, content, large, prefetch } = placed.row.large
+    ? openLarge(deps, record)
+    : openPacked(deps, record, placed);
   expectHash(digest, hash);
   /** The handle retries after `corrupt`, and must then read from the bucket. */
   const onFailed = (cause: unknown): never => {
@@ -52,10 +63,18 @@ export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Pla
     if (large !== undefined) cache.forget(large);
     throw new CairnError('corrupt', `${formatHash(hash)} cannot be read`, { cause });
   };
+  let ahead: Prefetch | undefined;
+  const reading = (range: ByteRange, read: () => Promise<Uint8Array>) =>
+    (ahead === undefined ? read() : ahead.advance(range).then(read)).catch(onFailed);
   const uncaching: BlobContent = {
-    read: (range, scratch) => content.read(range, scratch).catch(onFailed),
-    ...(content.readCompressed && { readCompressed: (range) => content.readCompressed!(range).catch(onFailed) }),
+    read: (range, scratch) => reading(range, () => content.read(range, scratch)),
+    ...(content.readCompressed && { readCompressed: (range) => reading(range, () => content.readCompressed!(range)) }),
+    willRead(range) {
+      ahead?.close();
+      ahead = range.end - range.start > limits.firstReadBytes ? prefetch?.(range) : undefined;
+    },
     close() {
+      ahead?.close();
       release();
       return content.close();
     },
@@ -63,28 +82,48 @@ export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Pla
   return new LocalHandle(digest, uncaching, { damaged: (error) => damaged((error as Error).cause) });
 }
 
-function openLarge({ cache }: OpenAtRowDeps, record: RecordReader): OpenedBlob {
+function openLarge({ cache, clock }: OpenAtRowDeps, record: RecordReader): OpenedBlob {
   const large = decodeLargeObjectRecord(record);
   const { digest, name } = large;
   const deps = { digest, record, file: cache.fileOf(name, largeObjectBytes(large), false), closeFile: async () => {} };
+  const prefetch = (range: ByteRange) => new PrefetchWindow({ cache, clock }, range, locateLarge(cache, record));
   if (large.storedSize !== undefined) {
-    return { digest, content: new CompressedBlob(digest, new FileFrames(deps)), large: name };
+    return { digest, content: new CompressedBlob(digest, new FileFrames(deps)), large: name, prefetch };
   }
   const content = new LargeFile(deps);
   content.remember();
-  return { digest, content, large: name };
+  return { digest, content, large: name, prefetch };
 }
 
-function openPacked({ chunks }: OpenAtRowDeps, record: RecordReader, placed: Placed): OpenedBlob {
+/** Maps ranges of a large blob to extents of its object. */
+export function locateLarge(cache: ObjectCache, record: RecordReader): Locate {
+  const large = decodeLargeObjectRecord(record);
+  const [name, objectBytes] = [large.name, largeObjectBytes(large)];
+  // Separate from the reader's frames, which may need another page of the frame table.
+  const frames =
+    large.storedSize === undefined
+      ? undefined
+      : new FileFrames({ record, file: cache.fileOf(name, objectBytes, false), closeFile: async () => {} });
+  return async (range, fetch) => {
+    const { start, end } = frames === undefined ? range : await frames.locate(range);
+    fetch({ name, objectBytes, start, end });
+  };
+}
+
+function openPacked({ chunks, store }: OpenAtRowDeps, record: RecordReader, placed: Placed): OpenedBlob {
   const blob = decodeBlobRecord(record);
-  if (blob?.kind === 'chunked') return { digest: blob.digest, content: new ChunkedBlob({ ...blob, chunks }) };
+  if (blob?.kind === 'chunked') {
+    const prefetch = (range: ByteRange) =>
+      store.prefetch?.(range, new ManifestReader(chunks, blob.manifest).chunksIn(range));
+    return { digest: blob.digest, content: new ChunkedBlob({ ...blob, chunks }), prefetch };
+  }
   if (blob?.kind !== 'packed') throw unexpectedRecord(placed);
   const { digest, frameStarts } = blob;
   return { digest, content: frameStarts ? new CompressedBlob(digest, packedFrames(record, frameStarts)) : record };
 }
 
 /** The record holds no resource, so the caller need not close it. */
-function openRecord(cache: ObjectCache, { object, row }: Placed): Promise<RecordReader> {
+export function openRecord(cache: ObjectCache, { object, row }: Placed): Promise<RecordReader> {
   const source = {
     saltChecksum: objectChecksum(object.name),
     file: cache.fileOf(object.name, object.bytes, true),
@@ -120,9 +159,8 @@ export async function findLargeObject(
   rows: ObjectRows,
   hash: BlobHash,
 ): Promise<LargeObject | undefined> {
-  const row = rows.catalog.find(hash);
-  const object = row?.large ? rows.object(row.segment) : undefined;
-  return row && object && largeObjectAt(cache, hash, { object, row });
+  const placed = rows.placed(hash);
+  return placed?.row.large ? largeObjectAt(cache, hash, placed) : undefined;
 }
 
 async function decodeRecordAt<T>(

@@ -9,9 +9,11 @@ import type {
   BlobSource,
   BlobStat,
   BlobStore,
+  ChunkAt,
   DeleteOptions,
   ListOptions,
   NamedBlob,
+  Prefetch,
   StatOptions,
   StoreUsage,
   WriteManyOptions,
@@ -24,6 +26,7 @@ import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { ListableKeyRecords } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import { BucketEncodings } from './bucket-encodings.js';
 import type { PreparedDelete } from './delete/deletions.js';
@@ -178,6 +181,10 @@ export class BucketStore implements BlobStore {
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
     this.encodings.uses.touch(hash);
     return this.#call(({ store }) => store.open(hash));
+  }
+
+  prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch | undefined {
+    return this.#current?.store.prefetch(range, chunks);
   }
 
   write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {

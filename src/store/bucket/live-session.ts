@@ -232,6 +232,7 @@ export class LiveSession {
     const commits: SessionCommits = new SessionCommits({ ...writing, format, deadObjects: this.#deadObjects });
     this.store = new SessionStore({
       ...{ ...writing, temporary, items, commits, deletions: this.deletions, fence, chunks: encodings.chunks, report },
+      clock,
       onLost: () => this.#onLost(),
     });
     this.encodings = new SessionEncodings({

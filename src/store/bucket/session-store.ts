@@ -7,9 +7,11 @@ import {
   type BlobSource,
   type BlobStat,
   type BlobStore,
+  type ChunkAt,
   type DeleteOptions,
   type ListOptions,
   type NamedBlob,
+  type Prefetch,
   type StatOptions,
   type StoreUsage,
   storeUsage,
@@ -17,11 +19,13 @@ import {
   type WriteOptions,
   type WriteResult,
 } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { ByteRange } from '../../base/range.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { writeEach } from '../../base/write-each.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
@@ -38,6 +42,7 @@ import { type Committer, writeSource } from '../cas/writes/write-source.js';
 import { isLoss, openAtRow } from './blob-reader.js';
 import type { Deletions } from './delete/deletions.js';
 import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
+import { locateChunks } from './locate-chunks.js';
 import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
 import type { GenerationFence } from './log/generation-fence.js';
@@ -46,6 +51,7 @@ import type { ObjectRows } from './log/object-rows.js';
 import type { OpenReads } from './log/open-reads.js';
 import type { Access } from './log/pending-deletes.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
+import { PrefetchWindow } from './read-cache/prefetch-window.js';
 import type { BlobItems } from './write/blob-items.js';
 import type { SessionCommits } from './write/session-commits.js';
 
@@ -66,6 +72,7 @@ export interface SessionStoreDeps {
   readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded'>;
   /** Called when an object is found missing. Never rejects. */
   readonly onLost: () => Promise<void>;
+  readonly clock: Clock;
   readonly report: StoreReport;
   /** As in `BlobUse`. */
   readonly want: (hash: BlobHash) => void;
@@ -168,18 +175,22 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
-    const { cache, chunks, rows, reads } = this.deps;
+    const { cache, chunks, clock, rows, reads } = this.deps;
     const object = rows.object(row.segment);
     if (object === undefined) throw new CairnError('corrupt', "the blob's object is no longer registered");
     const release = reads.begin();
     try {
       const damaged = (error: unknown) => this.damaged(hash, row, error);
-      return await openAtRow({ cache, chunks, release, damaged }, hash, { object, row });
+      return await openAtRow({ cache, chunks, clock, store: this, release, damaged }, hash, { object, row });
     } catch (error) {
       release();
       if (isLoss(error)) cache.forget(object.name);
       throw error;
     }
+  }
+
+  prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch {
+    return new PrefetchWindow(this.deps, range, locateChunks(this.deps.cache, this.deps.rows, chunks));
   }
 
   /** Marks the copy as damaged on all nodes. Returns the error to throw to the reader. */

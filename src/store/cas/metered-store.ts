@@ -95,6 +95,7 @@ export class MeteredStore extends ForwardingStore {
     return {
       digest: handle.digest,
       localPath: handle.localPath,
+      willRead: handle.willRead,
       read: (range, scratch) => metered(range, () => handle.read(range, scratch)),
       ...(readCompressed && { readCompressed: (range) => metered(range, () => readCompressed(range)) }),
       close: () => handle.close(),

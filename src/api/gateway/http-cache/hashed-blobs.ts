@@ -62,6 +62,7 @@ async function serveUnverifiedValue(
   const sha256 = createHash('sha256');
   try {
     const { size } = handle.digest;
+    handle.willRead?.({ start: 0, end: size });
     for (let start = 0; start < size; start += limits.readBytesMax) {
       exchange.signal.throwIfAborted();
       sha256.update(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }));

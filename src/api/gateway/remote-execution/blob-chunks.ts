@@ -144,6 +144,7 @@ function absent({ hash, size }: Digest): CairnError {
 
 async function* piecesOf(handle: BlobHandle, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const { size } = handle.digest;
+  handle.willRead?.({ start: 0, end: size });
   for (let start = 0; start < size; start += limits.readBytesMax) {
     await yieldTurn(signal);
     yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) });

@@ -149,7 +149,7 @@ async function sendStoredFrames(
     writeEnvelopeHead(envelope, envelope.length - envelopeHeadBytes, compressedFlag);
     return envelope;
   };
-  const envelopes = { digest: handle.digest, read, close: () => handle.close() };
+  const envelopes = { digest: handle.digest, willRead: handle.willRead, read, close: () => handle.close() };
   for await (const envelope of blobBlocks(envelopes, range, call.signal, call.memory)) await call.send([envelope]);
   call.throwIfAborted();
   return [];

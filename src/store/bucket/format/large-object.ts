@@ -19,6 +19,9 @@ export interface LargeObject {
 
 export const largeFolder = 'large/';
 
+/** The size that a row gives for a large blob's record omits the object's name, which is shorter than this. */
+export const largeNameBytesMax = 128;
+
 /** Names are never reused, so a delayed delete request cannot hit a newer copy of the blob. */
 export function largeObjectName(session: string, number: number, { hash }: Digest): string {
   return `${largeFolder}${session}/${number}-${hashHex(hash)}`;

@@ -94,6 +94,13 @@ export class ObjectRows {
     return this.#byNumber.get(number);
   }
 
+  /** The current record of a blob or key. */
+  placed(hash: BlobHash): Placed | undefined {
+    const row = this.catalog.find(hash);
+    const object = row && this.object(row.segment);
+    return row && object && { object, row };
+  }
+
   /** Applies a commit. Calls `onEntry` for each entry, in order. */
   commit(objectRow: ObjectRow, revision: number, contents: Contents, onEntry?: (applied: Applied) => void): void {
     const { number } = this.#add(objectRow, revision, contents);

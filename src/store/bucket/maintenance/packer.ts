@@ -15,6 +15,7 @@ import { present, textKey } from '../../../meta/keys.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import { encodeReplaced } from '../delete/dead-objects.js';
 import { encodeObjectRow, headKey, objectKey, replacedKey } from '../format/commit-log-rows.js';
+import { largeNameBytesMax } from '../format/large-object.js';
 import { logName, sessionOf } from '../format/log-names.js';
 import { Contents, type Entry, encodeLogObject, hintOf, isPlaced, type LogItem } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
@@ -35,9 +36,6 @@ export interface PackerDeps extends MentionsDeps {
 
 /** The same threshold as a fraction of all rows, since a scan costs about as much as a start without a checkpoint. */
 const remarksFractionMin = 0.25;
-
-/** `liveBytes` omits the name in a large blob's record, which is shorter than this. */
-const largeNameBytesMax = 128;
 
 interface Source {
   readonly object: LogObject;

@@ -14,7 +14,7 @@ import { FrameTable } from './frame-table.js';
 
 const { blockBytes } = limits;
 
-type Source = Pick<BlobHandle, 'digest' | 'read'>;
+type Source = Pick<BlobHandle, 'digest' | 'read' | 'willRead'>;
 
 export function isCompressibleSize(size: number): boolean {
   return size >= limits.compressedBlobBytesMin && size <= limits.compressedBlobBytesMax;
@@ -37,6 +37,7 @@ export async function compressBlob(
   const hasher = createHasher();
   let isHashed = false;
   try {
+    source.willRead?.({ start: 0, end: size });
     for (let start = 0; start < size; start += limits.readBytesMax) {
       const piece = await source.read({ start, end: Math.min(start + limits.readBytesMax, size) });
       const frames: Uint8Array[] = [];

@@ -3,6 +3,7 @@
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { ByteRange } from '../../../base/range.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { RecordReader } from '../../../lib/log/record-reader.js';
 import { frameEntryBytes } from '../rows/blob-records.js';
@@ -49,6 +50,13 @@ export class FileFrames implements StoredFrames {
     const wrong = frames.findIndex((frame, index) => !page.matches(firstBlock + index, frame));
     if (wrong < 0) return frames;
     throw new CairnError('corrupt', `${file.path} is damaged: frame ${firstBlock + wrong} has a wrong checksum`);
+  }
+
+  /** The part of the file that has the frames for a range of the blob. */
+  async locate({ start, end }: ByteRange): Promise<ByteRange> {
+    const [firstBlock, blockEnd] = [Math.floor(start / limits.blockBytes), Math.ceil(end / limits.blockBytes)];
+    const page = this.#page?.covers(firstBlock, blockEnd) ? this.#page : await this.#loadPage(firstBlock);
+    return { start: page.startOf(firstBlock), end: page.startOf(blockEnd) };
   }
 
   /** Loads the whole table if it fits in a page. */

@@ -33,6 +33,7 @@ async function readAgain(
 export interface BlobContent {
   read(range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array>;
   readCompressed?(range: ByteRange): Promise<Uint8Array>;
+  readonly willRead?: BlobHandle['willRead'];
   /** The file that holds exactly the blob's bytes, if there is one. */
   readonly path?: string | undefined;
   close(): Promise<void>;
@@ -47,6 +48,7 @@ export interface ContentOwner {
 
 export class LocalHandle implements BlobHandle {
   readonly localPath: string | undefined;
+  readonly willRead: BlobHandle['willRead'];
   declare readonly readCompressed?: (range: ByteRange) => Promise<Uint8Array>;
   readonly #content: BlobContent;
   readonly #owner: ContentOwner;
@@ -58,6 +60,7 @@ export class LocalHandle implements BlobHandle {
     owner: ContentOwner,
   ) {
     this.localPath = content.path;
+    this.willRead = content.willRead;
     this.#content = content;
     this.#owner = owner;
     if (content.readCompressed === undefined) return;

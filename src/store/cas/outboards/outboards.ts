@@ -152,6 +152,7 @@ export class Outboards {
   async #run(digest: Digest, write: ParentsJob['write']): Promise<void> {
     const handle = await this.#store.open(digest.hash);
     if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(digest.hash)}`);
+    handle.willRead?.({ start: 0, end: digest.size });
     const scratch = new Uint8Array(Math.min(digest.size, limits.readBytesMax));
     const read = (range: ByteRange) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'the server is stopping');

@@ -1,0 +1,62 @@
+// Maps ranges of a file or a chunked blob to the extents of objects that store its chunks. Chunks that are adjacent in
+// an object are coalesced into one extent. It skips a missing chunk, and leaves it to the read to report that.
+
+import { Semaphore } from '../../base/async/semaphore.js';
+import type { ChunkAt } from '../../base/blob-store.js';
+import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
+import { blobRecordBytes } from '../cas/rows/blob-records.js';
+import { locateLarge, openRecord } from './blob-reader.js';
+import { largeNameBytesMax } from './format/large-object.js';
+import type { ObjectRows, Placed } from './log/object-rows.js';
+import type { Extent, ObjectCache } from './read-cache/object-cache.js';
+import type { Locate } from './read-cache/prefetch-window.js';
+
+export function locateChunks(cache: ObjectCache, rows: ObjectRows, chunks: AsyncIterator<ChunkAt>): Locate {
+  const turns = new Semaphore(1);
+  /** The last chunk taken, which may extend into the next range. */
+  let last: ChunkAt | undefined;
+  const chunksIn = async ({ start, end }: ByteRange, signal: AbortSignal) => {
+    const found = last !== undefined && endOf(last) > start ? [last] : [];
+    while (!signal.aborted && (last === undefined || endOf(last) < end)) {
+      const next = await chunks.next();
+      if (next.done) break;
+      last = next.value;
+      if (endOf(last) > start && found.length < limits.prefetchChunksCountMax) found.push(last);
+    }
+    return signal.aborted ? [] : found;
+  };
+  return async (range, fetch, signal) => {
+    const stored = (await turns.run(() => chunksIn(range, signal))).flatMap(({ digest, offset }) => {
+      const placed = rows.placed(digest.hash);
+      const part = { start: Math.max(0, range.start - offset), end: Math.min(digest.size, range.end - offset) };
+      return placed?.row.size === digest.size ? [{ placed, part }] : [];
+    });
+    for (const extent of coalesce(stored.map(({ placed }) => recordExtent(placed)))) fetch(extent);
+    const large = stored.filter(({ placed }) => placed.row.large);
+    await Promise.all(
+      large.map(async ({ placed, part }) => locateLarge(cache, await openRecord(cache, placed))(part, fetch, signal)),
+    );
+  };
+}
+
+function endOf({ offset, digest }: ChunkAt): number {
+  return offset + digest.size;
+}
+
+function recordExtent({ object, row }: Placed): Extent {
+  const end = Math.min(object.bytes, row.offset + blobRecordBytes(row) + (row.large ? largeNameBytesMax : 0));
+  return { name: object.name, objectBytes: object.bytes, start: row.offset, end };
+}
+
+/** Merges the extents of an object that are at most a page apart. */
+function coalesce(extents: readonly Extent[]): Extent[] {
+  const byObject = new Map(extents.map(({ name }): [string, Extent[]] => [name, []]));
+  for (const extent of extents.toSorted((a, b) => a.start - b.start)) {
+    const merged = byObject.get(extent.name)!;
+    const before = merged.at(-1);
+    if (before === undefined || extent.start > before.end + limits.cachePageBytes) merged.push(extent);
+    else merged[merged.length - 1] = { ...before, end: Math.max(before.end, extent.end) };
+  }
+  return [...byObject.values()].flat();
+}
