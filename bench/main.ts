@@ -12,6 +12,7 @@ import { compare, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
 import { blocksAndBlobs } from './scenarios/blocks.js';
 import { bucketNodes } from './scenarios/bucket-nodes.js';
+import { bucketReads } from './scenarios/bucket-reads.js';
 import { buckets } from './scenarios/buckets.js';
 import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
@@ -131,6 +132,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),
   'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
+  'bucket-reads': (directory) => bucketReads(directory, quick ? 4 : 256, effort),
   'bucket-nodes': (directory) => bucketNodes(directory, quick ? 0.02 : 1, effort),
   hashing: (directory) => compare(hashing(directory, quick ? 4 : 512), effort),
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),
