@@ -22,6 +22,8 @@ export interface StaleKeyRecordsDeps {
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
   /** A counter that increases with each blob deletion. */
   deletedCount(): number;
+  /** Scans are postponed while this returns false. */
+  readonly mayScan?: (() => boolean) | undefined;
   readonly clock: Pick<Clock, 'after' | 'now'>;
   readonly onFailed: (error: unknown) => void;
 }
@@ -36,11 +38,11 @@ export class StaleKeyRecords {
   constructor(private readonly deps: StaleKeyRecordsDeps) {}
 
   start(): void {
-    const { clock, keyRecords, deletedCount, onFailed } = this.deps;
+    const { clock, keyRecords, deletedCount, onFailed, mayScan = () => true } = this.deps;
     this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
       const isDue =
         keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
-      if (isDue) this.#scanning = this.scan().catch(onFailed);
+      if (isDue && mayScan()) this.#scanning = this.scan().catch(onFailed);
       void this.#scanning.then(() => {
         if (!this.#isClosed) this.start();
       });
@@ -72,7 +74,7 @@ export class StaleKeyRecords {
   }
 }
 
-/** `dropStale` for an unreplicated store. `has` reports whether a blob is currently present. */
+/** `dropStale` for a store that indexes all blobs. `has` reports whether a blob is currently present. */
 export async function dropStaleLocally(
   keyRecords: Pick<LocalKeyRecordStore, 'drop'>,
   has: (blob: BlobHash) => boolean,

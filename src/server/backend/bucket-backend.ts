@@ -3,6 +3,7 @@
 import { BatchingStore } from '../../base/batching-store.js';
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
@@ -11,16 +12,23 @@ import { bucketInventoryCheck } from '../health/watched-bucket.js';
 import { bucketDirectory } from '../open/data-directory.js';
 import type { OpenedBucket } from '../open/open-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
+import { keyRecordCleaner } from './local-backend.js';
 import { sweptOutboards } from './outboards.js';
 
 export function bucketBackend(
-  { config, random, serving }: BackendDeps,
+  { config, random, serving, clock, logger }: BackendDeps,
   { store, knownMetadata }: OpenedBucket,
 ): Backend {
+  const cleaner = keyRecordCleaner(
+    { clock, logger },
+    store,
+    (found) => dropStaleLocally(store.keyRecords, (blob) => store.mayHave(blob), found),
+    () => store.dropsKeyRecords,
+  );
   return {
     ...{ blobs: new BatchingStore(store), nodeStore: store, disk: undefined, replication: undefined },
     savings: bucketSavings(store),
-    keyRecords: keyRecordsOf(store.keyRecords),
+    keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),

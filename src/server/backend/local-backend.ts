@@ -60,12 +60,13 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
 }
 
 export function keyRecordCleaner(
-  { clock, logger }: BackendDeps,
-  store: LocalStore,
+  { clock, logger }: Pick<BackendDeps, 'clock' | 'logger'>,
+  store: Pick<StaleKeyRecordsDeps, 'keyRecords'> & { readonly deletedCount: number },
   dropStale: StaleKeyRecordsDeps['dropStale'],
+  mayScan?: () => boolean,
 ): StaleKeyRecords {
   return new StaleKeyRecords({
-    ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount, dropStale },
+    ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount, dropStale, mayScan },
     onFailed: (err) => logger.warn({ err }, 'removing the key records of deleted blobs failed'),
   });
 }

@@ -24,7 +24,7 @@ import { sleep } from '../../base/clock.js';
 import type { DeletionCause } from '../../base/deletion-cause.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { ListableKeyRecords } from '../../base/key-record-store.js';
+import type { ListableKeyRecords, LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
@@ -36,14 +36,15 @@ import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
 import type { CacheReads } from './read-cache/object-cache.js';
 
-export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord' | 'encodings'> {
+export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord' | 'onBlobDeleted' | 'encodings'> {
   /** Releases the store's resources after the last session. */
   readonly shutDown: () => Promise<void>;
 }
 
+type BucketKeyRecords = Omit<ListableKeyRecords, 'list'> & Pick<LocalKeyRecordStore, 'list' | 'drop'>;
+
 export class BucketStore implements BlobStore {
-  /** Key records outlive the blobs they point to. */
-  readonly keyRecords: ListableKeyRecords;
+  readonly keyRecords: BucketKeyRecords;
   readonly encodings: BucketEncodings;
   readonly #keyRecordListeners = new Listeners<[Digest]>();
   readonly #calls = new Set<Promise<unknown>>();
@@ -52,6 +53,7 @@ export class BucketStore implements BlobStore {
   #current: LiveSession | undefined;
   /** The current session, or else the previous one. */
   #latest: LiveSession | undefined;
+  #deletedCount = 0;
   #closing: Promise<void> | undefined;
 
   private constructor(private readonly deps: BucketStoreDeps) {
@@ -92,7 +94,8 @@ export class BucketStore implements BlobStore {
     let session: LiveSession | undefined;
     let hasEnded = false;
     const onKeyRecord = (keyRecord: Digest) => this.#keyRecordListeners.emit(keyRecord);
-    session = await LiveSession.open({ ...this.deps, onKeyRecord, encodings: this.encodings }, () => {
+    const onBlobDeleted = () => void this.#deletedCount++;
+    session = await LiveSession.open({ ...this.deps, onKeyRecord, onBlobDeleted, encodings: this.encodings }, () => {
       hasEnded = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
     });
@@ -158,7 +161,7 @@ export class BucketStore implements BlobStore {
     return Promise.race([this.#session, late]).finally(() => timeout.abort());
   }
 
-  #delegateKeyRecords(): ListableKeyRecords {
+  #delegateKeyRecords(): BucketKeyRecords {
     const count = () => this.#current?.keyRecords.count ?? Number.POSITIVE_INFINITY;
     return {
       onWritten: (listener) => void this.#keyRecordListeners.add(listener),
@@ -171,6 +174,7 @@ export class BucketStore implements BlobStore {
       keep: (batch) => this.#change(({ keyRecords }) => keyRecords.keep(batch)),
       written: (key, signal) => this.#call(({ keyRecords }) => keyRecords.written(key, signal)),
       list: (after, limit) => this.#call(({ keyRecords }) => keyRecords.list(after, limit)),
+      drop: (found, isHeld) => this.#change(({ keyRecords }) => keyRecords.drop(found, isHeld)),
     };
   }
 
@@ -239,6 +243,21 @@ export class BucketStore implements BlobStore {
   /** Whether this node's view has an undamaged copy of the blob. */
   hasIntact(hash: BlobHash): boolean {
     return this.#current?.hasIntact(hash) === true;
+  }
+
+  /** False only if this node's view has no copy of the blob, not even a damaged one. */
+  mayHave(hash: BlobHash): boolean {
+    return this.#current?.has(hash) !== false;
+  }
+
+  /** The blobs that any node has deleted while this one ran. */
+  get deletedCount(): number {
+    return this.#deletedCount;
+  }
+
+  /** Whether this node should drop stale key records now. The coordinator does so for all. */
+  get dropsKeyRecords(): boolean {
+    return this.#current?.isCoordinator === true && this.#current.keyRecords.mayDrop;
   }
 
   /** Rebuilds the blob index from the bucket's contents. */

@@ -12,6 +12,7 @@ import { present, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { BlobUses } from '../cas/encoding/blob-uses.js';
 import type { ChunkSource, EncodingListener } from '../cas/encoding/encodable-store.js';
+import { isEmptyBlob } from '../cas/files/open-blob.js';
 import type { TemporaryFiles } from '../cas/files/temporary-files.js';
 import { BlobTable } from '../cas/rows/blob-table.js';
 import { Catalog } from '../cas/rows/catalog.js';
@@ -89,6 +90,8 @@ export interface LiveSessionDeps {
   readonly isMetadataInBucket?: boolean | undefined;
   /** Called like a listener of `ListableKeyRecords.onWritten`. */
   readonly onKeyRecord: (keyRecord: Digest) => void;
+  /** Called for each blob that any node deletes. */
+  readonly onBlobDeleted: () => void;
   /** Compresses the chunks that the server cuts from blobs before it uploads them. */
   readonly compressesChunks?: boolean | undefined;
   /** The part of compression and chunk sharing that outlives a session. */
@@ -164,7 +167,7 @@ export class LiveSession {
     const chunkedReads = new ChunkedReads({ kv, clock, reads, session: id });
     this.#chunkedReads = chunkedReads;
     const events: RowEvents = {
-      ...{ onStored, onKeyRecord },
+      ...{ onStored, onKeyRecord, onBlobDeleted: deps.onBlobDeleted },
       onWritten(hash) {
         encodings.uses.touch(hash);
         deps.use?.onWritten(hash);
@@ -213,7 +216,7 @@ export class LiveSession {
     });
     const twoPhaseDelete = new TwoPhaseDelete({
       ...{ commitLog: this.#commitLog, changes, writer, session: id, findHeld: deps.findHeld },
-      isStoring: (hash) => commits.isStoring(hash),
+      isStoring: (hash) => commits.isStoring(hash) || keyRecordCommits.settled(hash) !== undefined,
       whenConverted: (hashes) => commits.whenConverted(hashes),
       findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
@@ -241,6 +244,7 @@ export class LiveSession {
     });
     this.keyRecords = new SessionKeyRecords({
       ...{ commitLog: this.#commitLog, rows: this.#rows, store: this.store, writer, commits: keyRecordCommits },
+      ...{ fence, twoPhaseDelete },
     });
     this.#scrubbed = { objects, rows: this.#rows, reads };
     this.#scrubber = new ObjectScrubber({
@@ -317,6 +321,11 @@ export class LiveSession {
   /** May have to read the index, which blocks the event loop. */
   hasIntact(hash: BlobHash): boolean {
     return this.#rows.catalog.hasIntact(hash);
+  }
+
+  /** Like `hasIntact`, but a damaged blob also counts. */
+  has(hash: BlobHash): boolean {
+    return isEmptyBlob(hash) || this.#rows.catalog.find(hash) !== undefined;
   }
 
   /** See `CommitLog.isCoordinator`. */

@@ -1,29 +1,31 @@
 // The key records of a bucket during one session. Each is stored in a log object like a small blob. For each key, the
 // last write in commit order wins.
+//
+// Stale records are dropped by the two-phase delete, with their keys as the hashes. A read or a write of a prepared key
+// withdraws it from the delete, and a write in flight vetoes it.
 
 import { allDone } from '../../base/async/all-done.js';
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
-import {
-  type KeyRecord,
-  type KeyRecordStore,
-  type ListedKeyRecord,
-  writeMissing,
-} from '../../base/key-record-store.js';
+import { type FoundKeyRecord, type KeyRecord, type KeyRecordStore, writeMissing } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { RecentKeyRecords } from '../cas/key-records/recent-key-records.js';
 import { encodeKeyRecord } from '../cas/rows/blob-records.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
+import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
 import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
+import type { GenerationFence } from './log/generation-fence.js';
 import type { ObjectRows } from './log/object-rows.js';
 import type { SessionStore } from './session-store.js';
 
 export interface SessionKeyRecordsDeps {
-  readonly commitLog: Pick<CommitLog, 'catchUp'>;
+  readonly commitLog: CommitLog;
+  readonly fence: Pick<GenerationFence, 'isTrusted'>;
+  readonly twoPhaseDelete: Pick<TwoPhaseDelete, 'prepare' | 'untilReleased'>;
   readonly rows: ObjectRows;
   readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp'>;
-  readonly writer: Pick<CommitWriter, 'append' | 'waitForSpace'>;
+  readonly writer: Pick<CommitWriter, 'append' | 'waitForSpace' | 'settle'>;
   /** Announces every applied key record, and serializes the writers of a key. */
   readonly commits: CommitQueue;
 }
@@ -38,6 +40,11 @@ export class SessionKeyRecords implements KeyRecordStore {
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    await this.deps.twoPhaseDelete.untilReleased(keys, 'rely');
+    return this.#read(keys);
+  }
+
+  async #read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const { store, rows } = this.deps;
     const isPresent = (key: BlobHash) => {
       const row = rows.catalog.find(key);
@@ -72,9 +79,10 @@ export class SessionKeyRecords implements KeyRecordStore {
   }
 
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    const { writer, commits } = this.deps;
+    const { writer, commits, twoPhaseDelete } = this.deps;
     const append = async ({ key, bytes }: KeyRecord) => {
       assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
+      await twoPhaseDelete.untilReleased([key], 'rely');
       await writer.waitForSpace();
       const entry = { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined } as const;
       await writer.append({ entry, record: encodeKeyRecord(key, bytes) });
@@ -90,7 +98,14 @@ export class SessionKeyRecords implements KeyRecordStore {
     );
   }
 
-  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+  async keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    const { twoPhaseDelete, writer } = this.deps;
+    await twoPhaseDelete.untilReleased(
+      keyRecords.map(({ key }) => key),
+      'rely',
+    );
+    // A drop by this node that has failed may still take effect.
+    await writer.settle();
     return writeMissing(this, keyRecords);
   }
 
@@ -98,11 +113,42 @@ export class SessionKeyRecords implements KeyRecordStore {
     return this.deps.commits.announced(key, signal);
   }
 
-  async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]> {
+  async list(after: BlobHash | undefined, limit: number): Promise<FoundKeyRecord[]> {
     const { commitLog, rows } = this.deps;
     await commitLog.catchUp();
     const listed = await rows.catalog.list({ after, limit, keyRecordsOnly: true });
-    const bytes = await this.read(listed.map(({ hash }) => hash));
-    return listed.map(({ hash }, at) => ({ key: hash, bytes: bytes[at] }));
+    // Take the versions first, so that a concurrent write cannot pass for the version that was read.
+    const versions = listed.map(({ hash }) => this.#versionOf(hash) ?? '');
+    const bytes = await this.#read(listed.map(({ hash }) => hash));
+    return listed.map(({ hash }, at) => ({ key: hash, bytes: bytes[at], version: versions[at]! }));
+  }
+
+  /** Objects are immutable, so a location identifies a version. */
+  #versionOf(key: BlobHash): string | undefined {
+    const placed = this.deps.rows.placed(key);
+    return placed?.row.keyRecord && `${placed.object.name}/${placed.row.offset}`;
+  }
+
+  /**
+   * False while absent blobs may come back: the bucket and the metadata differ, or a guest may be rebuilding. Also false
+   * beside a node of release 0.2.0, which writes keys regardless of pending deletes.
+   */
+  get mayDrop(): boolean {
+    const { fence, commitLog } = this.deps;
+    const { difference, sessions, servers, olderNodes } = commitLog;
+    return fence.isTrusted && difference.missing === 0 && sessions.length === servers.length && olderNodes.length === 0;
+  }
+
+  /** See `LocalKeyRecordStore.drop`. Drops nothing unless `mayDrop`. */
+  async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
+    const { commitLog, twoPhaseDelete } = this.deps;
+    assert(keyRecords.length <= limits.bucketDeleteBatchCountMax, 'the key records fit in one delete');
+    if (!(await commitLog.recheckLostObjects())) return 0;
+    const versions = new Map(keyRecords.map(({ key, version }) => [hashKey(key), version]));
+    const isStale = (key: BlobHash) =>
+      this.mayDrop && this.#versionOf(key) === versions.get(hashKey(key)) && !isHeld(key);
+    const keys = keyRecords.map(({ key }) => key);
+    const pending = await twoPhaseDelete.prepare({ kind: 'ordered', unusedSeconds: 0 }, keys);
+    return (await pending.commit(keys, isStale)).length;
   }
 }

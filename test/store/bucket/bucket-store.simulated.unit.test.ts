@@ -26,7 +26,7 @@ describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'the head of the commit log is never read', seed: 50 },
     { bug: 'a node never sees its session expire', seed: 35 },
-    { bug: 'changes are made twice', seed: 75 },
+    { bug: 'changes are made twice', seed: 87 },
     { bug: 'deletes do not wait for votes', seed: 20 },
     { bug: 'objects are deleted immediately', seed: 54 },
     { bug: 'all deletions are forgotten', seed: 5 },

@@ -36,7 +36,7 @@ export interface TwoPhaseDeleteDeps {
   readonly changes: SessionChanges;
   readonly writer: CommitWriter;
   readonly session: string;
-  /** Whether this node is storing the blob right now. */
+  /** Whether this node is storing the blob or key record right now. */
   readonly isStoring: (hash: BlobHash) => boolean;
   /** Resolves when the conversions of these blobs that are being committed have ended. Undefined if there are none. */
   readonly whenConverted: (hashes: readonly BlobHash[]) => Promise<unknown> | undefined;
@@ -50,8 +50,11 @@ export interface TwoPhaseDeleteDeps {
 export interface OpenDelete {
   /** Whether the blob may still be deleted. */
   has(hash: BlobHash): boolean;
-  /** Commits the delete for the candidates that `has` allows, and retains the rest. Returns the deleted blobs. */
-  commit(candidates: readonly BlobHash[]): Promise<BlobHash[]>;
+  /**
+   * Commits the delete for the candidates that `has` allows, and retains the rest. Returns the deleted blobs.
+   * `isDeletable` is called after the last vote, including the votes of nodes that have joined since the prepare.
+   */
+  commit(candidates: readonly BlobHash[], isDeletable?: (hash: BlobHash) => boolean): Promise<BlobHash[]>;
 }
 
 const revisionIs = (key: Uint8Array, value: number): Compare => ({ key, target: 'revision', is: '=', value });
@@ -144,8 +147,10 @@ export class TwoPhaseDelete {
       for (const hash of await this.#findRetained(terms, hashes)) local.blobs.delete(hashKey(hash));
       return {
         has: (hash) => local.blobs.has(hashKey(hash)),
-        commit: (candidates) =>
-          this.#end(id, local, roster, candidates).finally(() => commitLog.endLocalDelete(local.id)),
+        commit: (candidates, isDeletable = () => true) =>
+          this.#end(id, local, roster, () => candidates.filter(isDeletable)).finally(() =>
+            commitLog.endLocalDelete(local.id),
+          ),
       };
     } catch (error) {
       commitLog.endLocalDelete(local.id);
@@ -181,10 +186,10 @@ export class TwoPhaseDelete {
     id: string,
     local: PendingDelete,
     roster: number | undefined,
-    candidates: readonly BlobHash[],
+    candidates: () => readonly BlobHash[],
   ): Promise<BlobHash[]> {
     if (roster !== undefined) {
-      const deleted = await this.#commit(local, local, candidates, {
+      const deleted = await this.#commit(local, local, candidates(), {
         compares: [revisionIs(rosterKey, roster)],
         success: [],
       });
@@ -200,7 +205,7 @@ export class TwoPhaseDelete {
         if (announced === undefined) break;
         const { revision } = announced;
         const compares = [revisionIs(pendingDeleteKey(id), revision)];
-        const deleted = await this.#commit(local, announced, candidates, { compares, success: endOfDelete(id) });
+        const deleted = await this.#commit(local, announced, candidates(), { compares, success: endOfDelete(id) });
         if (deleted !== undefined) return deleted;
         // Another node has withdrawn a blob.
         await commitLog.until(() => commitLog.pendingDeletes.get(id)?.revision !== revision);

@@ -48,6 +48,7 @@ export interface RowEvents {
   /** A chunked record was deleted or replaced at this revision. */
   onUnchunked(hash: BlobHash, revision: number): void;
   onDamaged(): void;
+  onBlobDeleted(): void;
 }
 
 export class ObjectRows {
@@ -112,6 +113,7 @@ export class ObjectRows {
       if (isBlob && !entry.isConversion && entry.collectable !== 'chunk') this.#events.onWritten(entry.hash);
       if (row?.encoding === 'chunked' && !this.isAt(entry.hash, row)) this.#events.onUnchunked(entry.hash, revision);
       if (entry.kind === 'damaged' && wasPresent) this.#events.onDamaged();
+      if (entry.kind === 'deleted' && row !== undefined && !row.keyRecord) this.#events.onBlobDeleted();
       const object = row?.large ? this.object(row.segment) : undefined;
       onEntry?.({ wasPresent, large: row && object && { object, row } });
     }
