@@ -73,6 +73,8 @@ export const bucketLimits = {
   bucketRevisionMarkerMilliseconds: 3_600_000,
   /** Size of one read when a large blob is scrubbed. */
   bucketScrubReadBytes: 8 * mib,
+  /** For the rate limit of a scheduled scrub, each blob that it lists or checks counts as this many more bytes. */
+  bucketScrubBlobBytes: kib,
   /** Concurrent key record reads per call. Each may fetch a MiB. */
   bucketKeyRecordsConcurrencyMax: 32,
   /** A blob up to this size is compressed in memory, and shares an object if its frames are small enough. */

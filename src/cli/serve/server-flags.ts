@@ -42,6 +42,7 @@ interface ServeFlags
   indexMemory?: number;
   store?: string;
   cacheSize?: number;
+  scrubInterval?: number;
   maxSize?: number;
   keep?: number;
   whenFull?: 'refuse' | 'evict';
@@ -129,6 +130,11 @@ export function addServerFlags(command: Command): void {
     '--cache-size <size>',
     'with --store, size of the local read cache (default: 10GiB, at most half of the free space)',
     parseBytes,
+  );
+  option(
+    '--scrub-interval <time>',
+    'with --store, read and verify all blobs this often (default: never)',
+    parseDuration,
   );
   option(
     '--index-memory <size>',
@@ -309,6 +315,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if (whenFull !== undefined && maxSize === undefined) {
     throw new CairnError('invalid_argument', '--when-full needs --max-size: without it, nothing is evicted');
   }
+  if (flags.scrubInterval !== undefined && store === undefined) {
+    throw new CairnError('invalid_argument', '--scrub-interval needs --store: a disk is scrubbed every four weeks');
+  }
   if (cacheSize !== undefined && store === undefined) {
     throw new CairnError(
       'invalid_argument',
@@ -331,7 +340,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(maxSize !== undefined && {
       cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep), whenFull },
     }),
-    ...(store !== undefined && { bucket: { url: store, cacheBytesMax: cacheSize ?? defaultCacheBytes } }),
+    ...(store !== undefined && {
+      bucket: { url: store, cacheBytesMax: cacheSize ?? defaultCacheBytes, scrubIntervalSeconds: flags.scrubInterval },
+    }),
     ...(coldAfter !== undefined && { coldAfterSeconds: coldAfter }),
     ...(indexMemory !== undefined && { indexMemoryBytes: indexMemory }),
     ...(seconds !== undefined && { drainMilliseconds: seconds * 1000 }),

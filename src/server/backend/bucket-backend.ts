@@ -78,7 +78,7 @@ function evictableBucket(store: BucketStore): EvictableStore {
   };
 }
 
-/** A bucket is scrubbed only on request: the provider checks its own disks, and reads cost money. */
+/** The store runs scheduled scrubs itself, since they belong to its session. */
 function onDemandScrubber(store: BucketStore): Scrubbing['scrubber'] {
   let unreadable = 0;
   return {

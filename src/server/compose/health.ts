@@ -31,7 +31,15 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   // A tier fetches an evicted blob again.
   if (cache !== undefined && deps.config.upstream === undefined) monitor.add(earlyEvictionCheck(cache.evictor));
   if (scrub !== undefined)
-    monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, isReplicated, state: () => scrub.scrubber.state }));
+    monitor.add(
+      scrubCheck({
+        clock,
+        isInBucket: isOnBucket,
+        bucketIntervalSeconds: config.bucket?.scrubIntervalSeconds,
+        isReplicated,
+        state: () => scrub.scrubber.state,
+      }),
+    );
   if (postgres !== undefined) monitor.add(postgresCheck(postgres, rows));
   if (config.meta === 'raft' || config.meta === 'etcd') monitor.add(quorumCheck(config.meta, rows, deps.serving));
   if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));

@@ -67,6 +67,8 @@ export interface BucketConfig {
   readonly url: string;
   /** The size of the read cache on the local disk. */
   readonly cacheBytesMax: number;
+  /** Undefined if the bucket is scrubbed only on request. */
+  readonly scrubIntervalSeconds?: number | undefined;
   /** Replaces the object store at `url`. The server closes it. */
   readonly objects?: ObjectStore | undefined;
 }

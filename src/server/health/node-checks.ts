@@ -136,13 +136,15 @@ export function comparisonCheck(replica: { readonly isCompared: boolean }): Heal
 
 export function scrubCheck(deps: {
   readonly clock: Pick<Clock, 'now'>;
-  /** A bucket is scrubbed only on demand. */
   readonly isInBucket: boolean;
+  /** Undefined for a bucket that is scrubbed only on demand. */
+  readonly bucketIntervalSeconds?: number | undefined;
   /** Whether other nodes may have intact replicas. */
   readonly isReplicated?: () => boolean;
   state(): ScrubState;
 }): HealthCheck {
-  const { clock, isInBucket } = deps;
+  const { clock, isInBucket, bucketIntervalSeconds = Number.POSITIVE_INFINITY } = deps;
+  const intervalMilliseconds = isInBucket ? 1000 * bucketIntervalSeconds : limits.scrubRoundMilliseconds;
   return {
     part: 'scrub',
     isShared: isInBucket,
@@ -162,7 +164,7 @@ export function scrubCheck(deps: {
         const advice = `read the server's log, repair the ${isInBucket ? 'bucket' : 'disk'}, and run \`cairn scrub --now\``;
         found.push({ code: 'unreadable_blobs', state: 'degraded', message, advice });
       }
-      if (!isInBucket && checkedSince > 0 && clock.now() - checkedSince > 2 * limits.scrubRoundMilliseconds) {
+      if (checkedSince > 0 && clock.now() - checkedSince > 2 * intervalMilliseconds) {
         const message = 'some blobs have not been scrubbed for twice the scrub interval';
         found.push({ code: 'scrub_overdue', state: 'unknown', message, advice: 'run `cairn scrub --now`' });
       }

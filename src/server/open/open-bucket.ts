@@ -88,6 +88,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       index: levelIndexHome(join(directory, 'index')),
       // Leaves half of the free space to other users of the disk.
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
+      scrubIntervalSeconds: bucket.scrubIntervalSeconds,
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
       ...{ findHeld, use, isGuest, adoptsBucket, compressesChunks: config.compressionAtRest },

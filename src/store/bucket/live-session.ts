@@ -58,6 +58,7 @@ import { ObjectScrubber, type ObjectScrubberDeps } from './maintenance/object-sc
 import { Orphans } from './maintenance/orphans.js';
 import { Packer } from './maintenance/packer.js';
 import { Rebuilder } from './maintenance/rebuilder.js';
+import { ScrubSchedule } from './maintenance/scrub-schedule.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
 import { SessionEncodings } from './session-encodings.js';
 import { SessionKeyRecords } from './session-key-records.js';
@@ -76,6 +77,8 @@ export interface LiveSessionDeps {
   /** As in `LocalStoreOptions`. */
   readonly indexMemoryBytes: number;
   readonly maintenanceIntervalMilliseconds: number;
+  /** Undefined if the bucket is scrubbed only on request. */
+  readonly scrubIntervalSeconds?: number | undefined;
   /** Overrides the default; see `PackerDeps`. */
   readonly remarksMin?: number | undefined;
   /** The node's display name. */
@@ -246,7 +249,7 @@ export class LiveSession {
       ...{ commitLog: this.#commitLog, rows: this.#rows, store: this.store, writer, commits: keyRecordCommits },
       ...{ fence, twoPhaseDelete },
     });
-    this.#scrubbed = { objects, rows: this.#rows, reads };
+    this.#scrubbed = { objects, cache, rows: this.#rows, reads };
     this.#scrubber = new ObjectScrubber({
       ...this.#scrubbed,
       damaged: (hash, row, error) => this.store.damaged(hash, row, error),
@@ -392,7 +395,21 @@ export class LiveSession {
     const { objects, clock } = this.deps;
     // Only now does this node vote on evictions.
     const marking = predecessor && markResumed({ objects, clock, signal: this.#stopping.signal }, predecessor);
-    this.#upkeep = Promise.all([this.#keepUp(), this.deps.isGuest || this.fence.run(), marking]);
+    this.#upkeep = Promise.all([
+      this.#keepUp(),
+      this.deps.isGuest || this.fence.run(),
+      marking,
+      this.#scrubOnSchedule(),
+    ]);
+  }
+
+  async #scrubOnSchedule(): Promise<void> {
+    const { kv, clock, report, scrubIntervalSeconds } = this.deps;
+    if (scrubIntervalSeconds === undefined) return;
+    await new ScrubSchedule({
+      ...{ kv, clock, report, changes: this.#changes, commitLog: this.#commitLog, fence: this.fence },
+      ...{ scrubber: this.#scrubber, compareObjects: () => this.#lost.check(), signal: this.#stopping.signal },
+    }).run(1000 * scrubIntervalSeconds);
   }
 
   /** Runs the periodic maintenance tasks one at a time. Never rejects. */

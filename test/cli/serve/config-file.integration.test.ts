@@ -42,6 +42,7 @@ it('is equivalent to the flags, for every flag', async () => {
     'when-full': 'evict',
     'cold-after': '1d',
     'slow-calls': '5s',
+    'scrub-interval': '30d',
     'cache-size': '1GiB',
     gateway: 'bazel,turbo',
     chunking: 'fixed:1MiB',

@@ -19,7 +19,7 @@ it('reports the death of a worker for a limited time', () => {
   expect(check.read(true)).toEqual([]);
 });
 
-it('reports damage, and an overdue scrub of a disk as unknown', () => {
+it('reports damage, and an overdue scrub as unknown', () => {
   const clock = new ManualClock();
   const state = { checkedSince: clock.now(), checkedPart: 1, damaged: 1, unreadable: 2 };
   const codes = (isInBucket: boolean) => scrubCheck({ clock, isInBucket, state: () => state }).read(true);
@@ -28,6 +28,8 @@ it('reports damage, and an overdue scrub of a disk as unknown', () => {
   clock.advance(2 * limits.scrubRoundMilliseconds + 1);
   expect(codes(false)).toMatchObject([...damage, { code: 'scrub_overdue', state: 'unknown' }]);
   expect(codes(true)).toMatchObject(damage);
+  const scheduled = scrubCheck({ clock, isInBucket: true, bucketIntervalSeconds: 86_400, state: () => state });
+  expect(scheduled.read(true)).toMatchObject([...damage, { code: 'scrub_overdue' }]);
 });
 
 it('names the error with which eviction fails', () => {

@@ -32,6 +32,8 @@ export const replacedPrefix = 'bucket/replaced/';
 export const replacedKey = (pack: string): Uint8Array => textKey(replacedPrefix + pack);
 /** The start of the last complete scrub, in Unix milliseconds. */
 export const checkedKey: Uint8Array = textKey(`${commitLogPrefix}checked`);
+/** Present while a scheduled scrub is unfinished; see `ScrubPass`. */
+export const scrubPassKey: Uint8Array = textKey('bucket/scrub');
 /** Present while the bucket and the metadata differ; see `Difference`. */
 export const differenceKey: Uint8Array = textKey(`${commitLogPrefix}difference`);
 export const objectKey = (name: string): Uint8Array => textKey(commitLogPrefix + name);
@@ -118,6 +120,26 @@ export function encodeDifference({ forgotten, missing }: Difference): Uint8Array
 
 export function decodeDifference(value: Uint8Array): Difference {
   return { forgotten: decodeNumber(value.subarray(0, 8)), missing: decodeNumber(value.subarray(8)) };
+}
+
+/** A scrub first checks the log objects from this position on, and then the large blobs after this hash. */
+export type ScrubCursor = number | BlobHash;
+
+export interface ScrubPass {
+  /** In Unix milliseconds. */
+  readonly began: number;
+  readonly cursor: ScrubCursor;
+}
+
+export function encodeScrubPass({ began, cursor }: ScrubPass): Uint8Array {
+  return Buffer.concat([encodeNumber(began), typeof cursor === 'number' ? encodeNumber(cursor) : cursor]);
+}
+
+/** Undefined for an unreadable row, which only makes the scrub start over. */
+export function decodeScrubPass(value: Uint8Array): ScrubPass | undefined {
+  const rest = value.slice(8);
+  if (rest.length !== 8 && rest.length !== hashLength) return undefined;
+  return { began: decodeNumber(value.subarray(0, 8)), cursor: rest.length === 8 ? decodeNumber(rest) : toHash(rest) };
 }
 
 /** The row that registers a log object in the metadata. */

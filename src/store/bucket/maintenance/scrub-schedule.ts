@@ -1,0 +1,105 @@
+// Scheduled scrubbing of a bucket. The coordinator starts a pass when the last one is an interval old, and limits its
+// rate. It saves the pass's cursor in the metadata, so that whichever server is the coordinator next resumes it.
+
+import { type Clock, sleep } from '../../../base/clock.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { KvStore } from '../../../meta/kv.js';
+import type { StoreReport } from '../../cas/store-report.js';
+import {
+  checkedKey,
+  decodeScrubPass,
+  encodeNumber,
+  encodeScrubPass,
+  type ScrubPass,
+  scrubPassKey,
+} from '../format/commit-log-rows.js';
+import type { CommitLog } from '../log/commit-log.js';
+import type { GenerationFence } from '../log/generation-fence.js';
+import type { SessionChanges } from '../log/session-changes.js';
+import type { ObjectScrubber, Pacing } from './object-scrubber.js';
+
+export interface ScrubScheduleDeps {
+  readonly kv: Pick<KvStore, 'range'>;
+  readonly changes: Pick<SessionChanges, 'make'>;
+  readonly commitLog: Pick<CommitLog, 'isCoordinator' | 'checkedSince' | 'catchUp'>;
+  readonly fence: Pick<GenerationFence, 'isCurrent'>;
+  readonly scrubber: Pick<ObjectScrubber, 'scrubFrom'>;
+  /** Compares the bucket's objects with the metadata. */
+  readonly compareObjects: () => Promise<unknown>;
+  /** Aborts when the session ends. */
+  readonly signal: AbortSignal;
+  readonly clock: Clock;
+  readonly report: StoreReport;
+}
+
+export class ScrubSchedule {
+  constructor(private readonly deps: ScrubScheduleDeps) {}
+
+  /** Runs until the session ends. Never rejects. */
+  async run(intervalMilliseconds: number): Promise<void> {
+    const { commitLog, clock, signal, report } = this.deps;
+    while (!signal.aborted) {
+      await sleep(clock, limits.scrubDelayMilliseconds, signal);
+      if (!this.#isResponsible || clock.now() < commitLog.checkedSince + intervalMilliseconds) continue;
+      await this.#runPass().catch((err: unknown) => {
+        if (!signal.aborted && errorCode(err) !== 'canceled')
+          report('warn', 'the scheduled scrub failed; retrying', { err });
+      });
+    }
+  }
+
+  get #isResponsible(): boolean {
+    const { signal, commitLog, fence } = this.deps;
+    return !signal.aborted && commitLog.isCoordinator && fence.isCurrent;
+  }
+
+  async #runPass(): Promise<void> {
+    const { changes, commitLog, scrubber, compareObjects, clock } = this.deps;
+    let pass = await this.#resume();
+    let saved = { pass, at: clock.monotonic() };
+    const save = async () => {
+      if (saved.pass === pass) return;
+      saved = { pass, at: clock.monotonic() };
+      await changes.make({ success: [{ kind: 'put', key: scrubPassKey, value: encodeScrubPass(pass) }] });
+    };
+    await commitLog.catchUp();
+    try {
+      for await (const cursor of scrubber.scrubFrom(pass.cursor, this.#pacing(pass.began))) {
+        pass = { began: pass.began, cursor };
+        if (clock.monotonic() - saved.at >= limits.scrubSaveMilliseconds) await save();
+      }
+    } finally {
+      await save();
+    }
+    await compareObjects();
+    await changes.make({
+      success: [
+        { kind: 'put', key: checkedKey, value: encodeNumber(Math.max(pass.began, commitLog.checkedSince)) },
+        { kind: 'delete', range: { start: scrubPassKey } },
+      ],
+    });
+  }
+
+  /** The saved pass, unless an on-demand scrub has made it redundant. */
+  async #resume(): Promise<ScrubPass> {
+    const { kv, commitLog, clock } = this.deps;
+    const [row] = (await kv.range({ start: scrubPassKey })).items;
+    const saved = row && decodeScrubPass(row.value);
+    return saved !== undefined && saved.began > commitLog.checkedSince ? saved : { began: clock.now(), cursor: 0 };
+  }
+
+  #pacing(began: number): Pacing {
+    const { commitLog, clock, signal } = this.deps;
+    let owedMilliseconds = 0;
+    const pause = async (bytes: number) => {
+      owedMilliseconds += (1000 * bytes) / limits.scrubBytesPerSecondMax;
+      if (owedMilliseconds >= limits.scrubPauseMillisecondsMin) {
+        await sleep(clock, owedMilliseconds, signal);
+        owedMilliseconds = 0;
+      }
+      if (!this.#isResponsible || commitLog.checkedSince >= began) throw new CairnError('canceled', 'canceled');
+    };
+    return { signal, pause };
+  }
+}
