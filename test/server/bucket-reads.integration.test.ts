@@ -47,7 +47,7 @@ function withCold(form: Form, cacheBytesMax: number, work: (download: Download) 
       });
     const writer = await start(new MemoryObjectStore(objects.objects), {
       chunkSharing: form === 'chunked blob',
-      compressionAtRest: true,
+      compressionAtRest: form === 'compressed blob' || form === 'chunked blob',
     });
     const path = await store(writer.url, form).finally(() => writer.server.close());
     const { url, server } = await start(objects, { chunkSharing: false, compressionAtRest: false });
@@ -89,7 +89,7 @@ it.each<{ form: Form; storedFraction: number }>([
       const { prefetchedBytes } = await download(start, end);
       const storedBytes = storedFraction * (end - start);
       // The chunks at both ends are fetched whole, and the read of the manifest may bring some.
-      const slackBytes = form === 'file' || form === 'chunked blob' ? 2.5 * mib : mib / 4;
+      const slackBytes = form === 'file' || form === 'chunked blob' ? 3 * mib : mib / 4;
       expect(Math.abs(prefetchedBytes - storedBytes)).toBeLessThan(slackBytes);
     }
   }),

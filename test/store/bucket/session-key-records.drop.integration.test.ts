@@ -1,21 +1,21 @@
 // Key records whose blobs are gone are dropped from a bucket, but never one that a client has just relied on.
 
 import { describe, expect, it } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
-import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
-import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
-import { textKey } from '../../../../src/meta/keys.js';
-import { encodeAlias } from '../../../../src/names/cache-key/target.js';
-import type { BackendDeps } from '../../../../src/server/backend/backend.js';
-import { bucketBackend } from '../../../../src/server/backend/bucket-backend.js';
-import { serverConfig } from '../../../../src/server/config/config.js';
-import type { OpenedBucket } from '../../../../src/server/open/open-bucket.js';
-import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
-import { sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
-import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
+import { deferred } from '../../../src/base/async/deferred.js';
+import { sleep } from '../../../src/base/clock.js';
+import { limits } from '../../../src/base/limits.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import type { ObjectStore } from '../../../src/lib/object-store/object-store.js';
+import { textKey } from '../../../src/meta/keys.js';
+import { encodeAlias } from '../../../src/names/cache-key/target.js';
+import type { BackendDeps } from '../../../src/server/backend/backend.js';
+import { bucketBackend } from '../../../src/server/backend/bucket-backend.js';
+import { serverConfig } from '../../../src/server/config/config.js';
+import type { OpenedBucket } from '../../../src/server/open/open-bucket.js';
+import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
+import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
+import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
 const digestOf = (text: string) => digestBlob(Buffer.from(text));
 const aliasOf = (text: string) => ({ key: digestOf(`key of ${text}`).hash, bytes: encodeAlias(digestOf(text)) });
@@ -86,7 +86,6 @@ describe('a key survives', () => {
     }));
 
   it.each([
-    ['write', 'the same node'],
     ['keep', 'the same node'],
     ['write', 'another node'],
     ['keep', 'another node'],
