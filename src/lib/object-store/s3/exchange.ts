@@ -2,7 +2,6 @@
 // truncated response, an idle timeout, or a connection error.
 
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { concatBytes } from '../../../base/bytes.js';
 import { assert, CairnError } from '../../../base/errors.js';
 import { FailedAttempt } from './attempts.js';
 import type { Route } from './route.js';
@@ -120,7 +119,18 @@ function readResponse(
     response.on('end', () => {
       const endIsKnown = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
       if (size > 0 && !endIsKnown) reject(new FailedAttempt('the response has no length, so it may be truncated'));
-      else resolve({ status, headers, body: new Uint8Array(concatBytes(pieces)) });
+      else resolve({ status, headers, body: joined(pieces, size) });
     });
   });
+}
+
+/** Copies the pieces once, into a buffer of their own that is not zeroed first. */
+function joined(pieces: readonly Uint8Array[], size: number): Uint8Array {
+  const body = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer);
+  let offset = 0;
+  for (const piece of pieces) {
+    body.set(piece, offset);
+    offset += piece.length;
+  }
+  return body;
 }
