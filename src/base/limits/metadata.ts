@@ -48,6 +48,8 @@ export const metadataLimits = {
   postgresPollMilliseconds: { first: 10, most: 100 },
   /** A server whose poll has had no response for this long stops relying on its watches. */
   postgresCutOffMilliseconds: 5000,
+  /** Delay between a failed commit and the empty one that checks for recovery. */
+  postgresProbeMilliseconds: 5000,
   /** Bytes that end a group commit in PostgreSQL. All other servers' commits wait for it. */
   postgresBatchBytesMax: 256 * kib,
   /** Rows that one PostgreSQL request counts or sweeps. */

@@ -25,6 +25,8 @@ export class PostgresClient {
   readonly #pool: Pool;
   #state: State | undefined;
   #rollback: CairnError | undefined;
+  /** When a query first failed after the last one that succeeded, on the monotonic clock. */
+  #failingSince: number | undefined;
 
   private constructor(
     private readonly settings: PostgresSettings,
@@ -130,9 +132,12 @@ export class PostgresClient {
     this.refuseWhenClosed();
     if (this.#rollback !== undefined) throw this.#rollback;
     try {
-      return (await this.#pool.query(text, values)).rows;
+      const { rows } = await this.#pool.query(text, values);
+      this.#failingSince = undefined;
+      return rows;
     } catch (error) {
       this.refuseWhenClosed();
+      this.#failingSince ??= this.clock.monotonic();
       const failure = postgresError(error, this.address);
       if (error instanceof DatabaseError && error.code === raised.rolledBack) this.#rollback = failure;
       throw failure;
@@ -145,7 +150,7 @@ export class PostgresClient {
     since = this.clock.monotonic(),
   ): Promise<T> {
     let failure = new CairnError('unavailable', `PostgreSQL at ${this.address} is not responding to earlier requests`);
-    for (let failures = 0; this.clock.monotonic() - since < limits.postgresCallMillisecondsMax; failures++) {
+    for (let failures = 0; !this.#isOverdue(since); failures++) {
       this.refuseWhenClosed();
       try {
         return await attempt();
@@ -153,11 +158,16 @@ export class PostgresClient {
         // An earlier attempt may have committed, so the error must stay `unavailable`.
         if (failures > 0 && errorCode(error) === 'no_space') break;
         failure = error as CairnError;
-        if (!mayRepeat(failure)) break;
+        // In a long outage each call gets one attempt, or the steps of a shutdown would each wait for their deadline.
+        if (!mayRepeat(failure) || this.#isOverdue(this.#failingSince ?? since)) break;
       }
       await sleep(this.clock, backoff(failures, limits.kvRetryMilliseconds), this.closing);
     }
     throw failure;
+  }
+
+  #isOverdue(since: number): boolean {
+    return this.clock.monotonic() - since >= limits.postgresCallMillisecondsMax;
   }
 }
 

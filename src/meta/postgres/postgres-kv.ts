@@ -76,6 +76,7 @@ export class PostgresKv implements KvStore {
   readonly #watches: PostgresWatches;
   #polling: Promise<void> | undefined;
   #commitError: CairnError | undefined;
+  #cancelProbe = () => {};
 
   private constructor(
     private readonly client: PostgresClient,
@@ -178,6 +179,7 @@ export class PostgresKv implements KvStore {
     if (this.failure === undefined) await committed.then(() => this.#scans.settled());
     await this.client.close();
     await this.#polling;
+    this.#cancelProbe();
   }
 
   async #commit(batch: readonly QueuedWrite<Waiting<{ txn: Txn }>, Outcome>[]): Promise<void> {
@@ -190,8 +192,19 @@ export class PostgresKv implements KvStore {
       for (const [i, { resolve }] of batch.entries()) resolve(result[i]!);
     } catch (error) {
       if (this.#watches.cutOff === undefined) this.#commitError = error as CairnError;
+      if (this.#commitError !== undefined) this.#scheduleProbe();
       throw error;
     }
+  }
+
+  /** A server that reports a failed commit gets no more writes, so an empty commit has to show the recovery. */
+  #scheduleProbe(): void {
+    const { clock } = this.options;
+    this.#cancelProbe();
+    this.#cancelProbe = clock.after(limits.postgresProbeMilliseconds, () => {
+      // `#commit` records the outcome.
+      this.#writes.add({ txn: { success: [] }, since: clock.monotonic() }, 0).catch(() => {});
+    });
   }
 
   /** A transaction's reads come from the history, which keeps them out of the lock and of the recorded outcome. */

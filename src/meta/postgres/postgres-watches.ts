@@ -66,7 +66,9 @@ export class PostgresWatches {
       await sleep(clock, backoff(failures, limits.kvRetryMilliseconds), client.closing);
     }
     cancel();
+    if (this.#cutOff === undefined) return;
     this.#cutOff = undefined;
+    this.#wakers.emit();
   }
 
   async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
@@ -89,7 +91,7 @@ export class PostgresWatches {
         if (next <= compacted) throw new CairnError('out_of_range', `revision ${next} has been compacted`);
         const page = await new Promise<HistoryPage | undefined>((resolve, reject) => {
           wake = () => resolve(undefined);
-          if (next > revision) return;
+          if (next > revision || this.#cutOff !== undefined) return;
           // Revision 1 is the empty store.
           if (next === 1) return resolve([{ revision: 1, events: [] }]);
           this.#pageWith(next).then(resolve, (error: CairnError) =>

@@ -106,7 +106,7 @@ const postgresFindings: Record<PostgresFailure['kind'], Pick<Finding, 'code' | '
   },
 };
 
-/** The engine's polls and the cluster's heartbeats exercise the database, so this check costs no request. */
+/** The engine polls and probes the database itself, so this check costs no request. */
 export function postgresCheck(kv: Pick<PostgresKv, 'failure'>, rows: Pick<FollowedRows, 'isCurrent'>): HealthCheck {
   return {
     part: 'metadata',

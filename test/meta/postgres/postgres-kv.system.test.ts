@@ -126,15 +126,28 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     await expect.poll(() => kv.failure).toBeUndefined();
   });
 
-  it('reports a database that is full, until a write succeeds', async () => {
+  it('stops retrying in a long outage, and recovers after it', async () => {
+    let now = 0;
+    const kv = await postgres.open({ clock: { ...systemClock, monotonic: () => now } });
+    await postgres.server.kill();
+    await expect.poll(() => kv.failure?.kind).toBe('unreachable');
+    now += limits.postgresCallMillisecondsMax;
+    await expectCode(putOne(kv, key), 'unavailable');
+    await postgres.server.start();
+    await expect.poll(() => kv.failure).toBeUndefined();
+    expect(await putOne(kv, key)).toBe(2);
+  });
+
+  it('reports a database that is full, and its recovery without a further write', async () => {
     const kv = await postgres.open();
     await postgres.sql(`
       create function cairn.fail() returns trigger language plpgsql as 'begin raise disk_full; end';
-      create trigger fail before insert on cairn.changes execute function cairn.fail()`);
+      create trigger fail before insert on cairn.commits execute function cairn.fail()`);
     await expectCode(putOne(kv, key), 'no_space');
     expect([kv.failure?.kind, await kv.get(key)]).toEqual(['refusesWrites', undefined]);
-    await postgres.sql('drop trigger fail on cairn.changes');
-    expect([await putOne(kv, key), kv.failure]).toEqual([2, undefined]);
+    await postgres.sql('drop trigger fail on cairn.commits');
+    await expect.poll(() => kv.failure).toBeUndefined();
+    expect(await putOne(kv, key)).toBe(2);
   });
 
   it.each([0, 5])('stops using a database that was restored, and has had %i commits since', async (count) => {
