@@ -1,22 +1,23 @@
 // Exports, imports and copies metadata. An export is JSON lines: a header, one line per key, and a trailer with the key
 // count that detects truncation. Revisions are not exported; the importing store assigns its own. Accounts (whose
-// secrets no server reveals) and the bucket index are neither exported nor changed by an import.
+// secrets no server reveals), the bucket index and the stores' generations are neither exported nor changed by an import.
 
 import type { MetadataRow } from '../../backup/metadata-pages.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { refuseInnerCluster } from '../../cluster/nested-clusters.js';
 import { allRows } from '../../meta/all-rows.js';
-import { compareKeys, everyKey, isOfAccounts, isOfBucket } from '../../meta/keys.js';
+import { compareKeys, everyKey, isOfAccounts, isOfBucket, keyName } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
 import { TxnWriter } from '../../meta/txn-writer.js';
+import { generationsPrefix } from '../../store/replicated/placement/store-generation.js';
 import { openText, readLines, wrongLine } from '../terminal/read-lines.js';
 import { bytesOf, fieldsOf, parseJson, showBytes } from './meta-text.js';
 
 const format = 'cairn metadata 1';
 
 /** Keys that are specific to one deployment. */
-const stays = (key: Uint8Array) => isOfAccounts(key) || isOfBucket(key);
+const stays = (key: Uint8Array) => isOfAccounts(key) || isOfBucket(key) || keyName(key).startsWith(generationsPrefix);
 
 /** Yields the lines of an export, read at a single revision. */
 export async function* exportLines(kv: KvStore): AsyncGenerator<string> {

@@ -47,8 +47,14 @@ export interface WatchedStore {
   isReplica(): boolean;
 }
 
+interface GenerationRow {
+  readonly store: string;
+  readonly cluster?: string;
+  readonly generation: number;
+}
+
 /** Not under `cluster/`, where every change makes all nodes decode the map again. */
-const prefix = 'retain/generations/';
+export const generationsPrefix = 'retain/generations/';
 
 export class StoreGeneration {
   /** Whether the store may lack recent changes although its generation is current. */
@@ -67,7 +73,7 @@ export class StoreGeneration {
     found: GenerationRecord | undefined,
     remembered: number,
   ) {
-    this.#key = textKey(prefix + deps.nodeId);
+    this.#key = textKey(generationsPrefix + deps.nodeId);
     this.#generation = found?.generation ?? 0;
     this.#isReplica = found?.isReplica ?? false;
     // A higher generation means that the metadata was rolled back, and may have lost stale marks.
@@ -76,9 +82,9 @@ export class StoreGeneration {
 
   /** Call after `recordStoreId` and before serving peers. Fails on metadata errors, but not on a full disk. */
   static async open(deps: StoreGenerationDeps): Promise<StoreGeneration> {
-    const [record, row] = await Promise.all([deps.file.read(), deps.kv.get(textKey(prefix + deps.nodeId))]);
+    const [record, row] = await Promise.all([deps.file.read(), deps.kv.get(textKey(generationsPrefix + deps.nodeId))]);
     const found = record?.clusterId === deps.clusterId ? record : undefined;
-    const generation = new StoreGeneration(deps, found, rememberedIn(row, deps.storeId));
+    const generation = new StoreGeneration(deps, found, rememberedIn(row, deps));
     await generation.#check(row);
     await generation.#attempt(() => generation.#increment(row, false));
     return generation;
@@ -128,7 +134,7 @@ export class StoreGeneration {
   /** Returns whether the store was rolled back. */
   async #check(row: KeyValue | undefined): Promise<boolean> {
     const { kv, nodeId, storeId, onRolledBack } = this.deps;
-    const expected = rememberedIn(row, storeId);
+    const expected = rememberedIn(row, this.deps);
     if (this.#generation >= expected) return false;
     await demoteStore(kv, nodeId, `${storeId} at generation ${expected}`);
     onRolledBack({ found: this.#generation, expected });
@@ -144,7 +150,7 @@ export class StoreGeneration {
     this.#writing = file.write({ clusterId, generation, isClean, isReplica: this.#isReplica });
     await this.#writing;
     this.#generation = generation;
-    const value = encodeJsonRow({ version: 1, store: storeId, generation });
+    const value = encodeJsonRow({ version: 1, store: storeId, cluster: clusterId, generation });
     await kv.txn({ compares: [unchanged(this.#key, row)], success: [{ kind: 'put', key: this.#key, value }] });
   }
 
@@ -159,9 +165,12 @@ export class StoreGeneration {
   }
 }
 
-/** Returns 0 if the row belongs to another store, a case that `recordStoreId` has handled. */
-function rememberedIn(row: KeyValue | undefined, storeId: string): number {
+/**
+ * Returns 0 if the row belongs to another store, a case that `recordStoreId` has handled, or was written before an import
+ * changed the cluster id, like the file that `open` then ignores.
+ */
+function rememberedIn(row: KeyValue | undefined, { storeId, clusterId }: StoreGenerationDeps): number {
   if (row === undefined) return 0;
-  const { store, generation } = decodeJsonRow(row.value) as { readonly store: string; readonly generation: number };
-  return store === storeId ? generation : 0;
+  const { store, cluster = clusterId, generation } = decodeJsonRow(row.value) as GenerationRow;
+  return store === storeId && cluster === clusterId ? generation : 0;
 }
