@@ -198,5 +198,6 @@ async function meanPartition({ client, signal }: CommandContext, { map }: Pick<L
     .filter((nodeId) => names.has(nodeId)).length;
   const sum = (of: 'blobCount' | 'usedBytes') =>
     nodes.reduce((total, { heartbeat }) => total + (heartbeat?.stats[of] ?? 0), 0);
-  return { blobs: sum('blobCount') / Math.max(1, kept), bytes: sum('usedBytes') / Math.max(1, kept) };
+  const shares = kept || map.placement.partitions.length;
+  return { blobs: sum('blobCount') / shares, bytes: sum('usedBytes') / shares };
 }
