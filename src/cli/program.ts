@@ -95,6 +95,8 @@ export async function createProgram(name?: string): Promise<Command> {
     .configureHelp({ formatHelp, minWidthToWrap: 20 })
     .configureOutput({
       writeOut: (text) => void import('./terminal/print.js').then(({ print }) => print(text)),
+      // The error may quote a URL with a password.
+      outputError: (text, write) => write(text.replace(/(:\/\/[^\s:/]*:)\S*@/g, '$1***@')),
       getOutHelpWidth: () => helpWidth(process.stdout),
       getErrHelpWidth: () => helpWidth(process.stderr),
     })
