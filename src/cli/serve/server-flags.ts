@@ -318,6 +318,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if (flags.scrubInterval !== undefined && store === undefined) {
     throw new CairnError('invalid_argument', '--scrub-interval needs --store: a disk is scrubbed every four weeks');
   }
+  if ((flags.scrubInterval ?? Number.POSITIVE_INFINITY) < parseDuration('1h')) {
+    throw new CairnError('invalid_argument', '--scrub-interval must be at least 1h');
+  }
   if (cacheSize !== undefined && store === undefined) {
     throw new CairnError(
       'invalid_argument',
