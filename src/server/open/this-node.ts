@@ -10,11 +10,12 @@ import { replaceFile } from '../../lib/log/replace-file.js';
 import type { KvStore } from '../../meta/kv.js';
 import { readSmallFile } from '../../meta/raft/small-file.js';
 import { readStoreId } from '../../store/cas/store-file.js';
-import { recordStoreId } from '../../store/replicated/placement/lost-store.js';
+import { hasOtherStore, recordStoreId } from '../../store/replicated/placement/lost-store.js';
 import { type GenerationFile, StoreGeneration } from '../../store/replicated/placement/store-generation.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import { followNodes, type NodeView } from './follow-nodes.js';
+import { refuseDuplicateNode } from './refuse-duplicate-node.js';
 
 export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId' | 'clock'>, Runtime {
   readonly config: Pick<ServerConfig, 'data' | 'nodeId' | 'meta' | 'durability' | 'raft' | 'bucket'>;
@@ -34,8 +35,12 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
   const clusterId = await ensureClusterId(kv, random);
   const storeId = await readStoreId({ fs: nodeFileSystem, directory: config.data });
   const hasBlobs = config.meta !== 'level' && config.bucket === undefined;
+  const token = new NodeToken({ ...deps, nodeId: config.nodeId });
+  const { durability, raft } = config;
+  const following = { logger, kv, clock, random, durability, tracer, tls: raft.tls, token: () => token.text() };
   let generation: StoreGeneration | undefined;
   if (hasBlobs && storeId !== undefined) {
+    if (await hasOtherStore(kv, config.nodeId, storeId)) await refuseDuplicateNode(following, config.nodeId);
     if (await recordStoreId(kv, config.nodeId, storeId)) {
       logger.warn('this node has lost its blobs; it will be backfilled from the other replicas');
     }
@@ -49,13 +54,7 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
       onFailed: (err) => logger.warn({ err }, "recording the store's generation failed; retrying"),
     });
   }
-  const token = new NodeToken({ ...deps, nodeId: config.nodeId });
-  const { durability, raft } = config;
-  const nodes = await followNodes({
-    ...{ logger, kv, clock, random, durability, tracer, tls: raft.tls },
-    token: () => token.text(),
-  });
-  return { ...nodes, token, generation };
+  return { ...(await followNodes(following)), token, generation };
 }
 
 const format =

@@ -103,7 +103,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
     },
     async getNodeHealth() {
       const conditions = (await deps.health.localConditions()).map(toConditionMessage);
-      return { conditions, timeMs: BigInt(deps.clock.now()) };
+      return { conditions, nodeId: deps.nodeId, timeMs: BigInt(deps.clock.now()) };
     },
     async checkStop(request) {
       const nodeId = request.nodeId || deps.nodeId;

@@ -25,6 +25,12 @@ export function hasStoreDeparted(rows: Pick<FollowedRows, 'get' | 'under'>, map:
   return !map.placement.partitions.some(({ replicas, joining }) => [...replicas, ...joining].includes(nodeId));
 }
 
+/** Whether `recordStoreId` would declare another store of this node lost. */
+export async function hasOtherStore(kv: Pick<KvStore, 'get'>, nodeId: string, storeId: string): Promise<boolean> {
+  const known = await kv.get(textKey(storesPrefix + nodeId));
+  return known !== undefined && keyText(known.value) !== storeId;
+}
+
 /** Records the node's store id, and returns whether it changed. Call before reading the placement or serving peers. */
 export function recordStoreId(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {
   return changeStore(kv, nodeId, storeId);

@@ -1,0 +1,63 @@
+// Real servers on PostgreSQL, through a switch of engines and an operator's mistakes.
+
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
+import { describeWith } from '../support/shared.js';
+import { testDirectory } from '../support/tiers.js';
+
+async function start(...flags: string[]) {
+  const server = await startCairnServer(flags, { ownProcess: true });
+  onTestFinished(async () => void (await server.stop()));
+  const cairn = async (...args: string[]) => {
+    const { code, stdout, stderr } = await runCairn(args, { server: server.url, input: `${args.at(-1)}` });
+    expect(code, stdout + stderr).toBe(0);
+    return stdout;
+  };
+  /** The file's content is its name. */
+  const put = (name: string) => cairn('file', 'put', '-', '--name', name);
+  return { cairn, put, stop: () => server.stop() };
+}
+
+describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
+  let postgres: Postgres;
+  beforeAll(async () => {
+    postgres = await startPostgres(programs);
+  });
+  afterAll(() => postgres.stop());
+  const inSchema = (schema: string) => ['--meta=postgres', `--postgres=${postgres.url}`, `--postgres-schema=${schema}`];
+
+  it('keeps its blobs and takes writes after each switch of engines', async () => {
+    const directory = await testDirectory();
+    const [data, exported] = [join(directory, 'data'), join(directory, 'export')];
+    let server = await start('--data', data);
+    await server.put('first');
+    for (const [index, engine] of [inSchema('one'), inSchema('two'), []].entries()) {
+      await writeFile(exported, await server.cairn('meta', 'export'));
+      await server.stop();
+      await rm(join(data, 'meta'), { recursive: true, force: true });
+      server = await start('--data', data, ...engine);
+      await server.cairn('meta', 'import', exported);
+      await server.stop();
+      server = await start('--data', data, ...engine);
+      await server.cairn('gc', '--trust-metadata');
+      await server.put(`after ${index}`);
+      expect(await server.cairn('meta', 'export')).not.toContain('lost store');
+      expect(await server.cairn('file', 'get', 'first')).toBe('first');
+    }
+  });
+
+  it('refuses the id of a running node, which keeps taking writes', async () => {
+    const first = await start('--data', await testDirectory(), ...inSchema('twice'));
+    await first.put('before');
+    await expect(start('--data', await testDirectory(), ...inSchema('twice'))).rejects.toThrow('another --node-id');
+    await first.put('after');
+  });
+
+  it('keeps the password out of a usage error', async () => {
+    const { stderr } = await runCairn(['serve', '--meta', 'postgres://ann:se@cret@127.0.0.1/cairn']);
+    expect(stderr).toContain('postgres://ann:***@127.0.0.1/cairn');
+  });
+});
