@@ -7,13 +7,14 @@
 import { setMaxListeners } from 'node:events';
 import type { SecureContext } from 'node:tls';
 import { type CallOptions, type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
-import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
+import { createGrpcTransport } from '@connectrpc/connect-node';
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
 import { Auth, Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.js';
+import { SessionManager } from '../session-manager.js';
 
 export interface EtcdConnection {
   readonly url: string;
@@ -178,7 +179,7 @@ function isUnreachable({ code }: CairnError): boolean {
 }
 
 function connect(url: string, { secureContext }: EtcdAccess): EtcdConnection {
-  const sessionManager = new Http2SessionManager(
+  const sessionManager = new SessionManager(
     url,
     {
       pingIntervalMs: limits.clientPingIntervalMilliseconds,

@@ -3,12 +3,13 @@
 // connection forever, so after a period of silence the next message uses a new connection.
 
 import { type Client, type Code, ConnectError, createClient } from '@connectrpc/connect';
-import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
+import { createGrpcTransport } from '@connectrpc/connect-node';
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import { type Message, messageBytes } from '../../lib/raft/message.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
+import { SessionManager } from '../session-manager.js';
 import { raftMessage } from './raft-messages.js';
 
 export interface PeerTls {
@@ -97,7 +98,7 @@ export class PeerLinks {
 
 function connect(address: string, tls: PeerTls | undefined): Connection {
   const baseUrl = `${tls === undefined ? 'http' : 'https'}://${address}`;
-  const sessions = new Http2SessionManager(baseUrl, {}, tls);
+  const sessions = new SessionManager(baseUrl, {}, tls);
   const transport = createGrpcTransport({ baseUrl, sessionManager: sessions });
   return { client: createClient(PeerService, transport), close: () => sessions.abort() };
 }
