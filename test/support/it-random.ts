@@ -78,6 +78,9 @@ async function withSeed(context: TestContext, seed: number, round: Round): Promi
   try {
     await round(seed, context);
   } catch (error) {
-    throw new Error(`CAIRN_SEED=${seed} fails`, { cause: error });
+    // The report of CI has no causes, so the message repeats the innermost one.
+    let first = error;
+    while (first instanceof Error && first.cause !== undefined) first = first.cause;
+    throw new Error(`CAIRN_SEED=${seed} fails: ${String(first).slice(0, 2000)}`, { cause: error });
   }
 }

@@ -32,7 +32,9 @@ let want: Record<string, string>;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-interrupt-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
-  server = await startCairnServer(['--data', join(directory, 'data'), '--durability', 'memory']);
+  // Concurrent transfers could use up a proxy's byte budget before any of them is complete.
+  const flags = ['--durability', 'memory', '--recommended-concurrency', '1'];
+  server = await startCairnServer(['--data', join(directory, 'data'), ...flags]);
   source = join(directory, 'source');
   for (let i = 0; i < fileCount; i++) {
     const folder = join(source, `d${i % 20}`, `e${i % 7}`);
