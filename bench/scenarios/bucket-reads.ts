@@ -14,11 +14,12 @@ import { curl, curlForm } from '../load.js';
 import { type ServerProcess, spawnCairn } from '../processes.js';
 import { describeMissing, findProgram, missingPrograms } from '../programs.js';
 import { compare } from '../report.js';
+import { defaultThreads } from '../servers.js';
 
 const latencyMilliseconds = 30;
 const rangeBytes = 64 * 1024;
 const titles = ['Bucket: cold read', 'Bucket: requests for a cold range of 64 KiB'] as const;
-const about = `A proxy in this process adds ${latencyMilliseconds} ms to each request to SeaweedFS. The server's read cache holds a quarter of the blob, and the blob and the file take turns, so each read is cold and also writes to the cache. rclone has its default settings, and its time includes its startup; \`copy\` writes a file, and the others discard the bytes. rclone's CPU time includes the proxy's.`;
+const about = `A proxy in this process adds ${latencyMilliseconds} ms to each request to SeaweedFS. The server has its default workers. Its read cache holds a quarter of the blob, and the blob and the file take turns, so each read is cold and also writes to the cache. rclone has its default settings, and its time includes its startup; \`copy\` writes a file, and the others discard the bytes. rclone's CPU time includes the proxy's.`;
 
 export async function bucketReads(directory: string, mebibytes: number, effort: Effort): Promise<string> {
   const [missing] = missingPrograms(['weed', 'curl']);
@@ -26,6 +27,7 @@ export async function bucketReads(directory: string, mebibytes: number, effort: 
   const bucket = await seaweedServer(findProgram('weed')!, join(directory, 'weed'), await freePorts(seaweedPortsCount));
   const proxy = await startLatencyProxy(bucket.url, latencyMilliseconds);
   const flags = [
+    defaultThreads,
     '--store=s3://cairn/cold',
     `--cache-size=${mebibytes / 4}MiB`,
     '--no-compression-at-rest',

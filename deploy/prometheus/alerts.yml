@@ -76,4 +76,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is overloaded"
-          description: The p99 event loop lag of its main thread is above 0.5 s. Spread its clients over more servers, or, without --store, add --workers.
+          description: The p99 event loop lag of its main thread is above 0.5 s. Spread its clients over more servers, or add --workers.

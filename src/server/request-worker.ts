@@ -8,11 +8,13 @@ import { assert, CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { systemRandom } from '../base/random.js';
 import { nodeFileSystem } from '../lib/log/node-file-system.js';
+import type { SharedBucket } from '../store/bucket/workers/bucket-calls.js';
 import type { SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
 import { Leases } from '../store/gc/leases.js';
 import { localChunksFirst } from '../store/replicated/read/local-chunks-first.js';
+import { openWorkerStore } from './backend/open-worker-store.js';
 import type { WorkerReplication } from './backend/worker-replication.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
 import { createLogger } from './config/logger.js';
@@ -25,13 +27,12 @@ import { kvProxy } from './threads/kv-proxy.js';
 import { LocalReplicaProxy } from './threads/local-replica-proxy.js';
 import type { BudgetShares, SharedNumbers } from './threads/shared-numbers.js';
 import { receiveSockets } from './threads/socket-pipe.js';
-import { storeProxy } from './threads/store-proxy.js';
 import type { WorkerChannel } from './threads/worker-services.js';
 
 export interface WorkerStart {
   readonly index: number;
   readonly config: WorkerConfig;
-  readonly shared: SharedDeps;
+  readonly shared: SharedDeps | SharedBucket;
   readonly numbers: SharedNumbers;
   readonly shares: BudgetShares;
   /** The path of the main thread's forwarding socket, for each listen address. */
@@ -53,30 +54,30 @@ async function run(start: WorkerStart): Promise<void> {
   let tls: OpenedTls | undefined;
   let replication: WorkerReplication | undefined;
   assert(parentPort !== null, 'a request worker runs in a worker thread');
+  const storeOver = await openWorkerStore(shared, { clock, random, tracer });
   const channel: WorkerChannel = new Channel(parentPort);
-  const mainThread = storeProxy(channel.proxy('store'));
-  const beforeSend = (callback: () => void) => channel.beforeSend(callback);
-  const store = new SharedStore({ shared, mainThread, beforeSend, fs: nodeFileSystem, clock, random });
+  const store = storeOver(channel);
+  const disk = store instanceof SharedStore ? store : undefined;
+  const replica = config.meta === 'level' ? undefined : disk;
   const cluster = () => {
     if (replication !== undefined) return replication.blobs;
     throw new CairnError('unavailable', 'this node cannot reach the other nodes yet');
   };
   const nowhere = { open: async () => undefined };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
-  if (config.meta !== 'level')
-    store.readChunksFrom(localChunksFirst(store, () => (isReplicated() ? cluster() : nowhere)));
+  replica?.readChunksFrom(localChunksFirst(replica, () => (isReplicated() ? cluster() : nowhere)));
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
   const leases = numbers.leases && new Leases(numbers.leases, channel.proxy('leases').unrecord);
-  const own = config.meta === 'level' ? store : new LocalReplicaProxy(store, channel, numbers, leases);
+  const own = replica === undefined ? store : new LocalReplicaProxy(replica, channel, numbers, leases);
   const composition = composeWorker({
     ...{ config, name: String(index + 1), store, own, outboards, numbers, leases, shares },
     ...{ channel, logger, clock, random, tracer, connections },
   });
   channel.expose('worker', {
     changed(change) {
-      store.changed(change);
+      disk?.changed(change);
       if (change.kind === 'large-blob-removed') outboards.forget(change.hash).catch(() => {});
     },
     snapshot: () => composition.metrics.snapshot(),
@@ -121,7 +122,7 @@ async function run(start: WorkerStart): Promise<void> {
     return;
   }
   channel.notifier('startup').ready();
-  if (config.meta === 'level') return;
+  if (replica === undefined) return;
   // Loaded only in a cluster. Until replication is open, the main thread serves blob requests.
   const { openWorkerReplication } = await import('./backend/worker-replication.js');
   while (replication === undefined) {

@@ -168,7 +168,7 @@ async function startWorkers(
 ): Promise<void> {
   const { sharing } = started.composition;
   if (sharing === undefined) {
-    throw new CairnError('failed_precondition', 'workers require a local store: pass --workers 0');
+    throw new CairnError('failed_precondition', 'workers require a local store or a bucket: pass --workers 0');
   }
   started.forwardingSockets = await openForwardingSockets(
     config.data,

@@ -34,6 +34,17 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await store.get(`${folder}a`, { start: 65_536, end: 99_999 })).toEqual(bytes.subarray(65_536, 99_999));
     });
 
+    itOn('reads a range into the given memory', async (store, folder) => {
+      const bytes = seededRandom(1).bytes(300_000);
+      await store.put(`${folder}a`, [bytes]);
+      const into = new Uint8Array(new SharedArrayBuffer(300_000), 8, 200_000);
+      const found = await store.get(`${folder}a`, { start: 5, end: 200_005 }, { into });
+      expect(found!.buffer === into.buffer).toBe(true);
+      expect(Buffer.compare(found!, bytes.subarray(5, 200_005))).toBe(0);
+      const short = await store.get(`${folder}a`, { start: 200_000, end: 400_000 }, { into });
+      expect(Buffer.compare(short!, bytes.subarray(200_000))).toBe(0);
+    });
+
     itOn('truncates a range at the end of the object', async (store, folder) => {
       await store.put(`${folder}a`, [Buffer.from('hello')]);
       expect(await textOf(store.get(`${folder}a`, { start: 3, end: 100 }))).toBe('lo');

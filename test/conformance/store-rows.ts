@@ -10,7 +10,13 @@ import { systemRandom } from '../../src/base/random.js';
 import { MaintenanceStore } from '../../src/cluster/maintenance-store.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { Channel } from '../../src/server/threads/channel.js';
-import { type StoreService, storeProxy, storeService } from '../../src/server/threads/store-proxy.js';
+import {
+  type DiskService,
+  diskProxy,
+  type StoreService,
+  storeProxy,
+  storeService,
+} from '../../src/server/threads/store-proxy.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { MeteredStore } from '../../src/store/cas/metered-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
@@ -121,12 +127,13 @@ async function openShared(decorate: (store: SharedStore, local: LocalStore) => B
   const inner = await disk.open();
   const { port1, port2 } = new MessageChannel();
   const { deps, mainThread } = (inner.store as LocalStore).share((change) => main.notifier('worker').changed(change));
-  type Main = { store: StoreService };
+  type Main = { store: StoreService; disk: DiskService };
   type Worker = { worker: Pick<SharedStore, 'changed'> };
   const [main, worker] = [new Channel<Main, Worker>(port1), new Channel<Worker, Main>(port2)];
   main.expose('store', storeService(mainThread));
+  main.expose('disk', mainThread);
   const store = new SharedStore({
-    ...{ shared: deps, mainThread: storeProxy(worker.proxy('store')) },
+    ...{ shared: deps, mainThread: { ...storeProxy(worker.proxy('store')), ...diskProxy(worker.proxy('disk')) } },
     ...{ fs: nodeFileSystem, clock: systemClock, random: systemRandom },
   });
   worker.expose('worker', store);

@@ -1,4 +1,5 @@
-// The blob store suite on a bucket: with one node, round-robin over three, and with nodes that convert what they store.
+// The blob store suite on a bucket: with one node, round-robin over three, with nodes that convert what they store, and
+// through a worker.
 
 import type { BlobStore, WriteResult } from '../../src/base/blob-store.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
@@ -7,6 +8,7 @@ import { limits } from '../../src/base/limits.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import { convertToChunks, noPause, readBytes } from '../support/bucket-chunks.js';
 import { BucketNodes, inTurns } from '../support/bucket-nodes.js';
+import { bucketWorker } from '../support/bucket-worker.js';
 import { blobStoreSuite } from './blob-store.js';
 import { memory } from './store-rows.js';
 
@@ -68,3 +70,16 @@ for (const { name, count, converts } of variants) {
     { ...memory.supports, durability: 'disk', completesOvertaken: true, usage: count === 1 },
   );
 }
+
+blobStoreSuite(
+  'WorkerBucketStore',
+  async () => {
+    const nodes = await BucketNodes.open();
+    let end = async () => {};
+    const store = await bucketWorker((await nodes.start()).share(), (given) => {
+      end = given;
+    });
+    return { store, close: () => end().then(() => nodes.close()) };
+  },
+  { ...memory.supports, durability: 'disk', completesOvertaken: true },
+);

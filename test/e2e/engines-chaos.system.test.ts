@@ -73,7 +73,13 @@ function chaosTest(engine: keyof typeof engines, weed: string): void {
         flags: [...flags, ...cluster.members.flatMap(({ url }) => [`--${engine}`, url])],
         variables: { ...bucket.variables, AWS_ENDPOINT_URL: proxy.url },
       };
-      const servers = ports.map((port, at) => cairnServer(bundledCairn, `server-${at + 1}`, { ...deps, port }));
+      const servers = ports.map((port, at) =>
+        cairnServer(bundledCairn, `server-${at + 1}`, {
+          ...deps,
+          port,
+          flags: [...deps.flags, `--workers=${at === 0 ? 2 : 0}`],
+        }),
+      );
       const urls = servers.map(({ url }) => url);
       const lost = new Set<string>();
       try {

@@ -21,6 +21,7 @@ import {
   interfaceNamed,
   meanwhile,
   rollingRestart,
+  toggleWorkers,
   trustMetadata,
   writeLarge,
 } from './common-actions.js';
@@ -86,7 +87,11 @@ export async function bucket(
     refusesWrites: false,
     objects: await seaweed.open(folder),
     database: await startDatabase(join(directory, 'database')),
-    flagsOf: () => ['--store', `s3://cairn/${folder}`, '--meta', engine, `--${engine}`, setup.database.url],
+    flagsOf: ({ name, program }) => [
+      // Release 0.2.0 has no workers on a bucket.
+      ...(name === 'n2' && engine === 'etcd' && program === undefined ? ['--workers', '1'] : []),
+      ...['--store', `s3://cairn/${folder}`, '--meta', engine, `--${engine}`, setup.database.url],
+    ],
     async close() {
       proxy.closeAllConnections();
       proxy.close();
@@ -118,6 +123,7 @@ async function rebuild(operator: Operator<Bucket>, codes: readonly string[]): Pr
 
 export const bucketActions: Actions<Bucket> = {
   ...commonActions,
+  'restart one after the other with other flags': toggleWorkers,
   'restart one after the other with empty directories': (operator) =>
     rollingRestart(operator, (server) => server.wipe()),
 

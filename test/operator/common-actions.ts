@@ -198,7 +198,6 @@ export const commonActions: Actions<Setup> = {
   },
 };
 
-/** Only for servers with local stores: a bucket does not support workers. */
 export async function toggleWorkers(operator: Operator): Promise<void> {
   operator.flags = operator.flags.length > 0 ? [] : ['--workers', '1', '--chunking', 'fixed:64KiB'];
   await rollingRestart(operator);

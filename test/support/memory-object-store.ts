@@ -6,6 +6,7 @@ import { assert, CairnError } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
 import type { ByteRange } from '../../src/base/range.js';
 import type {
+  GetOptions,
   ObjectCallOptions,
   ObjectStore,
   ReadPart,
@@ -38,13 +39,15 @@ export class MemoryObjectStore implements ObjectStore {
     this.objects.set(name, bytes);
   }
 
-  async get(name: string, range?: ByteRange, { signal }: ObjectCallOptions = {}): Promise<Uint8Array | undefined> {
+  async get(name: string, range?: ByteRange, { signal, into }: GetOptions = {}): Promise<Uint8Array | undefined> {
     this.#refuse(signal);
     assert(range === undefined || range.start < range.end, 'a range is not empty');
     const found = this.objects.get(name);
     const bytes = found && (range ? found.subarray(range.start, range.end) : found);
     if (bytes && bytes.length > limits.objectReadBytesMax) throw new CairnError('too_large', `${name} is too large`);
-    return bytes && new Uint8Array(bytes);
+    if (bytes === undefined || bytes.length !== into?.length) return bytes && new Uint8Array(bytes);
+    into.set(bytes);
+    return into;
   }
 
   async *list(prefix: string): AsyncGenerator<StoredObject> {

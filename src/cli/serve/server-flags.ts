@@ -261,7 +261,7 @@ export function addServerFlags(command: Command): void {
   command.optionsGroup('Tuning options:');
   option(
     '--workers <count>',
-    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count, at most 4; 0 with one CPU, --store or --upstream)',
+    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count, at most 4; 0 with one CPU or --upstream)',
     (text) => parseCount(text, 'the count'),
   );
   option(
@@ -328,7 +328,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     );
   }
   return serverConfig({
-    workers: store === undefined ? defaultWorkers() : 0,
+    workers: defaultWorkers(),
     openTelemetry: openTelemetryIn(process.env),
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),

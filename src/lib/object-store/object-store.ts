@@ -20,6 +20,11 @@ export interface ObjectCallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface GetOptions extends ObjectCallOptions {
+  /** Memory for a range. The result may be a view of it. The store does not write to it after the call has ended. */
+  readonly into?: Uint8Array | undefined;
+}
+
 /** Yields the bytes from `start` up to `end`. */
 export type ReadPart = (start: number, end: number) => AsyncIterable<Uint8Array>;
 
@@ -32,7 +37,7 @@ export interface ObjectStore {
    * Reads the whole object, or its overlap with a non-empty range, which may be empty. At most `objectReadBytesMax`
    * bytes, which the caller owns. Undefined if there is no such object.
    */
-  get(name: string, range?: ByteRange, options?: ObjectCallOptions): Promise<Uint8Array | undefined>;
+  get(name: string, range?: ByteRange, options?: GetOptions): Promise<Uint8Array | undefined>;
   /** Lists the objects with this prefix, in no particular order: some servers sort by folder, and some not at all. */
   list(prefix: string): AsyncIterable<StoredObject>;
   /** Ignores objects that do not exist. After a failure, some may have been deleted. */

@@ -11,7 +11,9 @@ import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { StaleKeyRecords } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
+import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import type { SharedChange, StoreShare } from '../../store/cas/main-thread-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
@@ -29,8 +31,10 @@ export interface Backend {
   readonly nodeStore: BlobStore;
   /** Undefined for an injected store, which has none. */
   readonly keyRecords: BackendKeyRecords | undefined;
-  /** The store on this machine's disk, which workers read directly. Undefined if the blobs are stored elsewhere. */
+  /** The store on this machine's disk. Undefined if the blobs are stored elsewhere. */
   readonly disk: LocalStore | undefined;
+  /** Undefined if the backend does not support workers. */
+  readonly shareable: ShareableStore | undefined;
   /** Undefined unless the blobs can have replicas on other nodes. */
   readonly replication: Replication | undefined;
   readonly gc: BackendGc;
@@ -46,6 +50,11 @@ export interface Backend {
   openOutboards(): Outboards;
   /** Undefined if the blobs cannot be scrubbed. */
   openScrubber(background: BackgroundTime): Promise<Scrubbing | undefined>;
+}
+
+export interface ShareableStore {
+  /** Shares the store with one worker. */
+  share(onChange: (change: SharedChange) => void): StoreShare | BucketShare;
 }
 
 /** The key records of the whole deployment. */

@@ -27,6 +27,7 @@ export function bucketBackend(
   );
   return {
     ...{ blobs: new BatchingStore(store), nodeStore: store, disk: undefined, replication: undefined },
+    shareable: store,
     savings: bucketSavings(store),
     keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
     gc: {

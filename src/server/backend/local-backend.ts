@@ -27,7 +27,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
   );
   return {
-    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: store, replication: undefined },
+    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: store, shareable: store, replication: undefined },
     keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
     gc: {
       twoPhaseDelete: () => undefined,
@@ -75,6 +75,7 @@ export function keyRecordCleaner(
 export function injectedBackend(store: BlobStore): Backend {
   return {
     blobs: new BatchingStore(store),
+    shareable: undefined,
     ...{ nodeStore: store, keyRecords: undefined, disk: undefined, replication: undefined, savings: undefined },
     gc: {
       twoPhaseDelete: () => undefined,

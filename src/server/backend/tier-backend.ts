@@ -24,7 +24,7 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
   // The upstream decides whether a blob may be deleted, and a local key must not keep a copy from being evicted.
   const referenced = { find: async () => [] };
   return {
-    ...{ ...local, blobs, disk: undefined, savings: undefined },
+    ...{ ...local, blobs, disk: undefined, shareable: undefined, savings: undefined },
     keyRecords: {
       ...{ ...local.keyRecords!, ...forwardKeyRecords(() => keyRecords) },
       ...{ referenced, referencedAnywhere: referenced },

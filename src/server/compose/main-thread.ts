@@ -49,7 +49,7 @@ export interface ComposeDeps extends Runtime {
 }
 
 export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'listenersFor'> {
-  /** The state and services for workers. Undefined if the backend has no local store to share. */
+  /** The state and services for workers. Undefined if the backend does not support workers. */
   readonly sharing: Sharing | undefined;
   readonly accounts: Pick<Accounts, 'exist'>;
   /** Joins the cluster. Call it once the node is reachable at `url`. */
@@ -215,8 +215,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   return {
     ...{ accounts, serving, http, shutdown, listenersFor },
-    sharing: backend.disk && {
-      ...{ store: backend.disk, retaining, numbers, maintenance: cluster.cluster, files: files.files },
+    sharing: backend.shareable && {
+      ...{ store: backend.shareable, retaining, numbers, maintenance: cluster.cluster, files: files.files },
       ...{
         authorizer: accounts.authorizer,
         admit,

@@ -12,7 +12,7 @@
 //   local        BatchingStore → LocalStore                    UnreplicatedStore → SharedStore → main thread commits
 //   replicated   ReplicatedStore → LocalReplica → LocalStore   ReplicatedStore → LocalReplicaProxy → SharedStore
 //                                → RemoteStore, for each peer                  → RemoteStore, for each peer
-//   bucket       BatchingStore → BucketStore                   (a bucket has no workers)
+//   bucket       BatchingStore → BucketStore                   UnreplicatedStore → WorkerBucketStore → main thread
 //   tier         TierStore → upstream, and LocalStore          (a tier has no workers)
 //
 // A replicated cache has a ReadReportingStore above its ReplicatedStore. Until a cluster has its first placement, a node that

@@ -43,7 +43,7 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
-import type { SharedStore } from '../../store/cas/shared-store.js';
+import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Leases } from '../../store/gc/leases.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { WorkerReplication } from '../backend/worker-replication.js';
@@ -64,7 +64,7 @@ export interface ComposeWorkerDeps extends Runtime {
   readonly config: WorkerConfig;
   /** The prefix of this worker's call ids, which distinguishes them from other threads' in the log. */
   readonly name: string;
-  readonly store: SharedStore;
+  readonly store: WorkerStore;
   /** The local replica, for calls of other nodes. */
   readonly own: BlobStore;
   readonly outboards: Outboards;

@@ -48,13 +48,10 @@ export interface OpenedBucket {
   readonly knownMetadata: KnownMetadataStorage;
 }
 
-/** Throws `invalid_argument` if workers are configured. Closing the metadata closes the store first. */
+/** Closing the metadata closes the store first. */
 export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, adoptsBucket } = deps;
   const { data } = config;
-  if (config.workers > 0) {
-    throw new CairnError('invalid_argument', '--store does not support worker threads: omit --workers');
-  }
   const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...objectStoreEnvironment }));
   const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });

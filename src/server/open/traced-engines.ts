@@ -3,6 +3,7 @@
 import { type Tracer, traced } from '../../base/tracer.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { WorkerBucketStoreDeps } from '../../store/bucket/workers/worker-bucket-store.js';
 
 export function tracedKv(kv: KvStore, tracer: Tracer | undefined): KvStore {
   if (tracer === undefined) return kv;
@@ -28,5 +29,26 @@ export function tracedObjects(objects: ObjectStore, tracer: Tracer | undefined):
     list: (prefix) => objects.list(prefix),
     deleteUnfinished: (...call) => objects.deleteUnfinished(...call),
     close: () => objects.close(),
+  };
+}
+
+/** A trace does not cross the thread channel, so a worker records how long it waits for the main thread. */
+export function tracedBucketCalls(deps: WorkerBucketStoreDeps, tracer: Tracer | undefined): WorkerBucketStoreDeps {
+  if (tracer === undefined) return deps;
+  const { bucket, mainThread } = deps;
+  return {
+    ...deps,
+    bucket: {
+      ...bucket,
+      stat: traced(tracer, 'bucket lookup', bucket.stat),
+      open: traced(tracer, 'bucket read', bucket.open),
+      lend: traced(tracer, 'bucket read', bucket.lend),
+      readKeyRecords: traced(tracer, 'bucket read', bucket.readKeyRecords),
+    },
+    mainThread: {
+      ...mainThread,
+      commitMany: traced(tracer, 'bucket commit', mainThread.commitMany),
+      commitLarge: traced(tracer, 'bucket commit', mainThread.commitLarge),
+    },
   };
 }

@@ -5,10 +5,13 @@ import type { WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
-import type { MainThreadStore } from '../../store/cas/main-thread-store.js';
+import type { CommonCalls, MainThreadStore } from '../../store/cas/main-thread-store.js';
 import { fromPlainError, type PlainError, type Remote, toPlainError } from './channel.js';
 
-export interface StoreService extends Omit<MainThreadStore, 'commitMany' | 'writeKeyRecords'> {
+/** The calls that only a local store has. */
+export type DiskService = Omit<MainThreadStore, keyof CommonCalls>;
+
+export interface StoreService extends Omit<CommonCalls, 'commitMany' | 'writeKeyRecords'> {
   writePacked(buffer: ArrayBuffer, sizes: readonly number[]): Promise<void>;
   commitPacked(
     buffer: ArrayBuffer,
@@ -18,7 +21,7 @@ export interface StoreService extends Omit<MainThreadStore, 'commitMany' | 'writ
   ): Promise<(Omit<WriteResult, 'digest'> | PlainError)[]>;
 }
 
-export function storeService({ commitMany, writeKeyRecords, ...store }: MainThreadStore): StoreService {
+export function storeService({ commitMany, writeKeyRecords, ...store }: CommonCalls): StoreService {
   return {
     ...store,
     writePacked: (buffer, sizes) => writeKeyRecords(unpack(buffer, sizes)),
@@ -35,17 +38,24 @@ export function storeService({ commitMany, writeKeyRecords, ...store }: MainThre
   };
 }
 
-export function storeProxy(remote: Remote<StoreService>): MainThreadStore {
-  const { find, stored, list, usage, checkFreeSpace, keyRecordWritten } = remote;
+export function diskProxy({ find, checkFreeSpace, damaged }: Remote<DiskService>): DiskService {
+  // Callers may pass wider objects, whose other properties cannot be cloned.
   return {
-    ...{ find, stored, list, usage, checkFreeSpace, keyRecordWritten, delete: remote.delete },
+    find,
+    checkFreeSpace,
+    damaged: (hash, { segment, offset }, reason) => damaged(hash, { segment, offset }, reason),
+  };
+}
+
+export function storeProxy(remote: Remote<StoreService>): CommonCalls {
+  const { stored, list, usage, keyRecordWritten } = remote;
+  return {
+    ...{ stored, list, usage, keyRecordWritten, delete: remote.delete },
     writeKeyRecords: (keyRecords) =>
       remote.writePacked(
         pack(keyRecords),
         keyRecords.map(({ bytes }) => bytes.length),
       ),
-    // Callers may pass wider objects, whose other properties cannot be cloned.
-    damaged: (hash, { segment, offset }, reason) => remote.damaged(hash, { segment, offset }, reason),
     commitLarge: (digest, path, checksums, { collectable } = {}) =>
       remote.commitLarge(digest, path, checksums, { collectable }),
     async commitMany(blobs, { signal, collectable, packs } = {}) {

@@ -15,17 +15,19 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ReferenceName } from '../../names/cache-key/reference.js';
-import type { LocalStore } from '../../store/cas/local-store.js';
-import type { CommitOptions, MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
+import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
+import type { CommitOptions, CommonCalls, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
 import type { Unrecord } from '../../store/gc/leases.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
+import type { ShareableStore } from '../backend/backend.js';
+import { type BucketService, bucketService } from './bucket-proxy.js';
 import type { Channel, PlainError } from './channel.js';
 import { type FilesService, filesService, type SharedFiles } from './file-proxy.js';
 import { type KvService, kvService } from './kv-proxy.js';
 import { type ReplicaService, replicaService } from './local-replica-proxy.js';
 import { type BudgetShares, newBudgetShares, type SharedNumbers } from './shared-numbers.js';
-import { type StoreService, storeService } from './store-proxy.js';
+import { type DiskService, type StoreService, storeService } from './store-proxy.js';
 
 export type MainThreadChannel = Channel<MainThreadServices, WorkerServices>;
 export type WorkerChannel = Channel<WorkerServices, MainThreadServices>;
@@ -33,6 +35,9 @@ export type WorkerChannel = Channel<WorkerServices, MainThreadServices>;
 interface MainThreadServices {
   readonly startup: { ready(): void; failed(error: PlainError): void };
   readonly store: StoreService;
+  /** Only one of these two exists. */
+  readonly disk: DiskService;
+  readonly bucket: BucketService;
   readonly files: FilesService;
   readonly auth: AuthService;
   /** Exists only with an audit log. */
@@ -70,7 +75,7 @@ interface AuthService extends Pick<Authorizer, 'admit' | 'readmit'>, Pick<Sharin
 }
 
 export interface Sharing {
-  readonly store: LocalStore;
+  readonly store: ShareableStore;
   /** Deletes blobs for every thread. */
   readonly retaining: Pick<BlobStore, 'delete'>;
   readonly numbers: SharedNumbers;
@@ -101,18 +106,19 @@ interface SharedCluster extends Pick<MainThreadServices['cluster'], 'nodeToken'>
 }
 
 export interface SharedWithWorker {
-  readonly deps: SharedDeps;
+  readonly deps: SharedDeps | SharedBucket;
   readonly shares: BudgetShares;
   /** Exposes the main thread's services. The caller must do so before it yields, or the worker misses changes. */
   serve(channel: MainThreadChannel): void;
-  /** Releases what a dead worker held: its share of the memory budgets, temporary files, writes and watches. */
+  /** Releases what a dead worker held: its share of the memory budgets, temporary files, reads, writes and watches. */
   release(): Promise<void>;
 }
 
 /** Shares the store with one worker, which needs `deps` and `shares` to start. */
 export function shareWithWorker(sharing: Sharing): SharedWithWorker {
   const changes = new Listeners<[SharedChange]>();
-  const { deps, mainThread, end } = sharing.store.share((change) => changes.emit(change));
+  const share = sharing.store.share((change) => changes.emit(change));
+  const { deps, mainThread, end } = share;
   const shares = newBudgetShares();
   /** Aborts only when no commit of the worker is in flight. */
   const exited = new AbortController();
@@ -120,6 +126,8 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     changes.add(channel.notifier('worker').changed);
     const store = inMaintenance(mainThread, sharing.maintenance);
     channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
+    if ('bucket' in share) channel.expose('bucket', bucketService(share.bucket));
+    else channel.expose('disk', share.mainThread);
     channel.expose('files', filesService(sharing.files));
     channel.expose('auth', authService(sharing));
     if (sharing.audit !== undefined) channel.expose('audit', { record: sharing.audit });
@@ -172,7 +180,7 @@ function authService({ authorizer, admit, verifyNode }: Sharing): AuthService {
 }
 
 /** Refuses new blobs from the worker while the node is in maintenance, as `MaintenanceStore` does. */
-function inMaintenance(mainThread: MainThreadStore, maintenance: Sharing['maintenance']): MainThreadStore {
+function inMaintenance(mainThread: CommonCalls, maintenance: Sharing['maintenance']): CommonCalls {
   const unlessRefused = async <T>(commit: () => Promise<T>): Promise<T> => {
     maintenance.refuseWrites();
     const committed = await commit();

@@ -18,14 +18,21 @@ import { FileFrames, packedFrames } from '../cas/encoding/stored-frames.js';
 import { type BlobContent, type DamageReporter, LocalHandle } from '../cas/files/blob-handles.js';
 import { LargeFile } from '../cas/files/large-file.js';
 import { blobRecordBytes, decodeBlobRecord } from '../cas/rows/blob-records.js';
+import type { BlobRow } from '../cas/rows/blob-table.js';
 import { decodeLargeObjectRecord, type LargeObject, largeObjectBytes } from './format/large-object.js';
 import { objectChecksum } from './format/log-object.js';
-import type { ObjectRows, Placed } from './log/object-rows.js';
-import type { ObjectCache } from './read-cache/object-cache.js';
+import type { LogObject, ObjectRows } from './log/object-rows.js';
 import { type Locate, PrefetchWindow } from './read-cache/prefetch-window.js';
+import type { Extent, ReadCache } from './read-cache/read-cache.js';
+
+/** The part of `Placed` that a reader needs. */
+export interface RecordLocation {
+  readonly object: Pick<LogObject, 'name' | 'bytes'>;
+  readonly row: BlobRow;
+}
 
 export interface OpenAtRowDeps {
-  readonly cache: ObjectCache;
+  readonly cache: ReadCache;
   readonly chunks: ChunkSource;
   readonly store: Pick<BlobStore, 'prefetch'>;
   readonly clock: Clock;
@@ -49,7 +56,7 @@ export function isLoss(error: unknown): boolean {
   return ['corrupt', 'not_found'].includes(errorCode(error));
 }
 
-export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Placed): Promise<BlobHandle> {
+export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: RecordLocation): Promise<BlobHandle> {
   const { cache, release, damaged } = deps;
   const record = await openRecord(cache, placed);
   const { digest, content, large, prefetch } = placed.row.large
@@ -96,7 +103,7 @@ function openLarge({ cache, clock }: OpenAtRowDeps, record: RecordReader): Opene
 }
 
 /** Maps ranges of a large blob to extents of its object. */
-export function locateLarge(cache: ObjectCache, record: RecordReader): Locate {
+export function locateLarge(cache: ReadCache, record: RecordReader): Locate {
   const large = decodeLargeObjectRecord(record);
   const [name, objectBytes] = [large.name, largeObjectBytes(large)];
   // Separate from the reader's frames, which may need another page of the frame table.
@@ -110,7 +117,7 @@ export function locateLarge(cache: ObjectCache, record: RecordReader): Locate {
   };
 }
 
-function openPacked({ chunks, store }: OpenAtRowDeps, record: RecordReader, placed: Placed): OpenedBlob {
+function openPacked({ chunks, store }: OpenAtRowDeps, record: RecordReader, placed: RecordLocation): OpenedBlob {
   const blob = decodeBlobRecord(record);
   if (blob?.kind === 'chunked') {
     const prefetch = (range: ByteRange) =>
@@ -123,7 +130,7 @@ function openPacked({ chunks, store }: OpenAtRowDeps, record: RecordReader, plac
 }
 
 /** The record holds no resource, so the caller need not close it. */
-export function openRecord(cache: ObjectCache, { object, row }: Placed): Promise<RecordReader> {
+export function openRecord(cache: ReadCache, { object, row }: RecordLocation): Promise<RecordReader> {
   const source = {
     saltChecksum: objectChecksum(object.name),
     file: cache.fileOf(object.name, object.bytes, true),
@@ -134,8 +141,14 @@ export function openRecord(cache: ObjectCache, { object, row }: Placed): Promise
   return RecordReader.open(source, row.offset, blobRecordBytes(row));
 }
 
+/** What `openRecord` reads first. For a small blob, that is all of it. */
+export function firstExtentOf({ object, row }: RecordLocation): Extent {
+  const end = Math.min(object.bytes, row.offset + Math.min(blobRecordBytes(row), limits.recordFirstReadBytesMax));
+  return { name: object.name, objectBytes: object.bytes, start: row.offset, end };
+}
+
 /** The manifest in a chunked blob's record. Undefined if the record is unreadable. */
-export function manifestAt(cache: ObjectCache, hash: BlobHash, placed: Placed): Promise<Manifest | undefined> {
+export function manifestAt(cache: ReadCache, hash: BlobHash, placed: RecordLocation): Promise<Manifest | undefined> {
   return decodeRecordAt(cache, placed, (record) => {
     const blob = decodeBlobRecord(record);
     if (blob?.kind !== 'chunked') throw unexpectedRecord(placed);
@@ -145,7 +158,11 @@ export function manifestAt(cache: ObjectCache, hash: BlobHash, placed: Placed): 
 }
 
 /** The object that a large blob's record points to. Undefined if the record is unreadable. */
-export function largeObjectAt(cache: ObjectCache, hash: BlobHash, placed: Placed): Promise<LargeObject | undefined> {
+export function largeObjectAt(
+  cache: ReadCache,
+  hash: BlobHash,
+  placed: RecordLocation,
+): Promise<LargeObject | undefined> {
   return decodeRecordAt(cache, placed, (record) => {
     const large = decodeLargeObjectRecord(record);
     expectHash(large.digest, hash);
@@ -155,7 +172,7 @@ export function largeObjectAt(cache: ObjectCache, hash: BlobHash, placed: Placed
 
 /** The blob's large object. Undefined if the blob has none, is absent, or its record is unreadable. */
 export async function findLargeObject(
-  cache: ObjectCache,
+  cache: ReadCache,
   rows: ObjectRows,
   hash: BlobHash,
 ): Promise<LargeObject | undefined> {
@@ -164,8 +181,8 @@ export async function findLargeObject(
 }
 
 async function decodeRecordAt<T>(
-  cache: ObjectCache,
-  placed: Placed,
+  cache: ReadCache,
+  placed: RecordLocation,
   decode: (record: RecordReader) => T,
 ): Promise<T | undefined> {
   try {
@@ -177,7 +194,7 @@ async function decodeRecordAt<T>(
   }
 }
 
-function unexpectedRecord({ object, row }: Placed): CairnError {
+function unexpectedRecord({ object, row }: RecordLocation): CairnError {
   return new CairnError('corrupt', `${object.name} has an unexpected record at ${row.offset}`);
 }
 

@@ -27,6 +27,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import type { ListableKeyRecords, LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import { BucketEncodings } from './bucket-encodings.js';
 import type { PreparedDelete } from './delete/deletions.js';
@@ -35,8 +36,12 @@ import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-ses
 import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
 import type { CacheReads } from './read-cache/object-cache.js';
+import { type BucketShare, shareBucket } from './workers/share-bucket.js';
 
 export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord' | 'onBlobDeleted' | 'encodings'> {
+  readonly fs: FileSystem;
+  /** No other process may use it. */
+  readonly directory: string;
   /** Releases the store's resources after the last session. */
   readonly shutDown: () => Promise<void>;
 }
@@ -54,6 +59,7 @@ export class BucketStore implements BlobStore {
   /** The current session, or else the previous one. */
   #latest: LiveSession | undefined;
   #deletedCount = 0;
+  #sharesCount = 0;
   #closing: Promise<void> | undefined;
 
   private constructor(private readonly deps: BucketStoreDeps) {
@@ -209,6 +215,15 @@ export class BucketStore implements BlobStore {
 
   usage(): Promise<StoreUsage> {
     return this.#call(({ store }) => store.usage());
+  }
+
+  /** Shares the store with one worker. The share outlives sessions. */
+  share(): BucketShare {
+    return shareBucket({
+      ...{ ...this.deps, store: this, keyRecords: this.keyRecords, uses: this.encodings.uses },
+      temporaryPrefix: `thread${++this.#sharesCount}-`,
+      inSession: (work) => this.#call(({ store }) => work(store)),
+    });
   }
 
   /** Verifies all blobs. */

@@ -3,16 +3,19 @@
 
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { ChunkAt } from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import { blobRecordBytes } from '../cas/rows/blob-records.js';
-import { locateLarge, openRecord } from './blob-reader.js';
+import { locateLarge, openRecord, type RecordLocation } from './blob-reader.js';
 import { largeNameBytesMax } from './format/large-object.js';
-import type { ObjectRows, Placed } from './log/object-rows.js';
-import type { Extent, ObjectCache } from './read-cache/object-cache.js';
 import type { Locate } from './read-cache/prefetch-window.js';
+import type { Extent, ReadCache } from './read-cache/read-cache.js';
 
-export function locateChunks(cache: ObjectCache, rows: ObjectRows, chunks: AsyncIterator<ChunkAt>): Locate {
+/** Returns the location of each blob's record, in order. A result may be stale. */
+export type FindRecords = (hashes: readonly BlobHash[]) => Promise<(RecordLocation | undefined)[]>;
+
+export function locateChunks(cache: ReadCache, findRecords: FindRecords, chunks: AsyncIterator<ChunkAt>): Locate {
   const turns = new Semaphore(1);
   /** The last chunk taken, which may extend into the next range. */
   let last: ChunkAt | undefined;
@@ -27,8 +30,10 @@ export function locateChunks(cache: ObjectCache, rows: ObjectRows, chunks: Async
     return signal.aborted ? [] : found;
   };
   return async (range, fetch, signal) => {
-    const stored = (await turns.run(() => chunksIn(range, signal))).flatMap(({ digest, offset }) => {
-      const placed = rows.placed(digest.hash);
+    const found = await turns.run(() => chunksIn(range, signal));
+    const records = await findRecords(found.map(({ digest }) => digest.hash));
+    const stored = found.flatMap(({ digest, offset }, at) => {
+      const placed = records[at];
       const part = { start: Math.max(0, range.start - offset), end: Math.min(digest.size, range.end - offset) };
       return placed?.row.size === digest.size ? [{ placed, part }] : [];
     });
@@ -44,7 +49,7 @@ function endOf({ offset, digest }: ChunkAt): number {
   return offset + digest.size;
 }
 
-function recordExtent({ object, row }: Placed): Extent {
+function recordExtent({ object, row }: RecordLocation): Extent {
   const end = Math.min(object.bytes, row.offset + blobRecordBytes(row) + (row.large ? largeNameBytesMax : 0));
   return { name: object.name, objectBytes: object.bytes, start: row.offset, end };
 }

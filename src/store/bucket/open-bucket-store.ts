@@ -1,7 +1,6 @@
 // Opens a `BucketStore` with a local directory that holds only disposable data.
 
 import { join } from 'node:path';
-import type { FileSystem } from '../../lib/log/file-system.js';
 import { TemporaryFiles } from '../cas/files/temporary-files.js';
 import { BucketStore, type BucketStoreDeps } from './bucket-store.js';
 import { ensureStoreId } from './format/store-id.js';
@@ -9,9 +8,6 @@ import { SavedRows } from './log/saved-rows.js';
 import { ObjectCache } from './read-cache/object-cache.js';
 
 export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'temporary' | 'savedRows' | 'shutDown'> {
-  readonly fs: FileSystem;
-  /** No other process may use it. */
-  readonly directory: string;
   /** The maximum size of the read cache. */
   readonly cacheBytesMax: number;
   /** See `StoreIdDeps`. */

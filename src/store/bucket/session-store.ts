@@ -20,7 +20,7 @@ import {
   type WriteResult,
 } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../../base/digest.js';
+import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest, toHash } from '../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
@@ -30,7 +30,7 @@ import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { writeEach } from '../../base/write-each.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { ChunkSource } from '../cas/encoding/encodable-store.js';
-import { emptyHandle } from '../cas/files/blob-handles.js';
+import { type DamageReporter, emptyHandle } from '../cas/files/blob-handles.js';
 import { isEmptyBlob } from '../cas/files/open-blob.js';
 import type { TemporaryFiles } from '../cas/files/temporary-files.js';
 import type { BlobRow } from '../cas/rows/blob-table.js';
@@ -39,7 +39,7 @@ import type { StoreReport } from '../cas/store-report.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
 import { type Committer, writeSource } from '../cas/writes/write-source.js';
-import { isLoss, openAtRow } from './blob-reader.js';
+import { isLoss, openAtRow, type RecordLocation } from './blob-reader.js';
 import type { Deletions } from './delete/deletions.js';
 import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
 import { locateChunks } from './locate-chunks.js';
@@ -78,12 +78,22 @@ export interface SessionStoreDeps {
   readonly want: (hash: BlobHash) => void;
 }
 
+/** A record whose objects are not deleted until `release` is called. */
+export interface HeldRecord {
+  readonly location: RecordLocation;
+  readonly release: () => void;
+  readonly damaged: DamageReporter;
+}
+
+/** Takes over the record, unless it fails. After `corrupt` or `not_found` it is called again. */
+export type RecordOpener<T> = (record: HeldRecord) => Promise<T>;
+
 export class SessionStore implements Omit<BlobStore, 'close'> {
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
-  readonly #committer: Committer;
+  readonly committer: Committer;
 
   constructor(private readonly deps: SessionStoreDeps) {
-    this.#committer = {
+    this.committer = {
       // Temporary files need not outlive the process.
       durability: 'memory',
       commit: (spooled, options) => this.#commit(spooled, options),
@@ -146,6 +156,19 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     access: Access | undefined,
   ): Promise<BlobHandle | undefined> {
     if (!keyRecord && isEmptyBlob(hash)) return emptyHandle(emptyDigest);
+    const { cache, chunks, clock } = this.deps;
+    return this.openWith(hash, keyRecord, access, ({ location, release, damaged }) =>
+      openAtRow({ cache, chunks, clock, store: this, release, damaged }, hash, location),
+    );
+  }
+
+  /** Finds the current record, and passes it to `opener`. The empty blob has none. */
+  async openWith<T>(
+    hash: BlobHash,
+    keyRecord: true | undefined,
+    access: Access | undefined,
+    opener: RecordOpener<T>,
+  ): Promise<T | undefined> {
     const { commitLog, rows, twoPhaseDelete } = this.deps;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
@@ -162,7 +185,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         continue;
       }
       try {
-        return await this.#openAt(hash, row);
+        return await this.#openAt(hash, row, opener);
       } catch (error) {
         if (!isLoss(error)) throw error;
         // A pack may have moved the blob, and its old object may be deleted.
@@ -174,14 +197,14 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     }
   }
 
-  async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
-    const { cache, chunks, clock, rows, reads } = this.deps;
+  async #openAt<T>(hash: BlobHash, row: BlobRow, opener: RecordOpener<T>): Promise<T> {
+    const { cache, rows, reads } = this.deps;
     const object = rows.object(row.segment);
     if (object === undefined) throw new CairnError('corrupt', "the blob's object is no longer registered");
     const release = reads.begin();
     try {
       const damaged = (error: unknown) => this.damaged(hash, row, error);
-      return await openAtRow({ cache, chunks, clock, store: this, release, damaged }, hash, { object, row });
+      return await opener({ location: { object, row }, release, damaged });
     } catch (error) {
       release();
       if (isLoss(error)) cache.forget(object.name);
@@ -190,7 +213,16 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch {
-    return new PrefetchWindow(this.deps, range, locateChunks(this.deps.cache, this.deps.rows, chunks));
+    return new PrefetchWindow(
+      this.deps,
+      range,
+      locateChunks(this.deps.cache, (hashes) => this.findRecords(hashes), chunks),
+    );
+  }
+
+  /** See `FindRecords`. */
+  async findRecords(hashes: readonly BlobHash[]): Promise<(RecordLocation | undefined)[]> {
+    return hashes.map((hash) => this.deps.rows.placed(hash));
   }
 
   /** Marks the copy as damaged on all nodes. Returns the error to throw to the reader. */
@@ -218,19 +250,29 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     return new CairnError('corrupt', `${blob} is damaged`, { cause: err });
   }
 
-  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+  write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    return this.#write(source, options, false);
+  }
+
+  /** `isVerified` means that the caller has computed `options.expect` from the source. */
+  async #write(source: BlobSource, options: WriteOptions, isVerified: boolean): Promise<WriteResult> {
     refuseMoreReplicas(1, options);
     const isChunk = options.collectable === 'chunk';
     const inMemoryMax = isChunk ? limits.bucketCompressedInMemoryBytesMax : limits.sharedObjectBlobBytesMax;
     if (!(source instanceof Uint8Array) || source.length > inMemoryMax) {
-      return writeSource(this.#committer, this.deps.temporary, source, options);
+      return writeSource(this.committer, this.deps.temporary, source, options);
     }
     if (options.signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: options.signal.reason });
-    return this.#commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
+    // The hash is copied, since the caller may reuse its memory.
+    const digest = isVerified
+      ? toDigest(toHash(new Uint8Array(options.expect!.hash)), source.length)
+      : digestBlob(source);
+    return this.#commit({ kind: 'packed', digest, bytes: source }, options);
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     refuseMoreReplicas(1, options);
+    const write: BlobStore['write'] = (source, each) => this.#write(source, each!, options.areVerified === true);
     const slices: Promise<(WriteResult | CairnError)[]>[] = [];
     for (let start = 0; start < blobs.length; ) {
       let [end, bytes] = [start, 0];
@@ -238,7 +280,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         bytes += blobs[end++]!.bytes.length;
       }
       await this.#turns.take(end - start);
-      slices.push(writeEach(this, blobs.slice(start, end), options));
+      slices.push(writeEach({ write }, blobs.slice(start, end), options));
       start = end;
     }
     return (await Promise.all(slices)).flat();

@@ -54,9 +54,17 @@ export interface StoreShare {
 
 export type CommitOptions = Pick<WriteOptions, 'collectable'>;
 
-export interface MainThreadStore {
+export interface MainThreadStore extends CommonCalls {
   /** For each blob, in order: its current row, or undefined if there is no such blob. */
   find(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]>;
+  /** Reports the copy at this location as damaged. Resolves when it is quarantined. */
+  damaged(hash: BlobHash, copy: LogPosition, reason: string): Promise<void>;
+  /** Checks whether a full disk has free space again, and if so notifies all threads. */
+  checkFreeSpace(): Promise<void>;
+}
+
+/** The calls that are the same for a local store and a bucket. */
+export interface CommonCalls {
   /**
    * Commits a large blob. The main thread takes ownership of the temporary file at `path`, which need not be synced.
    * `checksums` is its checksum table.
@@ -66,13 +74,9 @@ export interface MainThreadStore {
   commitMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
   /** Resolves when the blob is stored, immediately if it already is. Undefined if the signal aborts first. */
   stored(hash: BlobHash, signal: AbortSignal): Promise<Digest | undefined>;
-  /** Reports the copy at this location as damaged. Resolves when it is quarantined. */
-  damaged(hash: BlobHash, copy: LogPosition, reason: string): Promise<void>;
   delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]>;
   list(options: ListOptions): Promise<Digest[]>;
   usage(): Promise<StoreUsage>;
-  /** Checks whether a full disk has free space again, and if so notifies all threads. */
-  checkFreeSpace(): Promise<void>;
   /** As `KeyRecordStore.write` and `KeyRecordStore.written`. */
   writeKeyRecords(keyRecords: readonly KeyRecord[]): Promise<void>;
   keyRecordWritten(key: BlobHash, signal: AbortSignal): Promise<void>;

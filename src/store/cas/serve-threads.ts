@@ -39,18 +39,7 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
       return deps.commit(takeOver(fs, digest, path, checksums), options);
     },
     commitMany: (blobs, options) => deps.commitMany(blobs, options),
-    async stored(hash, signal) {
-      let stopWaiting = () => {};
-      try {
-        return await new Promise<Digest | undefined>((resolve) => {
-          stopWaiting = deps.whenStored(hash, resolve);
-          signal.addEventListener('abort', () => resolve(undefined), { once: true });
-          if (signal.aborted) resolve(undefined);
-        });
-      } finally {
-        stopWaiting();
-      }
-    },
+    stored: (hash, signal) => untilStored(deps, hash, signal),
     damaged: (hash, copy, reason) => deps.damaged(hash, copy, new CairnError('corrupt', reason)),
     delete: (hashes, options) => store.delete(hashes, options),
     list: (options) => store.list(options),
@@ -61,8 +50,26 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
   };
 }
 
+/** Implements `CommonCalls.stored`. */
+export async function untilStored(
+  deps: Pick<ServeThreadsDeps, 'whenStored'>,
+  hash: BlobHash,
+  signal: AbortSignal,
+): Promise<Digest | undefined> {
+  let stopWaiting = () => {};
+  try {
+    return await new Promise<Digest | undefined>((resolve) => {
+      stopWaiting = deps.whenStored(hash, resolve);
+      signal.addEventListener('abort', () => resolve(undefined), { once: true });
+      if (signal.aborted) resolve(undefined);
+    });
+  } finally {
+    stopWaiting();
+  }
+}
+
 /** Takes over a large blob that another thread has spooled. Removes its file if that cannot be opened. */
-async function takeOver(fs: FileSystem, digest: Digest, path: string, checksums: Uint8Array): Promise<Spooled> {
+export async function takeOver(fs: FileSystem, digest: Digest, path: string, checksums: Uint8Array): Promise<Spooled> {
   try {
     const file = await fs.open(path, 'write');
     if (file === undefined) throw new CairnError('storage', `${path} is missing`);

@@ -1,6 +1,6 @@
 // A server that is backed by a bucket: it serves everything without local blobs, and refuses mismatched configurations.
 
-import { cp, mkdir, readdir, rm } from 'node:fs/promises';
+import { cp, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
@@ -88,14 +88,6 @@ it('refuses buckets, metadata and directories that do not belong together', () =
     await recordStoreId(kv, 'other', 'a store');
     await kv.close();
     expect(await codeOf(inBucket(four, new Map()))).toBe('failed_precondition');
-  }));
-
-it('immediately refuses settings that a bucket does not support', () =>
-  withDirectory(async (data) => {
-    const objects = new Map<string, Uint8Array>();
-    expect(await codeOf(inBucket(data, objects, { workers: 1 }))).toBe('invalid_argument');
-    expect(objects.size).toBe(0);
-    expect(await readdir(data)).toEqual([]);
   }));
 
 it('evicts unused blobs as a cache, but no referenced ones', () =>

@@ -20,6 +20,8 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: HttpBody;
+  /** Receives the body of a partial response that declares exactly this length. */
+  readonly into?: Uint8Array | undefined;
   /** Longer responses fail with `too_large`. */
   readonly responseBytesMax: number;
   readonly idleTimeoutMilliseconds: number;
@@ -43,6 +45,7 @@ export async function exchange(call: HttpRequest): Promise<S3Response> {
   signal.throwIfAborted();
   const sent = route.request({ method, path, headers, timeout });
   let abandon = () => {};
+  let received: IncomingMessage | undefined;
   try {
     return await new Promise((resolve, reject) => {
       const fail = (cause: Error) => {
@@ -57,12 +60,14 @@ export async function exchange(call: HttpRequest): Promise<S3Response> {
       );
       sent.on('error', fail);
       sent.on('response', (response) => {
-        response.on('error', fail);
+        received = response.on('error', fail);
         readResponse(response, call).then(resolve, reject);
       });
       sendBody(sent, call.body).catch(reject);
     });
   } catch (error) {
+    // The caller may reuse `into`.
+    received?.removeAllListeners('data');
     sent.destroy();
     throw error;
   } finally {
@@ -100,9 +105,10 @@ function drained(sent: ClientRequest): Promise<void> {
 
 function readResponse(
   response: IncomingMessage,
-  { method, responseBytesMax }: Pick<HttpRequest, 'method' | 'responseBytesMax'>,
+  { method, into, responseBytesMax }: Pick<HttpRequest, 'method' | 'into' | 'responseBytesMax'>,
 ): Promise<S3Response> {
   const { statusCode: status = 0, headers } = response;
+  const target = status === 206 && Number(headers['content-length']) === into?.length ? into : undefined;
   return new Promise((resolve, reject) => {
     const pieces: Uint8Array[] = [];
     let size = 0;
@@ -111,15 +117,16 @@ function readResponse(
         reject(new CairnError('too_large', `the response exceeds ${responseBytesMax} bytes`));
     };
     if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
-    response.on('data', (piece: Uint8Array) => {
-      pieces.push(piece);
+    response.on('data', (piece: Buffer) => {
+      if (target === undefined) pieces.push(piece);
+      else piece.copy(target, size);
       size += piece.length;
       checkSize(size);
     });
     response.on('end', () => {
       const endIsKnown = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
       if (size > 0 && !endIsKnown) reject(new FailedAttempt('the response has no length, so it may be truncated'));
-      else resolve({ status, headers, body: joined(pieces, size) });
+      else resolve({ status, headers, body: target?.subarray(0, size) ?? joined(pieces, size) });
     });
   });
 }

@@ -30,6 +30,8 @@ export interface S3Request {
   readonly query?: Readonly<Record<string, string>> | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly body?: HttpBody | undefined;
+  /** See `HttpRequest`. */
+  readonly into?: Uint8Array | undefined;
   /** The checksum of the body to send. Default: none. */
   readonly checksum?: Checksum | undefined;
   /** The bytes that the server stores before it responds, which extend the idle timeout. Default: those of the body. */
@@ -163,6 +165,7 @@ export class S3Calls {
       path: path!,
       headers: headers as Record<string, string>,
       body,
+      into: request.into,
       responseBytesMax: readsObject(request) ? limits.objectReadBytesMax : limits.objectResponseBytesMax,
       idleTimeoutMilliseconds,
       signal,

@@ -4,7 +4,7 @@
 import { assert } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
-import type { ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../object-store.js';
+import type { GetOptions, ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../object-store.js';
 import type { S3Response } from './exchange.js';
 import { deleteUploads, putInParts } from './multipart.js';
 import { isRefusal, RefusedCall } from './refusal.js';
@@ -38,12 +38,12 @@ export class S3ObjectStore implements ObjectStore {
     await this.#calls.call({ method: 'PUT', name, body, isPart: true, ...this.#uploads }, requireEtag, signal);
   }
 
-  async get(name: string, range?: ByteRange, { signal }: ObjectCallOptions = {}): Promise<Uint8Array | undefined> {
+  async get(name: string, range?: ByteRange, { signal, into }: GetOptions = {}): Promise<Uint8Array | undefined> {
     assert(range === undefined || range.start < range.end, 'a range is not empty');
     const headers = range && { range: `bytes=${range.start}-${range.end - 1}` };
     try {
       const accept = (response: S3Response) => (range ? bytesOfRange(response, range) : response.body);
-      return await this.#calls.call({ method: 'GET', name, headers }, accept, signal);
+      return await this.#calls.call({ method: 'GET', name, headers, into }, accept, signal);
     } catch (error) {
       if (isRefusal(error, 'NoSuchKey')) return undefined;
       if (error instanceof RefusedCall && error.refusal.status === 416) return new Uint8Array(0);

@@ -1,6 +1,5 @@
 // Maps object pages to slots of the cache file, with CLOCK (second-chance) eviction. Slots are allocated in file order,
-// so the pages of one fetch are contiguous. A slot can be reused during a read, so the reader must check `holds`
-// afterwards.
+// so the pages of one fetch are contiguous. A slot is not reused while it is being written or read.
 
 /** Page number to slot. */
 export type ObjectPages = Map<number, number>;
@@ -11,13 +10,14 @@ export class CacheSlots {
   readonly #owners: (string | undefined)[] = [];
   readonly #pages: Uint32Array;
   readonly #wasRead: Uint8Array;
-  readonly #isBusy: Uint8Array;
+  /** The reads and writes in flight on each slot. */
+  readonly #users: Uint32Array;
   #hand = 0;
 
   constructor(count: number) {
     this.#pages = new Uint32Array(count);
     this.#wasRead = new Uint8Array(count);
-    this.#isBusy = new Uint8Array(count);
+    this.#users = new Uint32Array(count);
   }
 
   find(object: string, page: number): number | undefined {
@@ -35,8 +35,13 @@ export class CacheSlots {
     return end - page;
   }
 
-  holds(slot: number, object: string, page: number): boolean {
-    return this.#objects.get(object)?.get(page) === slot;
+  /** Protects the slots from reuse until the returned function is called. */
+  hold(first: number, count: number): () => void {
+    const add = (users: number) => {
+      for (let slot = first; slot < first + count; slot++) this.#users[slot]! += users;
+    };
+    add(1);
+    return () => add(-1);
   }
 
   /** Allocates `count` consecutive slots for writing. Returns the first, or undefined if no such run is available. */
@@ -50,7 +55,7 @@ export class CacheSlots {
         const first = this.#hand;
         for (let slot = first; slot < first + count; slot++) {
           this.#empty(slot);
-          this.#isBusy[slot] = 1;
+          this.#users[slot] = 1;
         }
         this.#hand += count;
         return first;
@@ -63,7 +68,7 @@ export class CacheSlots {
 
   #findBlocking(first: number, count: number): number | undefined {
     for (let slot = first + count - 1; slot >= first; slot--) {
-      if (this.#isBusy[slot] || this.#wasRead[slot]) return slot;
+      if (this.#users[slot] || this.#wasRead[slot]) return slot;
     }
     return undefined;
   }
@@ -79,7 +84,7 @@ export class CacheSlots {
 
   /** Completes a `take`: assigns the slots to the object's pages, or leaves them empty if no object is given. */
   settle(first: number, count: number, object?: string, firstPage = 0): void {
-    this.#isBusy.fill(0, first, first + count);
+    this.#users.fill(0, first, first + count);
     if (object === undefined) return;
     const pages: ObjectPages = this.#objects.get(object) ?? new Map();
     this.#objects.set(object, pages);

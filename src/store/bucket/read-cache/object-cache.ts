@@ -9,9 +9,19 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
-import type { RecordSource } from '../../../lib/log/record-reader.js';
-import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+import type { GetOptions, ObjectStore } from '../../../lib/object-store/object-store.js';
 import { CacheSlots } from './cache-slots.js';
+import { PrefetchArena } from './prefetch-arena.js';
+import {
+  type CachedFile,
+  cachedFile,
+  type Extent,
+  type Lender,
+  type Loan,
+  type Piece,
+  type Pin,
+  type ReadCache,
+} from './read-cache.js';
 
 const { cachePageBytes: pageBytes } = limits;
 
@@ -24,18 +34,18 @@ export interface ObjectCacheDeps {
   readonly bytesMax: number;
 }
 
-/** A range of an object. */
-export interface Extent extends ByteRange {
-  readonly name: string;
-  readonly objectBytes: number;
+/** What a worker needs to read the cache. */
+export interface SharedCache {
+  readonly path: string;
+  /** The used part of `prefetchBytesMax`. */
+  readonly prefetchedBytes: Int32Array;
 }
 
-/** Keeps prefetched pages in memory. */
-export interface Pin {
-  /** Resolves when the request has ended, even if it failed. */
-  readonly settled: Promise<void>;
-  /** Must be called once. Cancels the request, unless a read or another pin needs it. */
-  release(): void;
+/** The resources of a prefetch. */
+interface Prefetching {
+  readonly request: AbortController;
+  /** Undefined if the arena is too fragmented. The response then gets a buffer of its own. */
+  readonly memory: Uint8Array | undefined;
 }
 
 interface PageRun {
@@ -47,12 +57,19 @@ interface PageRun {
 interface Fetch extends PageRun {
   readonly name: string;
   readonly bytes: Promise<Uint8Array>;
-  /** Cancels the request. Only a prefetch has this, and only a prefetch is pinned. */
-  readonly prefetch: AbortController | undefined;
+  /** Only a prefetch is pinned. */
+  readonly prefetch: Prefetching | undefined;
   pinsCount: number;
-  isRead: boolean;
+  loansCount: number;
   /** `done` once the write to the cache file has ended, or the request has failed. */
   state: 'fetching' | 'writing' | 'done';
+}
+
+interface LentPiece {
+  readonly piece: Piece | Promise<Piece>;
+  /** Its end in the object. */
+  readonly end: number;
+  release(): void;
 }
 
 /** A hit is a read that neither sent a request to the object store nor was served by a prefetch. */
@@ -61,23 +78,22 @@ export interface CacheReads {
   readonly misses: number;
 }
 
-export class ObjectCache {
-  readonly #file: OpenFile;
+export class ObjectCache implements ReadCache, Lender {
   readonly #slots: CacheSlots;
   /** Pages that are being fetched, pinned or not yet in the file, by object and page. */
   readonly #fetches = new Map<string, Map<number, Fetch>>();
   readonly #writes = new Set<Promise<void>>();
   readonly #reads = { hits: 0, misses: 0 };
   readonly #prefetches = new Semaphore(limits.prefetchConcurrencyMax);
-  #prefetchedBytes = 0;
+  readonly #arena = new PrefetchArena();
+  readonly #prefetchedBytes = new Int32Array(new SharedArrayBuffer(4));
   #writingBytes = 0;
   #isClosed = false;
 
   private constructor(
     private readonly deps: ObjectCacheDeps,
-    file: OpenFile,
+    readonly file: OpenFile,
   ) {
-    this.#file = file;
     this.#slots = new CacheSlots(Math.floor(deps.bytesMax / pageBytes));
   }
 
@@ -91,72 +107,53 @@ export class ObjectCache {
     return this.#reads;
   }
 
-  /**
-   * Presents the object as a file. Reads fail with `not_found` if it does not exist. Set `isShared` for an object with
-   * many blobs: a miss then also fetches neighboring pages.
-   */
-  fileOf(name: string, bytes: number, isShared: boolean): Pick<RecordSource['file'], 'path' | 'fd' | 'read'> {
-    return { path: name, fd: -1, read: (target, position) => this.#read(name, bytes, isShared, target, position) };
+  get shared(): SharedCache {
+    return { path: this.deps.path, prefetchedBytes: this.#prefetchedBytes };
   }
 
-  async #read(name: string, bytes: number, isShared: boolean, target: Uint8Array, position: number): Promise<number> {
-    const end = Math.min(position + target.length, bytes);
-    if (end <= position) return 0;
-    let isHit = !this.#fetchMissing(name, bytes, isShared, { start: position, end });
-    const reads: Promise<void>[] = [];
-    for (let at = position; at < end; ) {
-      const page = Math.floor(at / pageBytes);
-      const fetch = this.#fetches.get(name)?.get(page);
+  fileOf(name: string, objectBytes: number, isShared: boolean): CachedFile {
+    return cachedFile(this, name, objectBytes, isShared);
+  }
+
+  async lend(extent: Extent, isShared: boolean): Promise<Loan> {
+    const { name, objectBytes, start, end } = extent;
+    let isHit = !this.#fetchMissing(name, objectBytes, isShared, extent);
+    const parts: LentPiece[] = [];
+    for (let at = start; at < end; at = parts.at(-1)!.end) {
+      const fetch = this.#fetches.get(name)?.get(Math.floor(at / pageBytes));
       if (fetch?.prefetch && fetch.pinsCount > 0) isHit = false;
-      const pages = fetch ? 1 : this.#slots.countConsecutive(name, page, Math.ceil(end / pageBytes));
-      const to = Math.min(end, (page + Math.max(pages, 1)) * pageBytes);
-      const piece = target.subarray(at - position, to - position);
-      reads.push(pages > 1 ? this.#readConsecutive(name, bytes, piece, at) : this.#readPage(name, bytes, piece, at));
-      at = to;
+      parts.push(fetch ? this.#lendFetched(fetch, at, end) : this.#lendSlots(name, at, end));
     }
     this.#reads[isHit ? 'hits' : 'misses']++;
-    // Wait for all reads even if one fails, so that none writes to `target` after this call.
-    const outcomes = await Promise.allSettled(reads);
-    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
-    return end - position;
+    const release = () => {
+      for (const part of parts) part.release();
+    };
+    try {
+      return { pieces: await Promise.all(parts.map(({ piece }) => piece)), release };
+    } catch (error) {
+      release();
+      throw error;
+    }
   }
 
-  /** Fills the target from consecutive slots with a single read, since the cost per read exceeds that of the bytes. */
-  async #readConsecutive(name: string, bytes: number, target: Uint8Array, position: number): Promise<void> {
-    const page = Math.floor(position / pageBytes);
-    const endPage = Math.ceil((position + target.length) / pageBytes);
+  #lendFetched(fetch: Fetch, start: number, endMax: number): LentPiece {
+    const [offset, end] = [fetch.firstPage * pageBytes, Math.min(endMax, fetch.endPage * pageBytes)];
+    fetch.loansCount++;
+    const release = () => {
+      fetch.loansCount--;
+      this.#freeIfUnused(fetch);
+    };
+    return { piece: fetch.bytes.then((bytes) => bytes.subarray(start - offset, end - offset)), end, release };
+  }
+
+  /** Consecutive slots are one piece, since the cost per read exceeds that of the bytes. */
+  #lendSlots(name: string, start: number, endMax: number): LentPiece {
+    const page = Math.floor(start / pageBytes);
     const slot = this.#slots.find(name, page)!;
-    const length = await this.#file.read(target, position + (slot - page) * pageBytes).catch(() => 0);
-    const isSame =
-      this.#slots.holds(slot, name, page) && this.#slots.countConsecutive(name, page, endPage) === endPage - page;
-    if (length === target.length && isSame) return;
-    for (let at = 0; at < target.length; ) {
-      const to = Math.min(target.length, at + pageBytes - ((position + at) % pageBytes));
-      await this.#readPage(name, bytes, target.subarray(at, to), position + at);
-      at = to;
-    }
-  }
-
-  /** Fills a target that is within one page. */
-  async #readPage(name: string, bytes: number, target: Uint8Array, position: number): Promise<void> {
-    const page = Math.floor(position / pageBytes);
-    const within = position - page * pageBytes;
-    for (;;) {
-      const fetch = this.#fetches.get(name)?.get(page);
-      if (fetch !== undefined) {
-        fetch.isRead = true;
-        const from = position - fetch.firstPage * pageBytes;
-        target.set((await fetch.bytes).subarray(from, from + target.length));
-        return;
-      }
-      const slot = this.#slots.find(name, page);
-      if (slot !== undefined) {
-        const length = await this.#file.read(target, slot * pageBytes + within).catch(() => 0);
-        if (length === target.length && this.#slots.holds(slot, name, page)) return;
-        if (length < target.length) this.forget(name);
-      }
-      this.#fetch(name, bytes, { firstPage: page, endPage: page + 1 });
-    }
+    const count = this.#slots.countConsecutive(name, page, Math.ceil(endMax / pageBytes));
+    const end = Math.min(endMax, (page + count) * pageBytes);
+    const piece = { position: start + (slot - page) * pageBytes, length: end - start };
+    return { piece, end, release: this.#slots.hold(slot, count) };
   }
 
   /** Starts fetching the pages that are neither cached nor in flight, one request per run. False if there are none. */
@@ -181,21 +178,20 @@ export class ObjectCache {
     return runs;
   }
 
-  /** The unused part of `prefetchBytesMax`. */
   get prefetchFreeBytes(): number {
-    return limits.prefetchBytesMax - this.#prefetchedBytes;
+    return limits.prefetchBytesMax - this.#prefetchedBytes[0]!;
   }
 
-  /** Starts fetching the extent's missing pages, as far as memory allows. Pins them, and those of other prefetches. */
   prefetch(extent: Extent): Pin[] {
     const { name, objectBytes, start, end } = extent;
     if (this.#isClosed) return [];
     for (const run of this.#missingRuns(name, extent)) {
       if (bytesOf(run) > this.prefetchFreeBytes) break;
-      this.#prefetchedBytes += bytesOf(run);
-      const prefetch = new AbortController();
-      const bytes = this.#prefetches.run(() => this.#get(name, objectBytes, run, prefetch.signal));
-      this.#expect(name, run, bytes, prefetch);
+      Atomics.add(this.#prefetchedBytes, 0, bytesOf(run));
+      const request = new AbortController();
+      const memory = this.#arena.take(Math.min(bytesOf(run), objectBytes - run.firstPage * pageBytes));
+      const get = () => this.#get(name, objectBytes, run, { signal: request.signal, into: memory });
+      this.#expect(name, run, this.#prefetches.run(get), { request, memory });
     }
     const pins: Pin[] = [];
     for (let page = Math.floor(start / pageBytes); page * pageBytes < end; ) {
@@ -210,9 +206,9 @@ export class ObjectCache {
     fetch.pinsCount++;
     const release = () => {
       fetch.pinsCount--;
-      if (fetch.pinsCount === 0 && fetch.state === 'fetching' && !fetch.isRead) {
+      if (fetch.pinsCount === 0 && fetch.state === 'fetching' && fetch.loansCount === 0) {
         this.#unlist(fetch);
-        fetch.prefetch?.abort();
+        fetch.prefetch?.request.abort();
       }
       this.#freeIfUnused(fetch);
     };
@@ -224,9 +220,9 @@ export class ObjectCache {
     this.#expect(name, run, this.#get(name, objectBytes, run));
   }
 
-  #get(name: string, objectBytes: number, { firstPage, endPage }: PageRun, signal?: AbortSignal): Promise<Uint8Array> {
+  #get(name: string, objectBytes: number, { firstPage, endPage }: PageRun, options?: GetOptions): Promise<Uint8Array> {
     const range = { start: firstPage * pageBytes, end: Math.min(endPage * pageBytes, objectBytes) };
-    return this.deps.objects.get(name, range, { signal }).then((found) => {
+    return this.deps.objects.get(name, range, options).then((found) => {
       if (found === undefined) throw new CairnError('not_found', `the object ${name} is missing`);
       if (found.length === range.end - range.start) return found;
       throw new CairnError('corrupt', `the object ${name} has fewer than ${objectBytes} bytes`);
@@ -239,8 +235,8 @@ export class ObjectCache {
   }
 
   /** Serves these pages from `bytes` until they are in the file and unpinned, or the fetch has failed. */
-  #expect(name: string, { firstPage, endPage }: PageRun, bytes: Promise<Uint8Array>, prefetch?: AbortController): void {
-    const fetch: Fetch = { name, firstPage, endPage, bytes, prefetch, pinsCount: 0, isRead: false, state: 'fetching' };
+  #expect(name: string, { firstPage, endPage }: PageRun, bytes: Promise<Uint8Array>, prefetch?: Prefetching): void {
+    const fetch: Fetch = { name, firstPage, endPage, bytes, prefetch, pinsCount: 0, loansCount: 0, state: 'fetching' };
     const pages = this.#fetches.get(name) ?? new Map<number, Fetch>();
     this.#fetches.set(name, pages);
     for (let page = firstPage; page < endPage; page++) pages.set(page, fetch);
@@ -262,9 +258,10 @@ export class ObjectCache {
   }
 
   #freeIfUnused(fetch: Fetch): void {
-    if (fetch.state !== 'done' || fetch.pinsCount > 0) return;
+    if (fetch.state !== 'done' || fetch.pinsCount > 0 || fetch.loansCount > 0) return;
     this.#unlist(fetch);
-    if (fetch.prefetch) this.#prefetchedBytes -= bytesOf(fetch);
+    if (fetch.prefetch) Atomics.sub(this.#prefetchedBytes, 0, bytesOf(fetch));
+    if (fetch.prefetch?.memory) this.#arena.give(fetch.prefetch.memory);
   }
 
   /** Hides the fetch from later reads. */
@@ -281,7 +278,7 @@ export class ObjectCache {
     this.#writingBytes += bytes.length;
     let isWritten = false;
     try {
-      await this.#file.write([bytes], slot * pageBytes);
+      await this.file.write([bytes], slot * pageBytes);
       isWritten = true;
     } finally {
       this.#writingBytes -= bytes.length;
@@ -290,7 +287,6 @@ export class ObjectCache {
     }
   }
 
-  /** Invalidates the object, so that the next reader refetches it. */
   forget(name: string): void {
     this.#slots.forget(name);
     this.#fetches.delete(name);
@@ -299,7 +295,7 @@ export class ObjectCache {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(this.#writes);
-    await this.#file.close();
+    await this.file.close();
     await this.deps.fs.remove(this.deps.path);
   }
 }

@@ -7,7 +7,7 @@ import type { Clock } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
-import type { Extent, ObjectCache, Pin } from './object-cache.js';
+import type { Extent, Pin, ReadCache } from './read-cache.js';
 
 const { prefetchWindowBytes, prefetchSpanBytes, blockBytes } = limits;
 
@@ -15,7 +15,7 @@ const { prefetchWindowBytes, prefetchSpanBytes, blockBytes } = limits;
 export type Locate = (range: ByteRange, fetch: (extent: Extent) => void, signal: AbortSignal) => Promise<void>;
 
 export interface PrefetchWindowDeps {
-  readonly cache: Pick<ObjectCache, 'prefetch' | 'prefetchFreeBytes'>;
+  readonly cache: Pick<ReadCache, 'prefetch' | 'prefetchFreeBytes'>;
   readonly clock: Clock;
 }
 

@@ -112,6 +112,27 @@ describe('a cache of objects', () => {
     }
   });
 
+  it('reuses neither the memory nor the slots of a loan', async () => {
+    const objects = new MemoryObjectStore();
+    for (const number of [1, 2, 3]) await objects.put(`${number}`, [new Uint8Array(page).fill(number)]);
+    await open(objects, 1);
+    const extent = (name: string) => ({ name, objectBytes: page, start: 0, end: page });
+    const lendPrefetched = async (name: string) => {
+      const [pin] = cache.prefetch(extent(name));
+      return cache.lend(extent(name), false).finally(pin!.release);
+    };
+    const untilHeld = (pages: number) => expect.poll(() => cache.shared.prefetchedBytes[0]).toBe(pages * page);
+    (await lendPrefetched('1')).release();
+    await untilHeld(0);
+    expect((await cache.lend(extent('1'), false)).pieces).toEqual([{ position: 0, length: page }]);
+    const [inMemory] = (await lendPrefetched('2')).pieces as Uint8Array[];
+    (await lendPrefetched('3')).release();
+    await untilHeld(1);
+    const inFile = new Uint8Array(1);
+    await cache.file.read(inFile, 0);
+    expect([inFile[0], inMemory![0]]).toEqual([1, 2]);
+  });
+
   it('reports a missing object, and does not cache the miss', async () => {
     const objects = new CountedObjects();
     await open(objects, 10);

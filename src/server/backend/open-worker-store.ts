@@ -1,0 +1,40 @@
+// Opens a worker's side of the store that the main thread shares with it.
+
+import type { Tracer } from '../../base/tracer.js';
+import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
+import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
+import type { SharedDeps } from '../../store/cas/main-thread-store.js';
+import { SharedStore } from '../../store/cas/shared-store.js';
+import type { WorkerStore } from '../../store/cas/worker-store.js';
+import type { Runtime } from '../config/runtime.js';
+import { tracedBucketCalls } from '../open/traced-engines.js';
+import { bucketProxy } from '../threads/bucket-proxy.js';
+import { diskProxy, storeProxy } from '../threads/store-proxy.js';
+import type { WorkerChannel } from '../threads/worker-services.js';
+
+/** It takes two steps, because a worker must not yield between opening its channel and exposing its services. */
+export async function openWorkerStore(
+  shared: SharedDeps | SharedBucket,
+  { clock, random, tracer }: Pick<Runtime, 'clock' | 'random'> & { readonly tracer?: Tracer | undefined },
+): Promise<(channel: WorkerChannel) => WorkerStore> {
+  const depsOver = (channel: WorkerChannel) => ({
+    ...{ fs, clock, random, mainThread: storeProxy(channel.proxy('store')) },
+    beforeSend: (callback: () => void) => channel.beforeSend(callback),
+  });
+  if ('table' in shared) {
+    return (channel) => {
+      const deps = depsOver(channel);
+      return new SharedStore({
+        ...deps,
+        shared,
+        mainThread: { ...deps.mainThread, ...diskProxy(channel.proxy('disk')) },
+      });
+    };
+  }
+  const { WorkerBucketStore } = await import('../../store/bucket/workers/worker-bucket-store.js');
+  const cacheFile = await fs.open(shared.cache.path, 'read');
+  return (channel) => {
+    const bucket = bucketProxy(channel.proxy('bucket'), channel.notifier('bucket'));
+    return new WorkerBucketStore(tracedBucketCalls({ ...depsOver(channel), shared, bucket, cacheFile }, tracer));
+  };
+}
