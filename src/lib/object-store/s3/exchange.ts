@@ -3,6 +3,7 @@
 
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { assert, CairnError } from '../../../base/errors.js';
+import { copyShared } from '../../../base/node/copy-shared.js';
 import { FailedAttempt } from './attempts.js';
 import type { Route } from './route.js';
 
@@ -117,9 +118,9 @@ function readResponse(
         reject(new CairnError('too_large', `the response exceeds ${responseBytesMax} bytes`));
     };
     if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
-    response.on('data', (piece: Buffer) => {
+    response.on('data', (piece: Uint8Array) => {
       if (target === undefined) pieces.push(piece);
-      else piece.copy(target, size);
+      else copyShared(piece, target, size);
       size += piece.length;
       checkSize(size);
     });

@@ -2,6 +2,7 @@
 // in its file, and keeps them there until the reader has copied them.
 
 import { limits } from '../../../base/limits.js';
+import { copyShared } from '../../../base/node/copy-shared.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 
@@ -74,8 +75,7 @@ async function copyPieces(file: CacheFile, pieces: readonly Piece[], target: Uin
     const { length } = piece;
     const part = target.subarray(at, at + length);
     at += length;
-    // From shared memory, `copy` is several times as fast as `set`.
-    if (!('position' in piece)) Buffer.from(piece.buffer, piece.byteOffset, length).copy(part);
+    if (!('position' in piece)) copyShared(piece, part, 0);
     else if (length > limits.promptReadBytesMax || file.readNow?.(part, piece.position) !== length) {
       reads.push(
         file.read(part, piece.position).then(
