@@ -91,6 +91,8 @@ export const bucketLimits = {
   cachePageBytes: 64 * kib,
   /** Read-around: a small blob is fetched with this much of its object, since its neighbors are often read next. */
   cacheReadAroundBytes: mib,
+  /** The first read of a long record. A longer head takes a second read. */
+  cacheRecordHeadBytes: kib,
   /** Bytes queued for writing to the cache. Beyond this, data is not cached. */
   cacheWritesBytesMax: 64 * mib,
   /** Memory for prefetched pages, in flight or waiting for their readers, over all reads. */

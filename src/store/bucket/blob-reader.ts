@@ -19,7 +19,12 @@ import { type BlobContent, type DamageReporter, LocalHandle } from '../cas/files
 import { LargeFile } from '../cas/files/large-file.js';
 import { blobRecordBytes, decodeBlobRecord } from '../cas/rows/blob-records.js';
 import type { BlobRow } from '../cas/rows/blob-table.js';
-import { decodeLargeObjectRecord, type LargeObject, largeObjectBytes } from './format/large-object.js';
+import {
+  decodeLargeObjectRecord,
+  type LargeObject,
+  largeNameBytesMax,
+  largeObjectBytes,
+} from './format/large-object.js';
 import { objectChecksum } from './format/log-object.js';
 import type { LogObject, ObjectRows } from './log/object-rows.js';
 import { type Locate, PrefetchWindow } from './read-cache/prefetch-window.js';
@@ -130,7 +135,9 @@ function openPacked({ chunks, store }: OpenAtRowDeps, record: RecordReader, plac
 }
 
 /** The record holds no resource, so the caller need not close it. */
-export function openRecord(cache: ReadCache, { object, row }: RecordLocation): Promise<RecordReader> {
+export function openRecord(cache: ReadCache, placed: RecordLocation): Promise<RecordReader> {
+  const { object } = placed;
+  const { start, end } = firstExtentOf(placed);
   const source = {
     saltChecksum: objectChecksum(object.name),
     file: cache.fileOf(object.name, object.bytes, true),
@@ -138,13 +145,19 @@ export function openRecord(cache: ReadCache, { object, row }: RecordLocation): P
     acquire() {},
     release: async () => {},
   };
-  return RecordReader.open(source, row.offset, blobRecordBytes(row));
+  return RecordReader.open(source, start, end - start);
 }
 
-/** What `openRecord` reads first. For a small blob, that is all of it. */
-export function firstExtentOf({ object, row }: RecordLocation): Extent {
-  const end = Math.min(object.bytes, row.offset + Math.min(blobRecordBytes(row), limits.recordFirstReadBytesMax));
+export function recordExtent({ object, row }: RecordLocation): Extent {
+  const end = Math.min(object.bytes, row.offset + blobRecordBytes(row) + (row.large ? largeNameBytesMax : 0));
   return { name: object.name, objectBytes: object.bytes, start: row.offset, end };
+}
+
+/** What `openRecord` reads first: all of a short record, or the head of a long one. */
+export function firstExtentOf(placed: RecordLocation): Extent {
+  const whole = recordExtent(placed);
+  const isShort = whole.end - whole.start <= limits.recordFirstReadBytesMax;
+  return isShort ? whole : { ...whole, end: whole.start + limits.cacheRecordHeadBytes };
 }
 
 /** The manifest in a chunked blob's record. Undefined if the record is unreadable. */

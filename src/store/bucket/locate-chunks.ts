@@ -6,9 +6,7 @@ import type { ChunkAt } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
-import { blobRecordBytes } from '../cas/rows/blob-records.js';
-import { locateLarge, openRecord, type RecordLocation } from './blob-reader.js';
-import { largeNameBytesMax } from './format/large-object.js';
+import { locateLarge, openRecord, type RecordLocation, recordExtent } from './blob-reader.js';
 import type { Locate } from './read-cache/prefetch-window.js';
 import type { Extent, ReadCache } from './read-cache/read-cache.js';
 
@@ -19,18 +17,18 @@ export function locateChunks(cache: ReadCache, findRecords: FindRecords, chunks:
   const turns = new Semaphore(1);
   /** The last chunk taken, which may extend into the next range. */
   let last: ChunkAt | undefined;
-  const chunksIn = async ({ start, end }: ByteRange, signal: AbortSignal) => {
+  const chunksIn = async ({ start, end }: ByteRange, isReleased: () => boolean) => {
     const found = last !== undefined && endOf(last) > start ? [last] : [];
-    while (!signal.aborted && (last === undefined || endOf(last) < end)) {
+    while (!isReleased() && (last === undefined || endOf(last) < end)) {
       const next = await chunks.next();
       if (next.done) break;
       last = next.value;
       if (endOf(last) > start && found.length < limits.prefetchChunksCountMax) found.push(last);
     }
-    return signal.aborted ? [] : found;
+    return isReleased() ? [] : found;
   };
-  return async (range, fetch, signal) => {
-    const found = await turns.run(() => chunksIn(range, signal));
+  return async (range, fetch, isReleased) => {
+    const found = await turns.run(() => chunksIn(range, isReleased));
     const records = await findRecords(found.map(({ digest }) => digest.hash));
     const stored = found.flatMap(({ digest, offset }, at) => {
       const placed = records[at];
@@ -40,18 +38,15 @@ export function locateChunks(cache: ReadCache, findRecords: FindRecords, chunks:
     for (const extent of coalesce(stored.map(({ placed }) => recordExtent(placed)))) fetch(extent);
     const large = stored.filter(({ placed }) => placed.row.large);
     await Promise.all(
-      large.map(async ({ placed, part }) => locateLarge(cache, await openRecord(cache, placed))(part, fetch, signal)),
+      large.map(async ({ placed, part }) =>
+        locateLarge(cache, await openRecord(cache, placed))(part, fetch, isReleased),
+      ),
     );
   };
 }
 
 function endOf({ offset, digest }: ChunkAt): number {
   return offset + digest.size;
-}
-
-function recordExtent({ object, row }: RecordLocation): Extent {
-  const end = Math.min(object.bytes, row.offset + blobRecordBytes(row) + (row.large ? largeNameBytesMax : 0));
-  return { name: object.name, objectBytes: object.bytes, start: row.offset, end };
 }
 
 /** Merges the extents of an object that are at most a page apart. */

@@ -12,7 +12,7 @@ import type { Extent, Pin, ReadCache } from './read-cache.js';
 const { prefetchWindowBytes, prefetchSpanBytes, blockBytes } = limits;
 
 /** Calls `fetch` for the extents that store a range. Successive calls have ascending ranges, and may overlap in time. */
-export type Locate = (range: ByteRange, fetch: (extent: Extent) => void, signal: AbortSignal) => Promise<void>;
+export type Locate = (range: ByteRange, fetch: (extent: Extent) => void, isReleased: () => boolean) => Promise<void>;
 
 export interface PrefetchWindowDeps {
   readonly cache: Pick<ReadCache, 'prefetch' | 'prefetchFreeBytes'>;
@@ -21,7 +21,8 @@ export interface PrefetchWindowDeps {
 
 interface Span extends ByteRange {
   readonly pins: Pin[];
-  readonly released: AbortController;
+  /** A flag, since an `AbortController` would be most of the cost of a cached span. */
+  isReleased: boolean;
   /** Undefined once the requests for all its extents have been issued. */
   locating?: Promise<void> | undefined;
   hasArrived?: true;
@@ -72,7 +73,7 @@ export class PrefetchWindow implements Prefetch {
     while (this.#next < this.range.end && this.#next - position < aheadBytesMax) {
       const start = this.#next;
       this.#next = Math.min(this.range.end, Math.ceil((start + spanBytes) / blockBytes) * blockBytes);
-      const span: Span = { start, end: this.#next, pins: [], released: new AbortController() };
+      const span: Span = { start, end: this.#next, pins: [], isReleased: false };
       this.#spans.push(span);
       void this.#load(span);
     }
@@ -81,14 +82,13 @@ export class PrefetchWindow implements Prefetch {
   /** Never rejects. */
   async #load(span: Span): Promise<void> {
     const { cache, clock } = this.deps;
-    const { signal } = span.released;
     const fetch = (extent: Extent) => {
-      if (!signal.aborted) span.pins.push(...cache.prefetch(extent));
+      if (!span.isReleased) span.pins.push(...cache.prefetch(extent));
     };
-    span.locating = this.locate(span, fetch, signal);
+    span.locating = this.locate(span, fetch, () => span.isReleased);
     await span.locating.catch(() => {});
     span.locating = undefined;
-    await Promise.all(span.pins.map(({ settled }) => settled));
+    if (span.pins.length > 0) await Promise.all(span.pins.map(({ settled }) => settled));
     span.hasArrived = true;
     if (span.pins.length === 0) return;
     span.cancelExpiry = clock.after(limits.prefetchPinnedMilliseconds, () => {
@@ -105,8 +105,7 @@ export class PrefetchWindow implements Prefetch {
 
 /** Idempotent. */
 function release(span: Span): void {
-  // With a reason, `abort` builds no exception.
-  span.released.abort('released');
+  span.isReleased = true;
   span.cancelExpiry?.();
   for (const pin of span.pins.splice(0)) pin.release();
 }
