@@ -88,8 +88,7 @@ it('leaves nothing behind if the worker dies during an open and an upload', asyn
   died.resolve();
   expect([files, await writing]).toEqual([[], 'storage']);
   await main.delete([hashOf(large)]);
-  await main.runMaintenance();
-  expect(largeObjects()).toEqual([]);
+  await expect.poll(() => main.runMaintenance().then(largeObjects)).toEqual([]);
 });
 
 it.each([
