@@ -11,9 +11,7 @@ import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { StaleKeyRecords } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
-import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import type { SharedChange, StoreShare } from '../../store/cas/main-thread-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
@@ -22,6 +20,7 @@ import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
+import type { ShareableStore } from '../threads/worker-services.js';
 import type { Replication } from './replication.js';
 
 export interface Backend {
@@ -50,11 +49,6 @@ export interface Backend {
   openOutboards(): Outboards;
   /** Undefined if the blobs cannot be scrubbed. */
   openScrubber(background: BackgroundTime): Promise<Scrubbing | undefined>;
-}
-
-export interface ShareableStore {
-  /** Shares the store with one worker. */
-  share(onChange: (change: SharedChange) => void): StoreShare | BucketShare;
 }
 
 /** The key records of the whole deployment. */

@@ -16,11 +16,17 @@ import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ReferenceName } from '../../names/cache-key/reference.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
-import type { CommitOptions, CommonCalls, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
+import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
+import type {
+  CommitOptions,
+  CommonCalls,
+  SharedChange,
+  SharedDeps,
+  StoreShare,
+} from '../../store/cas/main-thread-store.js';
 import type { Unrecord } from '../../store/gc/leases.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
-import type { ShareableStore } from '../backend/backend.js';
 import { type BucketService, bucketService } from './bucket-proxy.js';
 import type { Channel, PlainError } from './channel.js';
 import { type FilesService, filesService, type SharedFiles } from './file-proxy.js';
@@ -72,6 +78,11 @@ interface AuthService extends Pick<Authorizer, 'admit' | 'readmit'>, Pick<Sharin
   /** `headers` are those that can hold tokens. `session` is the worker's number for the call's HTTP/2 session. */
   admitCall(method: string, headers: Record<string, string>, caller: Caller, session?: number): ReturnType<Admission>;
   sessionEnded(session: number): void;
+}
+
+export interface ShareableStore {
+  /** Shares the store with one worker. */
+  share(onChange: (change: SharedChange) => void): StoreShare | BucketShare;
 }
 
 export interface Sharing {
