@@ -12,6 +12,10 @@ import type { MetadataRow } from './metadata-pages.js';
 /** The cluster's name, replication factor and backup counter. */
 const clusterKeys = ['cluster/id', 'cluster/settings', backupCountKey];
 
+export function isBackedUp(kinds: DataKinds, key: Uint8Array): boolean {
+  return kinds.ofRow(key) !== undefined || clusterKeys.includes(keyName(key));
+}
+
 /** Yields the rows in key order, as of one revision. */
 export async function* backedUpRows(
   kinds: DataKinds,
@@ -19,7 +23,7 @@ export async function* backedUpRows(
   revision: number,
 ): AsyncGenerator<MetadataRow> {
   for await (const row of allRows(kv, revision)) {
-    if (kinds.ofRow(row.key) === undefined && !clusterKeys.includes(keyName(row.key))) continue;
+    if (!isBackedUp(kinds, row.key)) continue;
     if (row.value.length === 0 && isOfAccounts(row.key)) {
       throw new CairnError('unimplemented', "the server's release cannot export accounts: upgrade the server first");
     }

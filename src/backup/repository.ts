@@ -1,6 +1,7 @@
 // A backup repository: a dedicated store in which each snapshot is a version of one named tree. Only one process may
 // use a repository at a time.
 
+import { yieldTurn } from '../base/async/interruptible.js';
 import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/digest.js';
@@ -8,6 +9,8 @@ import { CairnError, errorCode } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
+import { nodesOf } from '../format/tree/node-source.js';
+import { decodeNode } from '../format/tree/tree-node.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
@@ -20,8 +23,9 @@ import type { Root } from '../store/gc/root.js';
 import { addingTo, type CopyProgress } from './copy-blobs.js';
 import { summarizeNames } from './left-out.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
+import { nextShare, shareBytes } from './scrub-share.js';
 import { allBlobs } from './snapshot.js';
-import { type VerifyDeps, verifyBlobs } from './verify-blobs.js';
+import { verifyBlobs } from './verify-blobs.js';
 
 /** The tree name whose versions are the snapshots. */
 const backupName = 'backup';
@@ -36,7 +40,7 @@ export interface RepositoryStore {
   readonly kv: KvStore;
   /** Lists the blobs known to be damaged, which `store.list` omits. Absent if the store does not record damage. */
   listDamaged?(options: ListOptions): Promise<Digest[]>;
-  /** Reads cost money, so `verifySome` skips them. */
+  /** Reads cost money, so only `check` reads old blobs. */
   readonly isRemote?: true;
   /** The store was created as a repository, so all its blobs belong to backups, possibly interrupted ones. */
   readonly isForBackups?: true;
@@ -141,19 +145,47 @@ export class BackupRepository {
     });
   }
 
-  /**
-   * Scrubs one share of a local repository, a different one for each backup, and checks that the files of the other
-   * blobs exist. Returns all damaged blobs, including those already known.
-   */
+  /** Scrubs the next share of a local repository. Returns all damaged blobs, including those already known. */
   async verifySome(signal: AbortSignal): Promise<Digest[]> {
-    const { store } = this;
+    const { store, kv, clock, isRemote } = this.deps;
     const known = await this.#knownDamaged();
-    if (this.deps.isRemote) return known;
-    const needed = Math.ceil((await store.usage()).bytes / limits.backupVerifiedBytes);
-    const sharesCount = Math.max(1, Math.min(needed, limits.backupVerifyRoundsCountMax));
-    const share = ((await this.list().next()).value?.version ?? 0) % sharesCount;
-    const reads: VerifyDeps['reads'] = (hash) => hash[0]! % sharesCount === share;
-    return [...known, ...(await verifyBlobs({ store, signal, reads }, allBlobs(store)))];
+    if (isRemote) return known;
+    const { value: newest } = await this.list().next();
+    const bytes = shareBytes((await store.usage()).bytes, clock.now() - (newest?.storedAt ?? 0));
+    return [...known, ...(await verifyBlobs({ store, signal }, nextShare(store, kv, bytes)))];
+  }
+
+  /** Checks that no file of a local repository is missing. Returns all damaged blobs, including those already known. */
+  async verifyFiles(signal: AbortSignal): Promise<Digest[]> {
+    return [...(await this.#knownDamaged()), ...(await this.#withoutFile(allBlobs(this.store), signal))];
+  }
+
+  /**
+   * Reads every node of a snapshot's tree, and checks that every blob in it exists. A backup built the tree, so this
+   * omits the validation and deduplication of `treeBlobs`.
+   */
+  async isComplete(tree: BlobHash, signal: AbortSignal): Promise<boolean> {
+    const read = nodesOf(this.store);
+    const pending = [tree];
+    for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+      const bytes = await read(next);
+      if (bytes === undefined) return false;
+      const node = decodeNode(bytes);
+      if (node.kind === 'branch') {
+        for (const part of node.parts) pending.push(part.node.hash);
+        await yieldTurn(signal);
+        continue;
+      }
+      const blobs = node.items.filter((item) => item.kind === 'file').map(({ digest }) => digest);
+      if ((await this.store.stat(blobs.map(({ hash }) => hash))).includes(undefined)) return false;
+      const large = blobs.filter(({ size }) => size > limits.packedBlobBytesMax);
+      if (large.length > 0 && (await this.#withoutFile(large, signal)).length > 0) return false;
+    }
+    return true;
+  }
+
+  async #withoutFile(blobs: AsyncIterable<Digest> | Iterable<Digest>, signal: AbortSignal): Promise<Digest[]> {
+    return this.deps.isRemote ? [] : verifyBlobs({ store: this.store, signal, skipsContent: true }, blobs);
   }
 
   /** Verifies every blob. Returns the damaged ones, one error that lists them, and one for each incomplete snapshot. */

@@ -1,13 +1,10 @@
 // The fast path of a backup when nothing has changed: the newest snapshot's tree, with a new time and backup counter.
 // It applies only if neither side has lost anything, so that reporting and repairing damage stay with the full backup.
 
-import { yieldTurn } from '../base/async/interruptible.js';
-import type { BlobStore } from '../base/blob-store.js';
-import type { BlobHash, Digest } from '../base/digest.js';
+import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { replaceFiles } from '../format/tree/replace-files.js';
-import { treeBlobs } from '../format/tree/tree-blobs.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
@@ -19,6 +16,8 @@ import { BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
 
 export interface FingerprintedSource {
   readonly kv: Pick<KvStore, 'get'>;
+  /** The server's `ChangeToken`, if it has one. */
+  changeToken(): Promise<string | undefined>;
   /** Yields the server's `fingerprintsOf`. Throws `unimplemented` if its release has none. */
   fingerprints(): AsyncIterable<string>;
   /**
@@ -46,11 +45,15 @@ export async function reuseSnapshot(
   try {
     const newest = await repository.find();
     const { about, rows } = await BackupSnapshot.open(store, newest);
-    if (about.fingerprints === undefined || !(await isUnchanged(source, about.fingerprints))) return undefined;
-    if (!(await isComplete(store, newest.tree, signal))) return undefined;
+    if (about.fingerprints === undefined) return undefined;
+    const changeToken = await source.changeToken();
+    const hasSameToken = changeToken !== undefined && changeToken === about.changeToken;
+    if (!hasSameToken && !(await hasFingerprints(source, about.fingerprints))) return undefined;
+    for await (const _blob of source.damaged([])) return undefined;
+    if (!(await repository.isComplete(newest.tree, signal))) return undefined;
 
     const batcher = new BlobBatcher(store);
-    const files = [itemOf.about(await batcher.add(encodeAbout({ ...about, taken })))];
+    const files = [itemOf.about(await batcher.add(encodeAbout({ ...about, taken, changeToken })))];
     const counter = await source.kv.get(textKey(backupCountKey));
     if (counter !== undefined) {
       const page = await rows.pageReplacing(counter);
@@ -70,19 +73,8 @@ export async function reuseSnapshot(
   }
 }
 
-async function isUnchanged(source: FingerprintedSource, recorded: readonly string[]): Promise<boolean> {
+async function hasFingerprints(source: FingerprintedSource, recorded: readonly string[]): Promise<boolean> {
   let count = 0;
   for await (const fingerprint of source.fingerprints()) if (fingerprint !== recorded[count++]) return false;
-  for await (const _blob of source.damaged([])) return false;
   return count === recorded.length;
-}
-
-/** Reads every node of the tree, and looks up every blob in it. */
-async function isComplete(store: BlobStore, tree: BlobHash, signal: AbortSignal): Promise<boolean> {
-  for await (const { missingNodes, files } of treeBlobs(nodesOf(store), tree)) {
-    await yieldTurn(signal);
-    const stats = await store.stat(files.map(({ hash }) => hash));
-    if (missingNodes.length > 0 || stats.includes(undefined)) return false;
-  }
-  return true;
 }

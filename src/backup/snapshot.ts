@@ -2,7 +2,7 @@
 // Because it is an ordinary named tree, snapshots share unchanged data, each is a GC root, and any code that reads
 // trees can read them. Layout: docs/reference/formats.md, "Backups".
 
-import type { BlobStore } from '../base/blob-store.js';
+import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import { type Digest, hashHex } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -23,6 +23,8 @@ export interface About {
   readonly taken: number;
   /** In the order of `fingerprintsOf`. Absent if the snapshot lacks something that the server listed or referenced. */
   readonly fingerprints?: readonly string[] | undefined;
+  /** The server's `ChangeToken` from before the listings were read. Meaningless without `fingerprints`. */
+  readonly changeToken?: string | undefined;
 }
 
 /** A snapshot's folders, in sorted order: standalone blobs, metadata pages, key record pages, collectable blobs. */
@@ -90,9 +92,11 @@ async function* digestsIn(tree: TreeReader, folder: keyof typeof folders): Async
 }
 
 /** Yields all blobs of a store, sorted by hash. */
-export async function* allBlobs(store: Pick<BlobStore, 'list'>): AsyncGenerator<Digest> {
-  const limit = limits.listPageCountMax;
-  let page = await store.list({ limit });
+export async function* allBlobs(
+  store: Pick<BlobStore, 'list'>,
+  { after, limit }: ListOptions = { limit: limits.listPageCountMax },
+): AsyncGenerator<Digest> {
+  let page = await store.list({ limit, after });
   yield* page;
   while (page.length === limit) {
     page = await store.list({ limit, after: page.at(-1)!.hash });

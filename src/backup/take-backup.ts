@@ -50,19 +50,23 @@ export interface TakeBackupDeps {
   readonly host: string;
   readonly signal: AbortSignal;
   readonly progress: CopyProgress;
-  /** The repository has damaged blobs, possibly of older snapshots, which only a full backup copies again. */
-  readonly needsRepair?: boolean;
+  /** Called once for each damaged blob in the repository. The backup copies it again if the server has it. */
+  readonly onDamaged?: (blob: Digest) => void;
   /** Called for data that cannot be backed up completely, because the server has lost some of it. */
   readonly onLoss: (error: CairnError) => void;
 }
 
 export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
-  const { source, repository, clock, host, needsRepair, onLoss } = deps;
+  const { source, repository, clock, host, signal, onDamaged, onLoss } = deps;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
   await repository.belongTo(cluster);
   await repository.begin();
-  const reused = needsRepair ? undefined : await reuseSnapshot(deps, clock.now());
+  const damaged = await repository.verifySome(signal);
+  // Damaged blobs may belong to older snapshots, and only a full backup copies those again.
+  const reused = damaged.length > 0 ? undefined : await reuseSnapshot(deps, clock.now());
   if (reused !== undefined) return repository.add({ ...reused, host });
+  const allDamaged = [...damaged, ...(await repository.verifyFiles(signal))];
+  for (const blob of new Map(allDamaged.map((blob) => [hashKey(blob.hash), blob])).values()) onDamaged?.(blob);
   for (let round = 1; ; round++) {
     let isHeld = true;
     const release = await source.holdAll(() => {
@@ -92,6 +96,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const { store } = repository;
   const batcher = new BlobBatcher(store);
   const taken = clock.now();
+  const changeToken = await source.changeToken();
   const [ofBlobs, ofCollectable] = [new Fingerprint(), new Fingerprint()];
   const [ofKeyRecords, ofMetadata] = [new Fingerprint(), new Fingerprint()];
   const storePages = async (rows: AsyncIterable<MetadataRow>, fingerprint: Fingerprint) => {
@@ -158,7 +163,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
     hasGaps || losses.length > 0
       ? undefined
       : [ofBlobs, ofCollectable, ofKeyRecords, ofMetadata].map((each) => each.finish());
-  const about = await batcher.add(encodeAbout({ version: 1, cluster, taken, fingerprints }));
+  const about = await batcher.add(encodeAbout({ version: 1, cluster, taken, fingerprints, changeToken }));
   const blobs = { isStandalone, reachable, metadata, keyRecords, about };
   const root = await buildTree(
     itemsOf(repository, blobs),

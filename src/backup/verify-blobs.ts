@@ -4,7 +4,7 @@
 import { throwIfCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
-import { type BlobHash, type Digest, hashesEqual } from '../base/digest.js';
+import { type Digest, hashesEqual } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { createHasher, hashBytes } from '../lib/blake3/hasher.js';
@@ -14,8 +14,8 @@ export interface VerifyDeps {
   readonly store: Pick<BlobStore, 'open' | 'readNow'>;
   readonly signal: AbortSignal;
   readonly progress?: Pick<CopyProgress, 'advance'> | undefined;
-  /** Selects the blobs to read (default: all). The others are only checked for the existence of their files. */
-  readonly reads?: ((hash: BlobHash) => boolean) | undefined;
+  /** Checks only that the files of large blobs exist. */
+  readonly skipsContent?: true;
 }
 
 /** Returns the blobs that are damaged, missing or unreadable. */
@@ -23,12 +23,12 @@ export async function verifyBlobs(
   deps: VerifyDeps,
   blobs: AsyncIterable<Digest> | Iterable<Digest>,
 ): Promise<Digest[]> {
-  const { store, signal, progress, reads = () => true } = deps;
+  const { store, signal, progress, skipsContent } = deps;
+  const isRead = !skipsContent;
   const damaged: Digest[] = [];
   const scratch = new Uint8Array(limits.packedBlobBytesMax);
   for await (const blob of blobs) {
     throwIfCanceled(signal);
-    const isRead = reads(blob.hash);
     if (!isRead && blob.size <= limits.packedBlobBytesMax) continue;
     try {
       const size = isRead ? store.readNow?.(blob.hash, scratch) : undefined;

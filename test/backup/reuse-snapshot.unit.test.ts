@@ -111,3 +111,15 @@ it('takes a full backup of a server without fingerprints', async () => {
   };
   expect((await run({ fingerprints })).isReused).toBe(false);
 });
+
+it('has the server scan only if its change token differs from that of the newest snapshot', async () => {
+  const { original, run, expectRestorable } = await start();
+  const fingerprints = () => expect.unreachable();
+  await run({ changeToken: async () => 'first' });
+  expect((await run({ changeToken: async () => 'first', fingerprints })).isReused).toBe(true);
+  expect((await run({ changeToken: async () => 'restarted' })).isReused).toBe(true);
+  expect((await run({ changeToken: async () => 'restarted', fingerprints })).isReused).toBe(true);
+  await original.store.write(Buffer.from('new'));
+  await run({ changeToken: async () => 'changed' });
+  await expectRestorable();
+});

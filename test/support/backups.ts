@@ -63,6 +63,7 @@ export async function backUp(original: Original, repository: BackupRepository, o
       open: (hash) => plain.open(hash),
       keyRecords: () => keyRecordsOf(original),
       list: ({ collectableOnly }) => listed(plain, collectableOnly),
+      changeToken: async () => undefined,
       fingerprints: () => fingerprintsOf({ store: plain, kv, kinds: dataKinds, listKeyRecords }, signal),
       async *damaged() {},
       holdAll: async () => holds.begin(true),

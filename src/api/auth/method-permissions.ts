@@ -80,6 +80,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     listNotes: 'admin',
     writeNotes: 'admin',
     checkMetadata: 'admin',
+    getChangeToken: 'admin',
     getFingerprints: 'admin',
   }),
   ...service(StorageService, { read: 'read', streamRead: 'read', write: 'write', streamWrite: 'write' }),

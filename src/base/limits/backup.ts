@@ -15,10 +15,13 @@ export const backupLimits = {
   restoredRowsCountMax: 16,
   /**
    * Each backup to a directory re-verifies about this many bytes of the repository, or more if that is needed to cover
-   * all of it within `backupVerifyRoundsCountMax` backups.
+   * all of it within `backupVerifyRoundsCountMax` backups. Within `backupVerifyMilliseconds` of the previous backup it
+   * verifies proportionally less, but at least `backupVerifiedBytesMin`.
    */
   backupVerifiedBytes: 1024 * mib,
   backupVerifyRoundsCountMax: 32,
+  backupVerifyMilliseconds: 20 * 3_600_000,
+  backupVerifiedBytesMin: 4 * mib,
   /** Concurrent single-blob requests. */
   backupLookupsCountMax: 32,
   /** Clock skew between two writers of versions above which one clock is considered wrong. */

@@ -221,10 +221,10 @@ async function backUp(
   const progress = startProgress('copying');
   try {
     const source = await sourceOf(client, signal);
-    const damaged = await repository.verifySome(signal);
+    const damaged: Digest[] = [];
     const taken = await takeBackup({
       ...{ source, repository, kinds: dataKinds, clock, host: hostname(), signal, progress },
-      needsRepair: damaged.length > 0,
+      onDamaged: (blob) => damaged.push(blob),
       onLoss: fail,
     });
     const left = await verifyBlobs({ store: repository.store, signal }, damaged);
@@ -254,6 +254,7 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
     list: ({ collectableOnly }: { readonly collectableOnly: boolean }) =>
       client.list({ partsOnly: collectableOnly, signal }),
     damaged: (vanished: readonly Digest[]) => damagedAt(client, signal, vanished),
+    changeToken: () => retention.changeToken({ signal }),
     fingerprints: () => retention.fingerprints({ signal }),
     holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
   };

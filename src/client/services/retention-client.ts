@@ -2,6 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import {
   type ExplainBlobResponse,
@@ -277,6 +278,16 @@ export class RetentionClient {
   async *fingerprints({ signal }: CallOptions = {}): AsyncGenerator<string> {
     for await (const { fingerprint } of streamed((options) => this.#service.getFingerprints({}, options), signal)) {
       if (fingerprint !== '') yield fingerprint;
+    }
+  }
+
+  /** A token that stays the same only while `fingerprints` do, and takes no scan. Undefined if the server has none. */
+  async changeToken({ signal }: CallOptions = {}): Promise<string | undefined> {
+    try {
+      return (await called(this.#service.getChangeToken({}, signal && { signal }))).token || undefined;
+    } catch (error) {
+      if (errorCode(error) === 'unimplemented') return undefined;
+      throw error;
     }
   }
 

@@ -3,6 +3,7 @@
 
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
+import { ChangeToken } from '../../backup/change-token.js';
 import { fingerprintsOf } from '../../backup/fingerprint.js';
 import type { BackgroundTime } from '../../base/async/background-time.js';
 import { Listeners } from '../../base/async/listeners.js';
@@ -120,6 +121,14 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
 
+  // Other nodes write blobs, and an external database can be restored, without this process noticing.
+  const seesAllChanges = () => !backend.hasPeers() && (config.meta === 'level' || config.meta === 'raft');
+  const changeToken = new ChangeToken({
+    ...{ kv, clock, random: deps.random, kinds: dataKinds },
+    storeGeneration: () => (seesAllChanges() ? backend.disk?.generation : undefined),
+  });
+  closers.add(() => changeToken.close());
+
   const calls: Omit<RetentionCalls, 'collect'> = {
     listNotes,
     unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
@@ -135,6 +144,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       await mergeKeyRecords(keyRecords, records);
     },
     fingerprints: (signal) => fingerprintsOf({ store: blobs, kv, kinds: dataKinds, listKeyRecords: listNotes }, signal),
+    changeToken: () => changeToken.current(),
     checkMetadata: () => guard.verify(),
     async beginHold(ofAll) {
       const ends = [holds.begin(ofAll), await backend.replication?.shareHold()];

@@ -309,6 +309,13 @@ export class LocalStore implements BlobStore {
     return this.deps.catalog.deletedCount;
   }
 
+  /** While this stays the same, so do all blobs and key records. Comparable only until the store is closed. */
+  get generation(): string {
+    const { log, catalog } = this.deps;
+    // A delete hides its blob before it writes to the log, and restores the row if that write fails.
+    return [log.end.segment, log.end.offset, catalog.deletedCount, catalog.usage.rows].join();
+  }
+
   /** `onChange` gets every change that concerns readers of the store's files. */
   watch(onChange: (change: SharedChange) => void): () => void {
     return this.deps.watchers.add(onChange);

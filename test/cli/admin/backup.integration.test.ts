@@ -3,8 +3,9 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { BackupSnapshot } from '../../../src/backup/snapshot.js';
+import { formatHash } from '../../../src/base/digest.js';
 import { withRepository } from '../../../src/cli/admin/backup.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
@@ -139,4 +140,22 @@ it('rejects invalid repositories, and servers that have other names', async () =
   expect((await run('backup', docs!)).stderr).toContain('is not a Cairn store');
   await printed('file', 'put', join(docs!, 'a.txt'));
   expect((await run('restore', place!)).stderr).toContain('has other names');
+});
+
+it('has another change token after each change of a blob or a cache key', async () => {
+  const own = await startCairnServer(['--data', join(work, 'tokens'), '--gateway', 'http']);
+  onTestFinished(async () => void (await own.stop()));
+  const client = connect(own.url);
+  const retention = await client.retention();
+  const tokens = [await retention.changeToken()];
+  const { digest } = await client.put(Buffer.from('blob'));
+  tokens.push(await retention.changeToken());
+  await fetch(`${own.url}/blobs/${formatHash(digest.hash)}`, { method: 'DELETE' });
+  tokens.push(await retention.changeToken());
+  for (const body of ['first', 'second', 'first']) {
+    await fetch(`${own.url}${cached}`, { method: 'PUT', body });
+    tokens.push(await retention.changeToken());
+  }
+  client.close();
+  expect(new Set(tokens).size).toBe(tokens.length);
 });

@@ -1,9 +1,10 @@
 // Backups and restores that meet damage, or are interrupted.
 
-import { open, readdir, rm } from 'node:fs/promises';
+import { open, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
+import { limits } from '../../../src/base/limits.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
@@ -57,6 +58,20 @@ it('copies blobs again that the repository has lost', () =>
     expect(await run('restore', place, '--at', '1', '--data', join(work, 'restored'))).toMatchObject({
       code: exitCodes.ok,
     });
+  }));
+
+it('finds a missing file outside the share that it rereads', () =>
+  withBackup(async ({ work, place, run }) => {
+    // Each of these fills a share, so one backup cannot reread both.
+    for (const seed of [3, 4]) {
+      await writeFile(join(work, 'large'), seededRandom(seed).bytes(2 * limits.backupVerifiedBytesMin));
+      await run('put', join(work, 'large'));
+    }
+    await run('backup', place);
+    const entries = await readdir(join(place, 'large'), { recursive: true, withFileTypes: true });
+    const paths = entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
+    await rm(paths.sort().at(-1)!);
+    expect((await run('backup', place)).stderr).toContain('1 blob was damaged');
   }));
 
 it.each([

@@ -33,6 +33,8 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   checkMetadata(): Promise<void>;
   /** Yields the fingerprints of the listings that a backup reads. */
   fingerprints(signal: AbortSignal): AsyncIterator<string>;
+  /** Stays the same only while those listings do. Undefined if the server cannot track changes. */
+  changeToken(): Promise<string | undefined>;
   readonly usage: Pick<UsageMeter, 'measure' | 'referrerWithin'>;
   collect(options: CollectAndSaveOptions): Promise<Collected & { readonly space?: SpaceReport }>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
@@ -109,6 +111,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       await deps.checkMetadata();
       return {};
     },
+    getChangeToken: async () => ({ token: (await deps.changeToken()) ?? '' }),
     async *getFingerprints(_request, { signal }) {
       const fingerprints = deps.fingerprints(signal);
       for (;;) {
