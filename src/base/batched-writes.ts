@@ -41,10 +41,8 @@ export class BatchedWrites {
   }
 
   /** The digest must be correct, and the bytes must not change until the promise resolves. */
-  async write(blob: NamedBlob): Promise<WriteResult> {
-    const [result] = await this.writeMany([blob]);
-    if (result instanceof CairnError) throw result;
-    return result!;
+  write(blob: NamedBlob): Promise<WriteResult> {
+    return this.writeMany([blob]).then(onlyResult);
   }
 
   /** Like `write`, with one result per blob, in order. A batch is canceled only if all its callers cancel. */
@@ -93,4 +91,9 @@ export class BatchedWrites {
       },
     );
   }
+}
+
+function onlyResult([result]: readonly BlobResult[]): WriteResult {
+  if (result instanceof CairnError) throw result;
+  return result!;
 }

@@ -9,10 +9,14 @@ import { limits } from './limits.js';
 
 export class BatchingStore extends ForwardingStore {
   readonly #smallWrites: BatchedWrites;
+  readonly #verifiedWrites: BatchedWrites;
 
   constructor(store: BlobStore) {
     super(store);
     this.#smallWrites = new BatchedWrites((blobs) => store.writeMany(blobs, { collectable: true }));
+    this.#verifiedWrites = new BatchedWrites((blobs) =>
+      store.writeMany(blobs, { collectable: true, areVerified: true }),
+    );
   }
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
@@ -21,6 +25,7 @@ export class BatchingStore extends ForwardingStore {
     const isKnown = isSmall && expect !== undefined && (expect.size ?? source.length) === source.length;
     if (!isKnown || collectable !== true || copiesMin !== undefined || signal !== undefined)
       return super.write(source, options);
-    return this.#smallWrites.write({ digest: toDigest(expect.hash, source.length), bytes: source });
+    const writes = options.isVerified ? this.#verifiedWrites : this.#smallWrites;
+    return writes.write({ digest: toDigest(expect.hash, source.length), bytes: source });
   }
 }

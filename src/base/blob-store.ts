@@ -61,6 +61,8 @@ export type Collectable = true | 'chunk';
 export interface WriteOptions {
   /** The expected hash and size. A mismatch fails with `digest_mismatch` and stores nothing. */
   readonly expect?: ExpectedBlob | undefined;
+  /** The caller computed `expect` from these bytes, so the store need not hash them again. */
+  readonly isVerified?: true | undefined;
   /** The size of the source, if it is known and `expect` does not give it. */
   readonly size?: number | undefined;
   /** An existing standalone blob stays standalone. */

@@ -40,6 +40,7 @@ export type CommitRows = (rows: readonly RowChange[], state: StateRow) => Promis
 /** The state of a key after the entries so far. */
 interface KnownKey {
   readonly key: Uint8Array;
+  readonly headKey: Uint8Array;
   head: KeyHead | undefined;
   /** Also undefined until it has been loaded. */
   value: Uint8Array | undefined;
@@ -162,7 +163,7 @@ export class EntryApplier {
       known.head = change.put?.head;
       known.value = change.put?.value;
       this.#changed.push(change.key);
-      this.#rows.push(...rowsOf(change, revision, index));
+      this.#rows.push(...rowsOf(change, known.headKey, revision, index));
     }
   }
 
@@ -196,7 +197,7 @@ export class EntryApplier {
     const named = [...this.#keys.values()];
     const heads = await readHeads(
       this.db,
-      named.map(({ key }) => key),
+      named.map((known) => known.headKey),
     );
     for (const [i, known] of named.entries()) known.head = heads[i];
   }
@@ -205,15 +206,14 @@ export class EntryApplier {
     const given = this.#keysAsGiven.get(key);
     if (given !== undefined) return given;
     const name = keyName(key);
-    const known = this.#keys.get(name) ?? { key, head: undefined, value: undefined };
+    const known = this.#keys.get(name) ?? { key, headKey: headKey(key), head: undefined, value: undefined };
     this.#keys.set(name, known);
     this.#keysAsGiven.set(key, known);
     return known;
   }
 }
 
-function rowsOf({ key, put, before }: KvChange, revision: number, index: number): RowChange[] {
-  const head = headKey(key);
+function rowsOf({ key, put, before }: KvChange, head: Uint8Array, revision: number, index: number): RowChange[] {
   const version = versionKey(key, revision);
   const change = changeKey(revision, index);
   const deleted = put === undefined;

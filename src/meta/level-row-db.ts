@@ -4,17 +4,21 @@
 import { chmod } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { limits } from '../base/limits.js';
+import { diskSpaceOf } from '../base/node/disk-space.js';
 import { LevelDb, type LevelDbOptions, type LevelReader } from '../lib/leveldb/level-db.js';
 import { nodeFileSystem, privateFileSystem, promptReads } from '../lib/log/node-file-system.js';
+import { HeadFilteredDb } from './head-filter.js';
 import type { RowDb, RowReader } from './row-db.js';
 
 /** Opens or creates the database. Throws `unavailable` if another process has it open, `corrupt` if it is damaged. */
 export async function openLevelRowDb(directory: string, options?: LevelDbOptions): Promise<RowDb> {
   await nodeFileSystem.makeDirectory(dirname(directory));
   await privateFileSystem.makeDirectory(directory);
-  const db = await LevelDb.open(directory, 'the metadata', options);
+  const hasFullReserve = (await diskSpaceOf(directory)).totalBytes >= limits.reserveBytes * limits.reserveDiskDivisor;
+  const writeBufferBytes = hasFullReserve ? limits.kvWriteBufferBytes : undefined;
+  const db = await LevelDb.open(directory, 'the metadata', { writeBufferBytes, ...options });
   await restrictFiles(directory);
-  return {
+  return new HeadFilteredDb({
     ...reader(db),
     async getMany(keys) {
       return readNow(db, keys) ?? db.getMany(keys);
@@ -31,7 +35,7 @@ export async function openLevelRowDb(directory: string, options?: LevelDbOptions
       await db.close();
       await restrictFiles(directory);
     },
-  };
+  });
 }
 
 /**

@@ -23,10 +23,9 @@ import {
 
 const noBytes = new Uint8Array(0);
 
-/** Returns one result per key, in order. */
-export async function readHeads(reader: RowReader, keys: readonly Uint8Array[]): Promise<(KeyHead | undefined)[]> {
-  if (keys.length === 0) return [];
-  const rowKeys = keys.map(headKey);
+/** Returns one result per `headKey`, in order. */
+export async function readHeads(reader: RowReader, rowKeys: readonly Uint8Array[]): Promise<(KeyHead | undefined)[]> {
+  if (rowKeys.length === 0) return [];
   const rows = await reader.getMany(rowKeys);
   return rows.map((row, i) => row && decodeHead(rowKeys[i]!, row));
 }
@@ -48,7 +47,7 @@ export async function readValues(reader: RowReader, keys: readonly PresentKey[])
  */
 export async function readKey(reader: RowReader, key: Uint8Array): Promise<KeyValue | undefined> {
   for (let missing: number | undefined; ; ) {
-    const [head] = await readHeads(reader, [key]);
+    const [head] = await readHeads(reader, [headKey(key)]);
     if (head === undefined) return undefined;
     if (head.revision === missing) throw new CairnError('corrupt', 'the value of a metadata key is missing');
     const rowKey = versionKey(key, head.revision);

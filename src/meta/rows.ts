@@ -3,7 +3,7 @@
 // value ends with a CRC-32 of the row's key and value, because LevelDB does not verify reads by default.
 
 import { CairnError } from '../base/errors.js';
-import { crc32 } from '../base/node/crc32.js';
+import { crc32OfStart } from '../base/node/crc32.js';
 import { readUint64, writeUint64 } from '../base/node/uint64.js';
 import type { KeySpan } from './keys.js';
 
@@ -195,7 +195,7 @@ function encode(rowKey: Uint8Array, { deleted = false, a = 0, b = 0, c = 0, tail
   writeUint64(row, 18, c);
   row.set(tail, fieldsBytes);
   const end = row.length - checksumBytes;
-  row.writeUInt32LE(crc32(row.subarray(0, end), crc32(rowKey)), end);
+  row.writeUInt32LE(checksum(rowKey, row, end), end);
   return row;
 }
 
@@ -203,7 +203,7 @@ function encode(rowKey: Uint8Array, { deleted = false, a = 0, b = 0, c = 0, tail
 function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
   const bytes = asBuffer(row);
   const end = bytes.length - checksumBytes;
-  if (end < fieldsBytes || bytes.readUInt32LE(end) !== crc32(bytes.subarray(0, end), crc32(rowKey))) {
+  if (end < fieldsBytes || bytes.readUInt32LE(end) !== checksum(rowKey, bytes, end)) {
     throw damaged('row');
   }
   if (bytes[0] !== format) throw new CairnError('corrupt', `a metadata row has unknown format ${bytes[0]}`);
@@ -214,6 +214,10 @@ function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
     c: readUint64(bytes, 18),
     tail: row.slice(fieldsBytes, end),
   };
+}
+
+function checksum(rowKey: Uint8Array, row: Uint8Array, end: number): number {
+  return crc32OfStart(row, end, crc32OfStart(rowKey, rowKey.length));
 }
 
 /** Escapes each zero byte as 0x00 0xff. This preserves the order, and lets two zeros terminate the key. */
@@ -231,7 +235,7 @@ function prefixed(prefix: number, key: Uint8Array, suffixBytes = 0): Buffer {
 }
 
 function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 function damaged(what: string): CairnError {

@@ -60,6 +60,11 @@ export const metadataLimits = {
   kvInputBytesMax: 4 * mib,
   /** Rows read synchronously instead of on the thread pool, if the disk is fast enough. */
   promptRowsCountMax: 16,
+  /** The Bloom filter of keys, which is effective up to about ten million, and the misses after which it is built. */
+  kvFilterBytes: 16 * mib,
+  kvFilterMissesMin: 8192,
+  /** LevelDB's write buffer. The disk reserve must hold the logs of two, besides those of the index. */
+  kvWriteBufferBytes: 12 * mib,
   /** Values per database read. Each may be as large as a transaction. */
   kvValuesReadCountMax: 32,
   /** Raft entries that change nothing and are applied before the applied index is persisted. */

@@ -32,3 +32,16 @@ export function crc32(bytes: Uint8Array, before = 0): number {
   if (nativeCrc32 === undefined || bytes.length <= smallBytes) return nodeCrc32(bytes, before);
   return nativeCrc32(bytes, before);
 }
+
+/** Up to this length a table lookup for each byte is faster than creating a view and calling zlib. */
+const tinyBytes = 96;
+
+const table = Int32Array.from({ length: 256 }, (_, byte) => ~nodeCrc32(Uint8Array.of(byte), 0xffffffff));
+
+/** Like `crc32`, of the first `length` bytes. */
+export function crc32OfStart(bytes: Uint8Array, length: number, before = 0): number {
+  if (length > tinyBytes) return crc32(bytes.subarray(0, length), before);
+  let state = ~before;
+  for (let i = 0; i < length; i++) state = table[(state ^ bytes[i]!) & 0xff]! ^ (state >>> 8);
+  return ~state >>> 0;
+}

@@ -134,7 +134,7 @@ export class ManifestBuilder {
     assert(encoded.length <= limits.manifestNodeBytesMax, 'a node does not exceed its row limit');
     const digest = digestBlob(encoded);
     this.#nodes.push(digest.hash);
-    await this.store.write(encoded, { expect: digest, collectable: true });
+    await this.store.write(encoded, { expect: digest, isVerified: true, collectable: true });
     return { node: digest.hash, bytes, chunkCount };
   }
 }

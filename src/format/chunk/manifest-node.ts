@@ -6,6 +6,7 @@
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { smallBytes } from '../../base/small-bytes.js';
 import type { Chunk } from './chunk.js';
 
 export interface ManifestChild {
@@ -98,8 +99,8 @@ class NodeWriter {
   #at = headBytes;
 
   constructor(level: number, rows: number, rowBytes: number) {
-    this.#bytes = new Uint8Array(headBytes + rows * rowBytes);
-    this.#view = new DataView(this.#bytes.buffer);
+    this.#bytes = smallBytes(headBytes + rows * rowBytes);
+    this.#view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.length);
     this.#view.setUint32(0, magic, true);
     this.#view.setUint8(4, version);
     this.#view.setUint8(5, level);

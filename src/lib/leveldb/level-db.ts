@@ -20,6 +20,8 @@ type Snapshot = ReturnType<LevelRows['snapshot']>;
 
 export interface LevelDbOptions {
   readonly clock?: Clock;
+  /** 4 MiB by default. A larger buffer saves compactions, but reopening needs up to twice its size on disk. */
+  readonly writeBufferBytes?: number | undefined;
   /** Called before the database is opened again after a failure; frees disk space that is reserved for that. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with the error of each failed write, and with undefined when the database accepts writes again. */
@@ -322,8 +324,15 @@ async function refuseDamagedChanges(directory: string, name: string): Promise<vo
   throw new CairnError('corrupt', `${name} in ${directory} is damaged: ${basename(flaw.path)}: ${flaw.what}`);
 }
 
-async function openRows(directory: string, name: string, { create }: LevelDbOptions): Promise<LevelRows> {
-  const db: LevelRows = create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view' });
+async function openRows(
+  directory: string,
+  name: string,
+  { create, writeBufferBytes }: LevelDbOptions,
+): Promise<LevelRows> {
+  // The binding does not treat an undefined option as absent.
+  const buffer = writeBufferBytes === undefined ? {} : { writeBufferSize: writeBufferBytes };
+  const db: LevelRows =
+    create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view', ...buffer });
   try {
     await db.open();
     return db;

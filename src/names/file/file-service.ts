@@ -8,7 +8,7 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, hashOfKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
@@ -311,11 +311,13 @@ async function storeWhole(
   bytes: Uint8Array,
 ): Promise<Manifest> {
   if (bytes.length === 0) return builder.finish();
-  const chunk: Chunk = { digest: digestChunk(bytes), sha256: hash('sha256', bytes, 'buffer') };
+  // As text, because a buffer from native code costs more than the hash.
+  const sha256 = hashOfKey(hash('sha256', bytes, 'binary'));
+  const chunk: Chunk = { digest: digestChunk(bytes), sha256 };
   await builder.add(chunk);
   const [manifest] = await Promise.all([
     builder.finish(),
-    store.write(bytes, { expect: chunk.digest, collectable: true }),
+    store.write(bytes, { expect: chunk.digest, isVerified: true, collectable: true }),
   ]);
   return manifest;
 }

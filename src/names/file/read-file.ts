@@ -35,7 +35,21 @@ type ReadPiece = (chunk: BlobHandle, range: ByteRange, scratch?: Uint8Array) => 
 const readPlain: ReadPiece = (chunk, range, scratch) => chunk.read(range, scratch);
 
 /** Pieces start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
-export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
+export function readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
+  const { chunkCount, bytes } = deps.manifest;
+  return chunkCount === 1 && bytes <= limits.firstReadBytes ? readOnlyPiece(deps) : readPieces(deps);
+}
+
+/** The fast path for a small file, which has nothing to read ahead. */
+async function* readOnlyPiece(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
+  const { store, manifest, range, signal, readPiece = readPlain } = deps;
+  for await (const chunk of new ManifestReader(store, manifest).chunksIn(range)) {
+    throwIfCanceled(signal);
+    yield await readChunk(store, chunk, range, readPiece);
+  }
+}
+
+async function* readPieces(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const size = new PieceSize(deps.budget);
   const buffers = deps.recycles && new BufferPair();
   const prefetch = prefetchOf(deps);

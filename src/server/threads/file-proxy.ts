@@ -1,62 +1,105 @@
 // Files across the thread channel. The main thread looks up a version and holds it against GC, while the worker reads its
 // chunks directly. A small upload goes to the main thread in one message.
 
+import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, hashKey, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
-import type { StoredFile } from '../../names/file/file-info.js';
+import { TransientMap } from '../../base/transient-map.js';
+import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
+import type { FileInfo } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';
-import { type FoundVersion, type OpenFileDeps, openFile } from '../../names/file/open-file.js';
+import { type OpenFileDeps, openFile } from '../../names/file/open-file.js';
 import type { Remote } from './channel.js';
 
 export type SharedFiles = Pick<FileService, 'find' | 'hold' | 'upload'>;
 
+/** Hashes cross the channel as `hashKey` strings, because each typed array costs a buffer on both sides. */
+type SentInfo = Omit<FileInfo, 'manifest'> & { readonly manifest: string };
+type SentChunk = readonly [offset: number, size: number, hash: string, sha256: string];
+
 export interface FilesService {
-  find(fileId: string, version: number | undefined): Promise<FoundVersion>;
-  /** Holds the manifest until the signal aborts. */
-  hold(root: BlobHash, signal: AbortSignal): Promise<void>;
+  find(fileId: string, version: number | undefined): Promise<SentInfo>;
+  /** Holds the manifest until `release` is called with the same id. */
+  hold(id: number, root: string): void;
+  release(id: number): void;
+  /** Releases all holds when the signal aborts, as it does when the worker exits. A signal for each hold costs too much. */
+  releaseAllOn(signal: AbortSignal): Promise<void>;
   upload(
     name: string,
     bytes: ArrayBuffer,
     options: Pick<UploadOptions, 'ifExists' | 'contentType' | 'copiesMin'>,
-  ): Promise<StoredFile>;
+  ): Promise<readonly [SentInfo, SentChunk[]]>;
 }
 
+/** Serves one worker. */
 export function filesService(files: SharedFiles): FilesService {
+  const releases = new TransientMap<() => void>();
   return {
-    async find(fileId, version) {
-      const { info, manifest } = await files.find(fileId, { version });
-      return { info, manifest };
+    find: async (fileId, version) => sentInfo((await files.find(fileId, { version })).info),
+    hold: (id, root) => releases.set(id, files.hold(hashOfKey(root))),
+    release(id) {
+      releases.get(id)?.();
+      releases.delete(id);
     },
-    hold: (root, signal) =>
-      new Promise((resolve) => {
-        const release = files.hold(root);
-        signal.addEventListener('abort', () => {
-          release();
-          resolve();
-        });
-      }),
-    upload: (name, bytes, options) => files.upload(name, new Uint8Array(bytes), options),
+    async releaseAllOn(signal) {
+      await once(signal, 'abort');
+      for (const release of releases.values()) release();
+      releases.clear();
+    },
+    async upload(name, bytes, options) {
+      const { chunks, ...info } = await files.upload(name, new Uint8Array(bytes), options);
+      return [sentInfo(info), chunks.map(sentChunk)];
+    },
   };
 }
+
+/** Shared by all proxies of this thread, since they call the same service. */
+let holdsCount = 0;
 
 /** Its `upload` is only for small files: it buffers all bytes, and takes no precondition. */
 export function filesProxy(
   remote: Remote<FilesService>,
   deps: Pick<OpenFileDeps, 'store' | 'budget' | 'clock'>,
 ): Pick<FileService, 'open' | 'upload'> {
+  // These calls fail only when the server stops.
+  const ignore = () => {};
+  let hasHeld = false;
   const hold = (root: BlobHash) => {
-    const end = new AbortController();
-    // The call fails only when the server stops.
-    remote.hold(root, end.signal).catch(() => {});
-    return () => end.abort();
+    const id = holdsCount++;
+    if (!hasHeld) remote.releaseAllOn(new AbortController().signal).catch(ignore);
+    hasHeld = true;
+    remote.hold(id, hashKey(root)).catch(ignore);
+    return () => void remote.release(id).catch(ignore);
   };
+  const openDeps = { ...deps, hold };
   return {
-    open: async (fileId, { version } = {}) => openFile(await remote.find(fileId, version), { ...deps, hold }),
+    async open(fileId, { version } = {}) {
+      const info = receivedInfo(await remote.find(fileId, version));
+      const manifest = { root: info.manifest, bytes: info.size, chunkCount: info.chunkCount };
+      return openFile({ info, manifest }, openDeps);
+    },
     async upload(name, source, { ifExists, when, contentType, copiesMin } = {}) {
       assert(when === undefined, 'only the main thread checks preconditions');
       const bytes = new Uint8Array(source instanceof Uint8Array ? source : await buffer(source));
-      return remote.upload(name, bytes.buffer, { ifExists, contentType, copiesMin });
+      const [info, chunks] = await remote.upload(name, bytes.buffer, { ifExists, contentType, copiesMin });
+      return { chunks: chunks.map(receivedChunk), ...receivedInfo(info) };
     },
   };
+}
+
+function sentInfo(info: FileInfo): SentInfo {
+  return { ...info, manifest: hashKey(info.manifest) };
+}
+
+function receivedInfo(info: SentInfo): FileInfo {
+  return { ...info, manifest: hashOfKey(info.manifest) };
+}
+
+function sentChunk({ offset, digest, sha256 }: PlacedChunk): SentChunk {
+  return [offset, digest.size, hashKey(digest.hash), hashKey(toHash(sha256))];
+}
+
+function receivedChunk([offset, size, hash, sha256]: SentChunk, index: number): PlacedChunk {
+  return { index, offset, digest: toDigest(hashOfKey(hash), size), sha256: hashOfKey(sha256) };
 }
