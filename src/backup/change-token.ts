@@ -1,4 +1,4 @@
-// Tells a backup, without a scan, that nothing has changed. The server returns the same random token for as long as its
+// Shows a backup, without a scan, that nothing has changed. The server returns the same random token for as long as its
 // blobs, key records and backed-up metadata stay the same. The token is kept only in memory, so it survives neither a
 // restart nor a restore of the data directory. A different token proves nothing. Calls may overlap.
 

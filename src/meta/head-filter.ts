@@ -1,6 +1,6 @@
-// A row database that answers lookups of absent keys from a Bloom filter of its head rows. Every new key is looked up
+// A row database that serves lookups of absent keys from a Bloom filter of its head rows. Every new key is looked up
 // before it is put, and LevelDB compacts a table after a hundred or so lookups have missed in it, even if its own filter
-// answered them. A stream of new keys would therefore keep it compacting.
+// ruled them out. A stream of new keys would therefore keep it compacting.
 //
 // The filter is built in the background once lookups have missed often. It has every head row that a reader can see: a
 // write adds its rows first, and the scan begins after earlier writes have ended. It never forgets a deleted row, so it

@@ -15,7 +15,7 @@ const value = Uint8Array.of(1);
 /** The rows are in memory, so whatever is not blocked has finished by the next turn of the event loop. */
 function start() {
   const rows = new MemoryRowDb();
-  const gates = { write: Promise.resolve(), scan: async () => {} };
+  const delays = { write: Promise.resolve(), scan: async () => {} };
   const asked: Uint8Array[] = [];
   const db = new HeadFilteredDb(
     {
@@ -26,11 +26,11 @@ function start() {
       cursor(bounds, options) {
         const cursor = rows.cursor(bounds, options);
         return {
-          next: (count) => cursor.next(count).then((found) => gates.scan().then(() => found)),
+          next: (count) => cursor.next(count).then((found) => delays.scan().then(() => found)),
           close: () => cursor.close(),
         };
       },
-      write: (changes) => gates.write.then(() => rows.write(changes)),
+      write: (changes) => delays.write.then(() => rows.write(changes)),
       snapshot: () => rows.snapshot(),
       close: () => rows.close(),
     },
@@ -38,15 +38,15 @@ function start() {
   );
   const put = (key: Uint8Array) => db.write([{ key, value }]);
   const miss = () => db.getMany([head('x'), head('y')]).then(() => nextTurn());
-  return { db, gates, asked, put, miss };
+  return { db, delays, asked, put, miss };
 }
 
 it('finds the rows written before, during and after the scan, and looks up no others', async () => {
-  const { db, gates, asked, put, miss } = start();
+  const { db, delays, asked, put, miss } = start();
   await put(head('before'));
   await put(stateKey);
   const [write, scan] = [deferred(), deferred()];
-  Object.assign(gates, { write: write.promise, scan: () => scan.promise });
+  Object.assign(delays, { write: write.promise, scan: () => scan.promise });
   const inFlight = put(head('in flight'));
   await miss();
   write.resolve();
@@ -63,9 +63,9 @@ it('finds the rows written before, during and after the scan, and looks up no ot
 });
 
 it('does not use the filter of a scan that failed', async () => {
-  const { db, gates, put, miss } = start();
+  const { db, delays, put, miss } = start();
   await put(head('before'));
-  gates.scan = () => Promise.reject(new CairnError('storage', 'unreadable'));
+  delays.scan = () => Promise.reject(new CairnError('storage', 'unreadable'));
   await miss();
   expect(await db.getMany([head('before')])).not.toContain(undefined);
 });
