@@ -64,7 +64,7 @@ export const metadataLimits = {
   kvFilterBytes: 16 * mib,
   kvFilterMissesMin: 8192,
   /** LevelDB's write buffer. The disk reserve must hold the logs of two, besides those of the index. */
-  kvWriteBufferBytes: 12 * mib,
+  kvWriteBufferBytes: 8 * mib,
   /** Values per database read. Each may be as large as a transaction. */
   kvValuesReadCountMax: 32,
   /** Raft entries that change nothing and are applied before the applied index is persisted. */
