@@ -13,6 +13,7 @@ import { backups } from './scenarios/backups.js';
 import { blocksAndBlobs } from './scenarios/blocks.js';
 import { bucketNodes } from './scenarios/bucket-nodes.js';
 import { bucketReads } from './scenarios/bucket-reads.js';
+import { bucketStart } from './scenarios/bucket-start.js';
 import { buckets } from './scenarios/buckets.js';
 import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
@@ -133,6 +134,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
   'bucket-reads': (directory) => bucketReads(directory, quick ? 4 : 256, effort),
+  'bucket-start': (directory) => bucketStart(directory, quick ? [140_000] : [1e6, 1e7], effort),
   'bucket-nodes': (directory) => bucketNodes(directory, quick ? 0.02 : 1, effort),
   hashing: (directory) => compare(hashing(directory, quick ? 4 : 512), effort),
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),

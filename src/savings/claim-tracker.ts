@@ -44,7 +44,10 @@ export class ClaimTracker {
       return created;
     };
     this.#releaseTimer = timer(() => this.releasePending());
-    this.#checkTimer = timer(() => this.checkAll(pacer.pauser('soon')));
+    this.#checkTimer = timer(async () => {
+      // A store that is still loading calls `onMissedChanges` afterwards.
+      if (Number.isFinite(deps.backend.store.chunkedCount)) await this.checkAll(pacer.pauser('soon'));
+    });
     this.#recheckTimer = timer(() => this.recheckDamaged(pacer.pauser('soon')));
   }
 

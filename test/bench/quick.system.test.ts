@@ -37,7 +37,7 @@ it('runs every scenario to its end', async () => {
     'Build',
     'Scoped',
     'Scoped',
-    ...Array(8).fill('Bucket'),
+    ...Array(9).fill('Bucket'),
     'Hash',
     'Sync',
     'Sync',

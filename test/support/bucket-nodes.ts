@@ -8,20 +8,25 @@ import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
 import { systemRandom } from '../../src/base/random.js';
-import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowChange } from '../../src/meta/row-db.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
-import { encodeObjectRow, objectKey } from '../../src/store/bucket/format/commit-log-rows.js';
 import { encodeLogObject, type LogItem } from '../../src/store/bucket/format/log-object.js';
+import type { RunSizes } from '../../src/store/bucket/index/run-writer.js';
 import { type BucketStoreOptions, openBucketStore } from '../../src/store/bucket/open-bucket-store.js';
-import { packedBlobRecord } from '../../src/store/cas/rows/blob-records.js';
+import { plantObject } from './fill-bucket.js';
 import { MemoryIndex } from './memory-index.js';
 import { MemoryObjectStore } from './memory-object-store.js';
 import { openMemoryKv } from './retained.js';
 import { TurnClock } from './turn-clock.js';
+
+/** With these sizes, a few blobs make several sorted runs, files, blocks and partitions. */
+export const smallRunSizes: RunSizes = {
+  ...limits.sortedRuns,
+  ...{ uncoveredEntriesMax: 40, uncoveredObjectsMax: 4, blockEntries: 4, fileBlocksMax: 8, stepPartitions: 2 },
+};
 
 export class BucketNodes {
   readonly objects = new Map<string, Uint8Array>();
@@ -86,12 +91,8 @@ export class BucketNodes {
     this.objects.set(name, encodeLogObject(name, { revision, replaces: [] }, items).bytes);
   }
 
-  /** Adds an object to the bucket and appends it to the commit log, as a node that has since gone might have done. */
-  async plant(name: string, items: readonly LogItem[]): Promise<void> {
-    const { bytes, contents } = encodeLogObject(name, { revision: 0, replaces: [] }, items);
-    this.objects.set(name, bytes);
-    const row = { bytes: bytes.length, contentsBytes: contents.length, contents: undefined, packedAt: undefined };
-    await this.kv.txn({ success: [{ kind: 'put', key: objectKey(name), value: encodeObjectRow(row) }] });
+  plant(name: string, items: readonly LogItem[]): Promise<void> {
+    return plantObject({ objects: new MemoryObjectStore(this.objects), kv: this.kv }, name, items);
   }
 
   async close(): Promise<void> {
@@ -127,12 +128,6 @@ export async function readWhole(store: BlobStore, { hash, size }: Digest): Promi
   } finally {
     await handle.close();
   }
-}
-
-/** A log object item that holds a small blob. */
-export function blobItem(bytes: Uint8Array): LogItem {
-  const { hash, size } = digestBlob(bytes);
-  return { entry: { kind: 'packed', hash, size, collectable: undefined }, record: packedBlobRecord(hash, bytes) };
 }
 
 /** Distributes calls round-robin over the stores. */

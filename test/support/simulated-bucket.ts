@@ -30,6 +30,7 @@ import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../sim/linearizability.js';
+import { smallRunSizes } from './bucket-nodes.js';
 import { FaultFileSystem } from './fault-file-system.js';
 import { FaultyObjectStore, type ObjectFaults } from './faulty-object-store.js';
 import { MemoryIndex } from './memory-index.js';
@@ -176,6 +177,8 @@ export class SimulatedBucket {
         objects: this.#through(process, faulty),
         index: indexOf(process.machine),
         ...{ cacheBytesMax: 0, indexMemoryBytes: 2 ** 20, maintenanceIntervalMilliseconds: 2000, remarksMin: 3 },
+        // With an odd seed, new nodes load their index lazily.
+        runSizes: this.#bug === undefined && random.seed % 2 === 1 ? smallRunSizes : undefined,
         use: undefined,
         compressesChunks: true,
         findHeld: async (hashes) =>

@@ -20,6 +20,30 @@ export const bucketLimits = {
   bucketInlineObjectBytesMax: 512 * kib,
   /** Objects whose tables of contents are prefetched while a node replays or follows the commit log. */
   bucketContentsAheadCountMax: 32,
+  /** The sorted runs from which a new server loads the blob index. */
+  sortedRuns: {
+    /** A run is written once this many entries or log objects are in none. A new server reads those before it serves. */
+    uncoveredEntriesMax: 2 ** 17,
+    uncoveredObjectsMax: 512,
+    /** Entries that are read from log objects into memory for one run. */
+    batchEntriesMax: 2 ** 19,
+    /** Runs are not merged beyond this size. */
+    entriesMax: 2 ** 28,
+    objectsMax: 2 ** 18,
+    /** The most entries in an average block, and in an average partition, which is what one lookup loads. */
+    blockEntries: 256,
+    fileBlocksMax: 1024,
+    /** Partitions that the background load reads at once. */
+    stepPartitions: 128,
+    /** Entries that wait in memory for their partitions. Beyond this, the server pauses following the commit log. */
+    deferredEntriesMax: 2 ** 22,
+  },
+  /** Maintenance intervals that the coordinator waits after it has failed to write a run. */
+  bucketRunRetryIntervalsCount: 10,
+  /** Partitions that one lookup loads concurrently. */
+  bucketPartitionsConcurrencyMax: 32,
+  /** How long a request that needs the whole index waits for a new server to load it. */
+  bucketIndexWaitMilliseconds: 5000,
   /** A node's heartbeat interval, and how long its session lease stays valid after a heartbeat. */
   bucketHeartbeatMilliseconds: 2000,
   bucketLeaseMilliseconds: 10_000,

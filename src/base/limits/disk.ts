@@ -19,6 +19,8 @@ export const diskLimits = {
   compactionStepRecordsMax: 256,
   /** Index rows read or written per step. */
   indexStepRowsMax: 500,
+  /** Hashes that are remembered as absent from the index, although the filter may hold them. */
+  indexMissesCountMax: 65_536,
   /** Dirty rows that trigger an index flush before the next maintenance round. */
   indexLagRowsMax: 65_536,
   /** The Bloom filter is rebuilt when its insertions exceed twice the blob count by this many. */

@@ -109,6 +109,22 @@ function accessFinding(access: Access, error: CairnError): Finding {
   };
 }
 
+/** Reports a server that serves before it has loaded the whole blob index. */
+export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction'>): HealthCheck {
+  return {
+    part: 'bucket',
+    everyMilliseconds: limits.healthCheckMilliseconds,
+    read() {
+      const { loadedFraction } = store;
+      if (loadedFraction === undefined) return [];
+      const message =
+        `${Math.floor(100 * loadedFraction)} % of the blob index is loaded: on this server, lookups are slower, ` +
+        'totals are too low, and blob deletes, GC and scrubs are refused';
+      return [{ code: 'index_loading', state: 'degraded', message, advice: 'wait until the load has finished' }];
+    },
+  };
+}
+
 /** Reports the differences between the bucket and the metadata that the last inventory found. */
 export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'isSuperseded'>): HealthCheck {
   const advice = "run `cairn rebuild` with a server's flags, and a --data that no server uses";

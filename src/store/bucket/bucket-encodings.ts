@@ -46,7 +46,7 @@ export class BucketEncodings implements EncodableStore, EncodingListener {
   }
 
   get chunkedCount(): number {
-    return this.deps.latest().usage.chunked;
+    return this.deps.latest().chunkedCount;
   }
 
   get writer(): string {

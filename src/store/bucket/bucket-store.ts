@@ -32,9 +32,10 @@ import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import { BucketEncodings } from './bucket-encodings.js';
 import type { PreparedDelete } from './delete/deletions.js';
 import { type Difference, noDifference } from './format/commit-log-rows.js';
-import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-session.js';
+import { LiveSession, type LiveSessionDeps } from './live-session.js';
 import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
+import type { CheckOptions } from './maintenance/session-maintenance.js';
 import type { CacheReads } from './read-cache/object-cache.js';
 import { type BucketShare, shareBucket } from './workers/share-bucket.js';
 
@@ -228,7 +229,7 @@ export class BucketStore implements BlobStore {
 
   /** Verifies all blobs. */
   scrub(options: ScrubOptions): Promise<Scrubbed> {
-    return this.#call((session) => session.scrub(options));
+    return this.#call(({ maintenance }) => maintenance.scrub(options));
   }
 
   /** The start time of the last complete scrub by any node; 0 if there was none. */
@@ -237,22 +238,22 @@ export class BucketStore implements BlobStore {
   }
 
   takeInventory(): Promise<Inventory> {
-    return this.#call((session) => session.takeInventory());
+    return this.#call(({ maintenance }) => maintenance.takeInventory());
   }
 
-  /** See `LiveSession.tidyUp`. */
+  /** See `SessionMaintenance.runOnce`. */
   runMaintenance(): Promise<void> {
-    return this.#call((session) => session.runMaintenance());
+    return this.#call(({ maintenance }) => maintenance.runOnce());
   }
 
-  /** See `LiveSession.purge`. */
+  /** See `SessionMaintenance.purge`. */
   purge(): Promise<void> {
-    return this.#change((session) => session.purge());
+    return this.#change(({ maintenance }) => maintenance.purge());
   }
 
-  /** See `LiveSession.check`. */
+  /** See `SessionMaintenance.check`. */
   check(options: CheckOptions): Promise<Inventory> {
-    return this.#call((session) => session.check(options));
+    return this.#call(({ maintenance }) => maintenance.check(options));
   }
 
   /** Whether this node's view has an undamaged copy of the blob. */
@@ -288,6 +289,11 @@ export class BucketStore implements BlobStore {
   /** The metadata is older than the bucket, or a copy of the metadata that uses it. The store refuses writes until a rebuild. */
   get isSuperseded(): boolean {
     return this.#current?.fence.isSuperseded === true;
+  }
+
+  /** See `LiveSession.loadedFraction`. */
+  get loadedFraction(): number | undefined {
+    return this.#current?.loadedFraction;
   }
 
   get cacheReads(): CacheReads {

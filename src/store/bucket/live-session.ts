@@ -1,8 +1,8 @@
 // One session of this node, with all its components. It registers in the metadata, starts its heartbeat, loads and
-// follows the commit log, and only then becomes ready to serve. It also runs the periodic maintenance.
+// follows the commit log, and only then becomes ready to serve.
 
 import type { ListOptions } from '../../base/blob-store.js';
-import { type Clock, sleep } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -15,11 +15,9 @@ import type { ChunkSource, EncodingListener } from '../cas/encoding/encodable-st
 import { isEmptyBlob } from '../cas/files/open-blob.js';
 import type { TemporaryFiles } from '../cas/files/temporary-files.js';
 import { BlobTable } from '../cas/rows/blob-table.js';
-import { Catalog } from '../cas/rows/catalog.js';
 import type { IndexDb, IndexHome } from '../cas/rows/index-db.js';
 import { MemoryRows, sharesOf } from '../cas/rows/memory-rows.js';
 import { SegmentUsage } from '../cas/rows/segment-usage.js';
-import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import type { StoreReport } from '../cas/store-report.js';
 import { CommitQueue } from '../cas/writes/commit-queue.js';
 import { findLargeObject } from './blob-reader.js';
@@ -29,7 +27,6 @@ import { Deletions } from './delete/deletions.js';
 import { TwoPhaseDelete } from './delete/two-phase-delete.js';
 import {
   beatKey,
-  checkedKey,
   type Difference,
   encodeNumber,
   encodeSession,
@@ -42,6 +39,9 @@ import {
 } from './format/commit-log-rows.js';
 import { logName } from './format/log-names.js';
 import { encodeLogObject } from './format/log-object.js';
+import { IndexLoad } from './index/index-load.js';
+import { LazyCatalog } from './index/lazy-catalog.js';
+import { type RunSizes, RunWriter } from './index/run-writer.js';
 import { ChunkedReads } from './log/chunked-reads.js';
 import { CommitLog } from './log/commit-log.js';
 import { CommitWriter } from './log/commit-writer.js';
@@ -52,13 +52,8 @@ import { ObjectRows, type RowEvents } from './log/object-rows.js';
 import { OpenReads } from './log/open-reads.js';
 import type { KnownRows, SavedRows } from './log/saved-rows.js';
 import { SessionChanges } from './log/session-changes.js';
-import { type Inventory, takeInventory } from './maintenance/inventory.js';
-import { LostObjects } from './maintenance/lost-objects.js';
-import { ObjectScrubber, type ObjectScrubberDeps } from './maintenance/object-scrubber.js';
-import { Orphans } from './maintenance/orphans.js';
-import { Packer } from './maintenance/packer.js';
 import { Rebuilder } from './maintenance/rebuilder.js';
-import { ScrubSchedule } from './maintenance/scrub-schedule.js';
+import { SessionMaintenance } from './maintenance/session-maintenance.js';
 import type { ObjectCache } from './read-cache/object-cache.js';
 import { SessionEncodings } from './session-encodings.js';
 import { SessionKeyRecords } from './session-key-records.js';
@@ -81,6 +76,8 @@ export interface LiveSessionDeps {
   readonly scrubIntervalSeconds?: number | undefined;
   /** Overrides the default; see `PackerDeps`. */
   readonly remarksMin?: number | undefined;
+  /** Overrides the default. */
+  readonly runSizes?: RunSizes | undefined;
   /** The node's display name. */
   readonly nodeName: string;
   /** See `TwoPhaseDeleteDeps`. */
@@ -104,16 +101,13 @@ export interface LiveSessionDeps {
   readonly report: StoreReport;
 }
 
-export interface CheckOptions extends ScrubOptions {
-  readonly onDamaged: (hash: BlobHash) => void;
-}
-
 export class LiveSession {
   readonly store: SessionStore;
   readonly keyRecords: SessionKeyRecords;
   readonly encodings: SessionEncodings;
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
+  readonly maintenance: SessionMaintenance;
   readonly fence: GenerationFence;
   readonly #id: string;
   readonly #index: IndexDb;
@@ -122,15 +116,9 @@ export class LiveSession {
   readonly #heartbeat: Heartbeat;
   readonly #changes: SessionChanges;
   readonly #writer: CommitWriter;
-  readonly #scrubber: ObjectScrubber;
-  readonly #scrubbed: Omit<ObjectScrubberDeps, 'damaged' | 'storeAgain'>;
   readonly #stopping = new AbortController();
-  readonly #deadObjects: DeadObjects;
-  readonly #packer: Packer;
-  readonly #orphans: Orphans;
-  readonly #lost: LostObjects;
-  readonly #inline: InlineObjects;
   readonly #chunkedReads: ChunkedReads;
+  readonly #indexLoad: IndexLoad;
   #upkeep: Promise<unknown> | undefined;
 
   private constructor(
@@ -150,8 +138,13 @@ export class LiveSession {
       this.#stopping.abort();
       onSessionLost();
     };
+    const { signal } = this.#stopping;
+    // A guest checks or rebuilds the bucket, and must not rely on derived data.
+    const usesRuns = !deps.isGuest && !deps.isMetadataInBucket;
     const queue = new CommitQueue();
-    const catalog = new Catalog({
+    const catalog = new LazyCatalog({
+      clock,
+      signal,
       ...{ memory, index, usage, indexedTo: revision < 0 ? undefined : { segment: revision, offset: 0 } },
       saveChangesMin: limits.tableSaveChangesMin,
       // Commit log entries are durable in the bucket and the metadata before any node applies them.
@@ -189,6 +182,9 @@ export class LiveSession {
         const { use } = deps;
         if (use && session !== id) void inheritLeases({ objects, clock, signal: this.#stopping.signal }, use, session);
       },
+      beforeLoad: async (registered) => {
+        if (usesRuns && revision < 0) await this.#indexLoad.begin(registered);
+      },
       onPrepared: (pending) => void twoPhaseDelete.vote(pending),
       onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
@@ -202,12 +198,11 @@ export class LiveSession {
       ...{ kv, objects, clock, random, report, session: id, commitLog: this.#commitLog, heartbeat: this.#heartbeat },
       signal: this.#stopping.signal,
       commitsCount: () => this.#writer.count,
-      compareObjects: () => this.#lost.check(),
+      compareObjects: () => this.maintenance.lost.check(),
       isOff: deps.isMetadataInBucket === true,
     });
     this.fence = fence;
     const inline = new InlineObjects({ kv, objects, rows: this.#rows });
-    this.#inline = inline;
     const writer = new CommitWriter({
       objects,
       inline,
@@ -223,9 +218,9 @@ export class LiveSession {
       whenConverted: (hashes) => commits.whenConverted(hashes),
       findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
-    this.#deadObjects = new DeadObjects({ kv, objects, commitLog: this.#commitLog, fence });
+    const deadObjects = new DeadObjects({ kv, objects, commitLog: this.#commitLog, fence });
     this.deletions = new Deletions({
-      ...{ commitLog: this.#commitLog, rows: this.#rows, twoPhaseDelete, deadObjects: this.#deadObjects },
+      ...{ commitLog: this.#commitLog, rows: this.#rows, twoPhaseDelete, deadObjects },
       largeObjectOf: async (hash) => (await findLargeObject(cache, this.#rows, hash))?.name,
     });
     // Maintenance stays within this session, while a client's handle may read its chunks in the next.
@@ -235,90 +230,52 @@ export class LiveSession {
     const format = new EncodedFormat(found);
     const items = new BlobItems({ objects, temporary, session: id, compressesChunks: deps.compressesChunks === true });
     const writing = { ...found, heartbeat: this.#heartbeat, writer, twoPhaseDelete, queue, reads, want };
-    const commits: SessionCommits = new SessionCommits({ ...writing, format, deadObjects: this.#deadObjects });
+    const commits: SessionCommits = new SessionCommits({ ...writing, format, deadObjects });
     this.store = new SessionStore({
       ...{ ...writing, temporary, items, commits, deletions: this.deletions, fence, chunks: encodings.chunks, report },
       clock,
-      onLost: () => this.#onLost(),
+      onLost: () => this.maintenance.onLost(),
     });
     this.encodings = new SessionEncodings({
       ...{ ...writing, session: id, store: this.store, items, commits, format, fence, chunkedReads },
-      reclaim: () => this.#reclaim(),
+      reclaim: () => this.maintenance.reclaim(),
     });
     this.keyRecords = new SessionKeyRecords({
       ...{ commitLog: this.#commitLog, rows: this.#rows, store: this.store, writer, commits: keyRecordCommits },
       ...{ fence, twoPhaseDelete },
     });
-    this.#scrubbed = { objects, cache, rows: this.#rows, reads };
-    this.#scrubber = new ObjectScrubber({
-      ...this.#scrubbed,
-      damaged: (hash, row, error) => this.store.damaged(hash, row, error),
-      storeAgain: (source, options) => this.store.write(source, options),
-    });
     this.#changes = changes;
     this.#writer = writer;
-    this.#orphans = new Orphans({ ...found, deadObjects: this.#deadObjects });
-    this.#lost = new LostObjects({ ...found, writer, report });
     this.rebuilder = new Rebuilder({
       ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, commits },
       deletions: this.deletions,
     });
-    const { remarksMin = limits.bucketRemarksCountMin } = deps;
-    this.#packer = new Packer({
-      kv,
-      objects,
-      inline,
-      commitLog: this.#commitLog,
-      rows: this.#rows,
-      reads,
-      changes,
-      session: id,
-      remarksMin,
+    const background = { ...found, changes, deadObjects, reads, session: id, clock, random, report, signal };
+    const sizes = deps.runSizes ?? limits.sortedRuns;
+    const runWriter = new RunWriter({ ...background, sizes });
+    this.#indexLoad = new IndexLoad({
+      ...{ ...background, sizes, runWriter, onSessionLost: over },
+      onLoaded: () => {
+        chunkedReads.begin(this.#commitLog.applied);
+        encodings.onMissedChanges();
+      },
+    });
+    this.maintenance = new SessionMaintenance({
+      ...{ ...background, fence, heartbeat: this.#heartbeat, inline, writer, store: this.store, encodings },
+      runWriter: usesRuns ? runWriter : undefined,
+      remarksMin: deps.remarksMin ?? limits.bucketRemarksCountMin,
+      intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
+      scrubIntervalSeconds: deps.scrubIntervalSeconds,
     });
   }
 
-  /** Starts a scan for lost objects and waits a limited time for it. Never rejects. */
-  async #onLost(): Promise<void> {
-    const { clock, report } = this.deps;
-    const done = new AbortController();
-    const checking = this.#lost
-      .check()
-      .catch((err: unknown) => report('warn', 'the scan for lost objects failed', { err }));
-    await Promise.race([checking, sleep(clock, limits.bucketLostWaitMilliseconds, done.signal)]);
-    done.abort();
-  }
-
-  /** Verifies all blobs, and publishes the scrub's start time to all nodes. */
-  async scrub(options: ScrubOptions): Promise<Scrubbed> {
-    const { kv, clock } = this.deps;
-    this.fence.refuseSuperseded();
-    const began = clock.now();
-    const scrubbed = await this.#scrubber.scrub(options);
-    await this.#lost.check();
-    await this.#commitLog.catchUp();
-    await kv.txn({ success: [{ kind: 'put', key: checkedKey, value: encodeNumber(began) }] });
-    return scrubbed;
+  /** The part of the blob index that is loaded; undefined once it is complete. */
+  get loadedFraction(): number | undefined {
+    return this.#rows.catalog.loader?.loadedFraction;
   }
 
   get checkedSince(): number {
     return this.#commitLog.checkedSince;
-  }
-
-  /** Lists the objects that only the bucket or only the metadata has. */
-  takeInventory(): Promise<Inventory> {
-    const { kv, objects } = this.deps;
-    return takeInventory({ kv, objects, commitLog: this.#commitLog, rows: this.#rows });
-  }
-
-  /** Verifies all blobs without changing anything. Returns the inventory. */
-  async check({ onDamaged, ...options }: CheckOptions): Promise<Inventory> {
-    const inventory = await this.takeInventory();
-    const damaged = async (hash: BlobHash, _row: unknown, error: unknown) => {
-      onDamaged(hash);
-      return new CairnError('corrupt', 'a blob is damaged', { cause: error });
-    };
-    await new ObjectScrubber({ ...this.#scrubbed, damaged }).scrub(options);
-    return inventory;
   }
 
   /** May have to read the index, which blocks the event loop. */
@@ -326,14 +283,14 @@ export class LiveSession {
     return this.#rows.catalog.hasIntact(hash);
   }
 
-  /** Like `hasIntact`, but a damaged blob also counts. */
+  /** Like `hasIntact`, but a damaged blob also counts, and so does one whose partition is not loaded. */
   has(hash: BlobHash): boolean {
-    return isEmptyBlob(hash) || this.#rows.catalog.find(hash) !== undefined;
+    return isEmptyBlob(hash) || !this.#rows.catalog.isLoaded(hash) || this.#rows.catalog.has(hash);
   }
 
-  /** See `CommitLog.isCoordinator`. */
+  /** See `CommitLog.isCoordinator`. False until the index is loaded. */
   get isCoordinator(): boolean {
-    return this.#commitLog.isCoordinator;
+    return this.encodings.isCoordinator;
   }
 
   get damagedCount(): number {
@@ -395,112 +352,8 @@ export class LiveSession {
     const { objects, clock } = this.deps;
     // Only now does this node vote on evictions.
     const marking = predecessor && markResumed({ objects, clock, signal: this.#stopping.signal }, predecessor);
-    this.#upkeep = Promise.all([
-      this.#keepUp(),
-      this.deps.isGuest || this.fence.run(),
-      marking,
-      this.#scrubOnSchedule(),
-    ]);
-  }
-
-  async #scrubOnSchedule(): Promise<void> {
-    const { kv, clock, report, scrubIntervalSeconds } = this.deps;
-    if (scrubIntervalSeconds === undefined) return;
-    await new ScrubSchedule({
-      ...{ kv, clock, report, changes: this.#changes, commitLog: this.#commitLog, fence: this.fence },
-      ...{ scrubber: this.#scrubber, compareObjects: () => this.#lost.check(), signal: this.#stopping.signal },
-    }).run(1000 * scrubIntervalSeconds);
-  }
-
-  /** Runs the periodic maintenance tasks one at a time. Never rejects. */
-  async #keepUp(): Promise<void> {
-    const { clock, report, maintenanceIntervalMilliseconds } = this.deps;
-    const { signal } = this.#stopping;
-    const { catalog } = this.#rows;
-    let sweepAt = clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds;
-    let endedCount = 0;
-    while (!signal.aborted) {
-      const hurry = new AbortController();
-      const wake = () => hurry.abort();
-      catalog.onLag = wake;
-      signal.addEventListener('abort', wake);
-      await sleep(clock, maintenanceIntervalMilliseconds, hurry.signal);
-      signal.removeEventListener('abort', wake);
-      const tasks = [
-        () => catalog.keepUp(() => signal.aborted),
-        async () => {
-          while (!signal.aborted && this.fence.isTrusted && (await this.#packer.packSome()));
-        },
-        async () => {
-          if (endedCount < this.#commitLog.endedCount) {
-            endedCount = this.#commitLog.endedCount;
-            // The session may have left chunk claims behind, or it was a rebuild that added chunked blobs.
-            if (this.isCoordinator) this.deps.encodings.onMissedChanges();
-            sweepAt = Math.min(sweepAt, clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds);
-          }
-          if (!this.fence.isCurrent) return;
-          if (this.#lost.isOutdated) await this.#lost.check();
-          if (clock.monotonic() < sweepAt) return;
-          sweepAt = clock.monotonic() + limits.bucketOrphanScanMilliseconds;
-          if (this.#commitLog.isCoordinator) await this.#sweep();
-        },
-        () => this.#deadObjects.clean(),
-        () => this.#inline.save(),
-      ];
-      for (const task of tasks) {
-        if (signal.aborted) return;
-        await task().catch((err: unknown) => report('warn', 'bucket maintenance failed', { err }));
-      }
-    }
-  }
-
-  async #sweep(): Promise<void> {
-    const inventory = await this.#lost.check();
-    for (const name of inventory.inline) this.#inline.add(name);
-    await this.#orphans.sweep(inventory);
-  }
-
-  /** Runs packing, orphan collection and the deletion of dead objects now, for a process that is about to exit. */
-  async runMaintenance(): Promise<void> {
-    while (await this.#packer.packSome());
-    await this.#sweep();
-    await this.#deleteDeadObjects();
-  }
-
-  /** See `EncodableStore.reclaim`. The periodic maintenance deletes the objects that other nodes may still read. */
-  async #reclaim(): Promise<void> {
-    if (!this.fence.isTrusted) return;
-    await this.#packer.reclaim();
-    await this.#deleteDeadObjects();
-  }
-
-  async #deleteDeadObjects(): Promise<void> {
-    // Publish the read watermark. Twice, since a heartbeat that is already in flight may carry an old one.
-    for (let i = 0; i < 2; i++) await this.#heartbeat.beat();
-    await this.#deadObjects.clean();
-  }
-
-  /** Resolves when the bucket holds no bytes of blobs deleted before the call. Requires a current session. */
-  async purge(): Promise<void> {
-    const { clock } = this.deps;
-    await this.#commitLog.catchUp();
-    const left = await this.#packer.purge();
-    await this.#sweep();
-    const [revision, end] = [
-      this.#commitLog.applied,
-      clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds,
-    ];
-    while (!(await this.#deadObjects.isCleanUpTo(revision))) {
-      if (clock.monotonic() >= end) {
-        throw new CairnError('unavailable', 'a server still reads objects with deleted blobs: run the purge again');
-      }
-      await this.#heartbeat.beat();
-      await this.#deadObjects.clean({ ofAll: true });
-      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4);
-    }
-    if (left === 0) return;
-    const message = `${left} objects with deleted blobs also contain damaged ones: delete those or store them again, then repeat the purge`;
-    throw new CairnError('corrupt', message);
+    const maintaining = this.maintenance.run(this.#indexLoad.complete());
+    this.#upkeep = Promise.all([maintaining, this.deps.isGuest || this.fence.run(), marking]);
   }
 
   /** All calls must have ended. */
@@ -512,7 +365,7 @@ export class LiveSession {
     await this.#heartbeat.close();
     await this.#commitLog.close();
     await this.#upkeep;
-    await this.#lost.settled();
+    await this.maintenance.lost.settled();
     if (isWhole) await this.#saveRows();
     // Ends the session explicitly; if this fails, the other nodes wait for it to time out.
     await this.#changes.make({ success: endOfSession(this.#id) }).catch(() => {});

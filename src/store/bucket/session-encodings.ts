@@ -74,12 +74,18 @@ export class SessionEncodings {
     return this.deps.rows.catalog.usage;
   }
 
+  /** See `EncodableStore`. */
+  get chunkedCount(): number {
+    return this.deps.rows.catalog.isLoading ? Number.POSITIVE_INFINITY : this.usage.chunked;
+  }
+
   get isCoordinator(): boolean {
-    return this.deps.commitLog.isCoordinator;
+    return this.deps.commitLog.isCoordinator && !this.deps.rows.catalog.isLoading;
   }
 
   /** Why no blob may be converted now. */
   get obstacle(): string | undefined {
+    if (this.deps.rows.catalog.isLoading) return 'conversions wait until this server has loaded the blob index';
     return this.#isMetadataIncomplete ? 'conversions wait for `cairn rebuild`' : this.deps.format.obstacle;
   }
 
@@ -151,6 +157,7 @@ export class SessionEncodings {
 
   async #findChunked(hash: BlobHash): Promise<Chunked | undefined> {
     const { rows, cache, reads } = this.deps;
+    await rows.catalog.preload([hash]);
     const release = reads.begin();
     try {
       for (let row = rows.catalog.find(hash); row?.encoding === 'chunked'; row = rows.catalog.find(hash)) {

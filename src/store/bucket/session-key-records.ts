@@ -35,8 +35,10 @@ export class SessionKeyRecords implements KeyRecordStore {
 
   constructor(private readonly deps: SessionKeyRecordsDeps) {}
 
+  /** Infinite while the count is unknown. */
   get count(): number {
-    return this.deps.rows.catalog.usage.keyRecords;
+    const { isLoading, usage } = this.deps.rows.catalog;
+    return isLoading ? Number.POSITIVE_INFINITY : usage.keyRecords;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
@@ -50,6 +52,7 @@ export class SessionKeyRecords implements KeyRecordStore {
       const row = rows.catalog.find(key);
       return row?.keyRecord === true && !row.damaged;
     };
+    await rows.catalog.preload(keys);
     if (!keys.every(isPresent)) await store.catchUp();
     const keyRecords: (Uint8Array | undefined)[] = [];
     const countMax = limits.bucketKeyRecordsConcurrencyMax;

@@ -170,6 +170,8 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     opener: RecordOpener<T>,
   ): Promise<T | undefined> {
     const { commitLog, rows, twoPhaseDelete } = this.deps;
+    const loading = rows.catalog.preload([hash]);
+    if (loading !== undefined) await loading;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
       const waiting = access && twoPhaseDelete.untilReleased([hash], access);
@@ -222,6 +224,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** See `FindRecords`. */
   async findRecords(hashes: readonly BlobHash[]): Promise<(RecordLocation | undefined)[]> {
+    await this.deps.rows.catalog.preload(hashes);
     return hashes.map((hash) => this.deps.rows.placed(hash));
   }
 
@@ -287,13 +290,23 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
-    const row = this.deps.rows.catalog.find(hash);
-    const stopWaiting = this.deps.queue.whenStored(hash, callback);
-    const isPresent = row !== undefined && !isHidden(row, { intent: 'keep' });
-    const mayAcknowledge =
-      this.deps.heartbeat.isValid && this.deps.commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
-    if (isPresent && mayAcknowledge && !this.deps.fence.isSuperseded) callback(toDigest(hash, row.size));
-    return stopWaiting;
+    const { rows, queue, heartbeat, commitLog, fence } = this.deps;
+    const stopWaiting = queue.whenStored(hash, callback);
+    let isWaiting = true;
+    const check = () => {
+      const row = isWaiting ? rows.catalog.find(hash) : undefined;
+      const isPresent = row !== undefined && !isHidden(row, { intent: 'keep' });
+      const mayAcknowledge = heartbeat.isValid && commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
+      if (isPresent && mayAcknowledge && !fence.isSuperseded) callback(toDigest(hash, row.size));
+    };
+    const loading = rows.catalog.preload([hash]);
+    if (loading === undefined) check();
+    // If the lookup fails, the upload runs to completion.
+    else loading.then(check).catch(() => {});
+    return () => {
+      isWaiting = false;
+      stopWaiting();
+    };
   }
 
   async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {

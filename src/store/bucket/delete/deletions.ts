@@ -52,6 +52,7 @@ export class Deletions {
     const { collectableOnly = false, isHeld } = batch[0]!.request.options;
     await commitLog.catchUp();
     const wanted = new Map(batch.flatMap(({ request }) => request.hashes.map((hash) => [hashKey(hash), hash])));
+    await this.deps.rows.catalog.preload([...wanted.values()]);
     const present = [...wanted.values()].filter((hash) => this.#isPresent(hash, collectableOnly));
     const deleted = new Set<string>();
     for (let at = 0; at < present.length; at += limits.bucketDeleteBatchCountMax) {
@@ -88,7 +89,10 @@ export class Deletions {
   /** Prepares a delete: until `commit`, no client may rely on the blobs. Skips those that the cause does not cover. */
   async prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
     const { commitLog, rows } = this.deps;
+    // The caller learns of key records, which may reference the blobs, as they are loaded.
+    await rows.catalog.requireAll();
     await commitLog.catchUp();
+    await rows.catalog.preload(blobs);
     const isExplicit = cause === 'ordered';
     const isEligible = (hash: BlobHash) => {
       const row = unlessKeyRecord(rows.catalog.find(hash));

@@ -47,7 +47,7 @@ export const voteKey = (pending: string, session: string): Uint8Array =>
 
 /** A parsed key below `commitLogPrefix`. */
 export type CommitLogKey =
-  | { readonly kind: 'object'; readonly name: string }
+  | { readonly kind: 'object' | 'run'; readonly name: string }
   | { readonly kind: 'session'; readonly session: string }
   | { readonly kind: 'pendingDelete'; readonly id: string }
   | { readonly kind: 'vote'; readonly pending: string; readonly session: string }
@@ -64,6 +64,7 @@ export function parseCommitLogKey(key: Uint8Array): CommitLogKey | undefined {
   const name = nameAfter(commitLogPrefix, key);
   const [kind, ...rest] = name.split('/') as [string, ...string[]];
   if (kind === 'log') return { kind: 'object', name };
+  if (kind === 'index') return { kind: 'run', name };
   if (kind === 'session') return { kind, session: rest[0]! };
   if (kind === 'leave') return { kind: 'pendingDelete', id: rest.join('/') };
   if (kind === 'said') return { kind: 'vote', pending: `${rest[0]}/${rest[1]}`, session: rest[2]! };

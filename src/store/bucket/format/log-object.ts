@@ -88,7 +88,7 @@ export interface EncodedObject {
 const contentsType = 8;
 const [plainVersion, encodedVersion] = [1, 2];
 const metaBytes = 16;
-const entryBytes = 48;
+export const entryBytes = 48;
 const kinds: readonly Entry['kind'][] = ['packed', 'large', 'deleted', 'damaged', 'elsewhere', 'keyRecord'];
 const placedKinds: readonly (Entry['kind'] | undefined)[] = ['packed', 'large', 'keyRecord'];
 const collectableFlag = 1;
@@ -191,8 +191,10 @@ export class Contents implements ObjectHead {
   readonly revision: number;
   readonly replaces: readonly string[];
   readonly count: number;
-  readonly #payload: Buffer;
-  readonly #names: readonly string[];
+  /** Begins with the entries. */
+  readonly encodedEntries: Buffer;
+  /** The objects that this one replaces, and those that its damage entries refer to. */
+  readonly names: readonly string[];
 
   /** `bytes` is a prefix of the object. Throws `corrupt` unless it contains an intact first record. */
   constructor(name: string, bytes: Uint8Array) {
@@ -215,57 +217,66 @@ export class Contents implements ObjectHead {
     const meta = Buffer.from(bytes.buffer, bytes.byteOffset + recordHeaderBytes, metaBytes);
     this.revision = Number(meta.readBigUInt64LE(0));
     this.count = meta.readUInt32LE(8);
-    this.#payload = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
-    const names = this.#payload.toString('utf8', entryBytes * this.count);
-    this.#names = names === '' ? [] : names.split('\n');
-    this.replaces = this.#names.slice(0, meta.readUInt32LE(12));
+    this.encodedEntries = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+    const names = this.encodedEntries.toString('utf8', entryBytes * this.count);
+    this.names = names === '' ? [] : names.split('\n');
+    this.replaces = this.names.slice(0, meta.readUInt32LE(12));
   }
 
   /** The number of remarks: entries without a record in this object (`deleted`, `damaged` and `elsewhere`). */
   get remarksCount(): number {
     let count = 0;
     for (let i = 0; i < this.count; i++) {
-      if (!placedKinds.includes(kinds[this.#payload[entryBytes * i + 38]!])) count++;
+      if (!placedKinds.includes(kinds[this.encodedEntries[entryBytes * i + 38]!])) count++;
     }
     return count;
   }
 
-  *entries(): Generator<Entry> {
-    for (let i = 0; i < this.count; i++) yield this.#entry(entryBytes * i);
+  /** Such entries cannot be decoded without `names`. */
+  get hasDamageEntries(): boolean {
+    return this.names.length > this.replaces.length;
   }
 
-  #entry(at: number): Entry {
-    const bytes = this.#payload;
-    // Copied, so that a retained hash does not pin the whole payload.
-    const hash = toHash(new Uint8Array(bytes.subarray(at, at + hashLength)));
-    const kind = kinds[bytes[at + 38]!];
-    const flags = bytes[at + 39]!;
-    const collectable = (flags & chunkFlag) !== 0 ? 'chunk' : (flags & collectableFlag) !== 0 || undefined;
-    const encoding = encodings[(flags >>> encodingShift) & 3];
-    const offset = bytes.readUInt32LE(at + 40);
-    switch (kind) {
-      case 'packed':
-      case 'large':
-      case 'keyRecord': {
-        const size = bytes.readUIntLE(at + 32, 6);
-        const storedSize = encoding === 'compressed' ? bytes.readUInt32LE(at + 44) * storedUnit(size) : undefined;
-        const isConversion = (flags & conversionFlag) !== 0 || undefined;
-        return { kind, hash, size, collectable, encoding, storedSize, isConversion, offset };
-      }
-      case 'deleted':
-        return { kind, hash, knowing: bytes.readUIntLE(at + 32, 6) || undefined };
-      case 'damaged':
-        return { kind, hash, object: this.#names[bytes.readUInt32LE(at + 44)] ?? '', offset };
-      case 'elsewhere':
-        return {
-          kind,
-          hash,
-          collectable,
-          damaged: (flags & damagedFlag) !== 0 || undefined,
-          encoding: hintOf(encoding),
-        };
-      default:
-        throw new CairnError('failed_precondition', 'a log object has an entry that only a newer Cairn can read');
+  hashes(): BlobHash[] {
+    return Array.from(this.entries(), ({ hash }) => hash);
+  }
+
+  *entries(): Generator<Entry> {
+    for (let i = 0; i < this.count; i++) yield decodeEntry(this.encodedEntries, entryBytes * i, this.names);
+  }
+}
+
+/** `names` are those of the entry's table of contents. */
+export function decodeEntry(bytes: Buffer, at: number, names: readonly string[]): Entry {
+  // Copied, so that a retained hash does not pin the whole payload.
+  const hash = toHash(new Uint8Array(bytes.subarray(at, at + hashLength)));
+  const kind = kinds[bytes[at + 38]!];
+  const flags = bytes[at + 39]!;
+  const collectable = (flags & chunkFlag) !== 0 ? 'chunk' : (flags & collectableFlag) !== 0 || undefined;
+  const encoding = encodings[(flags >>> encodingShift) & 3];
+  const offset = bytes.readUInt32LE(at + 40);
+  switch (kind) {
+    case 'packed':
+    case 'large':
+    case 'keyRecord': {
+      const size = bytes.readUIntLE(at + 32, 6);
+      const storedSize = encoding === 'compressed' ? bytes.readUInt32LE(at + 44) * storedUnit(size) : undefined;
+      const isConversion = (flags & conversionFlag) !== 0 || undefined;
+      return { kind, hash, size, collectable, encoding, storedSize, isConversion, offset };
     }
+    case 'deleted':
+      return { kind, hash, knowing: bytes.readUIntLE(at + 32, 6) || undefined };
+    case 'damaged':
+      return { kind, hash, object: names[bytes.readUInt32LE(at + 44)] ?? '', offset };
+    case 'elsewhere':
+      return {
+        kind,
+        hash,
+        collectable,
+        damaged: (flags & damagedFlag) !== 0 || undefined,
+        encoding: hintOf(encoding),
+      };
+    default:
+      throw new CairnError('failed_precondition', 'a log object has an entry that only a newer Cairn can read');
   }
 }

@@ -30,6 +30,7 @@ import {
   sessionKey,
 } from '../format/commit-log-rows.js';
 import { Contents, encodeLogObject } from '../format/log-object.js';
+import { decodeRunRow, type RunRow } from '../format/sorted-run.js';
 import type { Applied, ObjectRows } from './object-rows.js';
 import { type PendingDelete, PendingDeletes } from './pending-deletes.js';
 
@@ -49,6 +50,8 @@ export interface CommitLogDeps {
   readonly rows: ObjectRows;
   /** This node's session. */
   readonly session: string;
+  /** Called before the objects are loaded, and may make the catalog load lazily. */
+  readonly beforeLoad: (objects: readonly ObjectRow[]) => Promise<void>;
   /** Called when another node's delete needs this node's vote, synchronously with blocking its blobs. */
   readonly onPrepared: (pending: PendingDelete) => void;
   /** Called when a session other than a guest's ends. */
@@ -64,6 +67,7 @@ const range = prefixRange(textKey(commitLogPrefix));
 export class CommitLog {
   readonly pendingDeletes = new PendingDeletes();
   readonly #sessions = new Map<string, Session>();
+  readonly #runs = new Map<string, RunRow>();
   readonly #observers = new Map<string, CommitObserver>();
   /** Registered objects that could not be read, so their entries are unknown to this node. */
   readonly #lost = new Map<string, ObjectRow>();
@@ -86,6 +90,11 @@ export class CommitLog {
   /** Every change up to this revision has been applied. */
   get applied(): number {
     return this.#applied;
+  }
+
+  /** The registered sorted runs. */
+  get runs(): RunRow[] {
+    return [...this.#runs.values()];
   }
 
   /** The sessions that serve requests. */
@@ -160,6 +169,8 @@ export class CommitLog {
         if (rows.has(key.name)) continue;
         const row = decodeObjectRow(key.name, item);
         objects.push({ row, position: row.packedAt ?? item.createRevision });
+      } else if (key?.kind === 'run') {
+        this.#addRun(key.name, item);
       } else if (key?.kind === 'session') {
         this.#sessions.set(key.session, decodeSession(item.value));
       } else if (key?.kind === 'pendingDelete') {
@@ -175,15 +186,18 @@ export class CommitLog {
     }
     objects.sort((a, b) => a.position - b.position || Number(isPack(a.row)) - Number(isPack(b.row)));
     rows.beginLoading(registered);
+    await this.deps.beforeLoad(objects.map(({ row }) => row));
+    const { loader } = rows.catalog;
+    const uncovered = objects.filter(({ row }) => loader?.findCovered(row.name) === undefined);
     const ahead: Promise<Contents>[] = [];
     let next = 0;
     for (const { row, position } of objects) {
-      while (next < objects.length && ahead.length < limits.bucketContentsAheadCountMax) {
-        const contents = this.#contentsOf(objects[next++]!.row);
+      while (next < uncovered.length && ahead.length < limits.bucketContentsAheadCountMax) {
+        const contents = this.#contentsOf(uncovered[next++]!.row);
         contents.catch(() => {});
         ahead.push(contents);
       }
-      rows.load(row, position, await ahead.shift()!);
+      rows.load(row, position, loader?.findCovered(row.name) ?? (await ahead.shift()!));
       if (rows.catalog.changedCount >= limits.indexLagRowsMax) await rows.catalog.keepUp();
     }
     await rows.endLoading();
@@ -192,7 +206,13 @@ export class CommitLog {
 
   /** Whether this node has applied every entry up to `applied`, with none lost. */
   get isWhole(): boolean {
-    return this.#applied > 0 && !this.hasEnded && this.#lost.size === 0 && !this.#hasStaleRows;
+    return (
+      this.#applied > 0 &&
+      !this.deps.rows.catalog.isLoading &&
+      !this.hasEnded &&
+      this.#lost.size === 0 &&
+      !this.#hasStaleRows
+    );
   }
 
   /** To be called once, after `load`. */
@@ -268,7 +288,7 @@ export class CommitLog {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, random, onTrouble, onSessionLost } = this.deps;
+    const { kv, rows, clock, random, onTrouble, onSessionLost } = this.deps;
     const { signal } = this.#stopping;
     for (let failures = 0; !signal.aborted; failures++) {
       // The last queued apply. Applies still in flight when the watch ends belong to this attempt.
@@ -286,6 +306,8 @@ export class CommitLog {
           tail = (async () => {
             await before;
             const found = await contents;
+            if (rows.catalog.isLoading) await rows.catalog.waitWhileLoading(({ isFull }) => isFull);
+            await rows.preload(found.values());
             if (!signal.aborted) this.#apply(batch, found);
           })();
           tail.catch(stop);
@@ -407,6 +429,7 @@ export class CommitLog {
       if (event.kind === 'delete') continue;
       const key = parseCommitLogKey(event.item.key);
       if (key?.kind === 'object') this.#add(decodeObjectRow(key.name, event.item), revision, contents.get(key.name));
+      else if (key?.kind === 'run') this.#addRun(key.name, event.item);
       else if (key?.kind === 'session') this.#sessions.set(key.session, decodeSession(event.item.value));
       else if (key?.kind === 'pendingDelete') this.#applyPendingDelete(key.id, event.item);
       else if (key?.kind === 'vote')
@@ -422,6 +445,7 @@ export class CommitLog {
         rows.remove(key.name);
         this.#lost.delete(key.name);
       } else if (key?.kind === 'pendingDelete') this.pendingDeletes.end(key.id);
+      else if (key?.kind === 'run') this.#runs.delete(key.name);
       else if (key?.kind === 'difference') this.#difference = noDifference;
       else if (key?.kind === 'session') {
         this.#endedCount++;
@@ -443,6 +467,11 @@ export class CommitLog {
     else rows.pack(row, contents);
     this.#observers.delete(row.name);
     observer?.onApplied();
+  }
+
+  #addRun(name: string, { value }: KeyValue): void {
+    const run = decodeRunRow(name, value);
+    if (run !== undefined) this.#runs.set(name, run);
   }
 
   #applyPendingDelete(id: string, { value, revision }: KeyValue): void {

@@ -5,9 +5,11 @@
 import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
-import type { Catalog } from '../../cas/rows/catalog.js';
 import type { ObjectRow } from '../format/commit-log-rows.js';
-import { type Contents, type Entry, hintOf, isPlaced, type PlacedEntry } from '../format/log-object.js';
+import { Contents, type Entry, hintOf, isPlaced, type PlacedEntry } from '../format/log-object.js';
+import type { CoveredObject } from '../format/sorted-run.js';
+import type { LazyCatalog } from '../index/lazy-catalog.js';
+import type { ApplyEntry } from '../index/partition-loader.js';
 
 export interface LogObject {
   readonly name: string;
@@ -39,24 +41,25 @@ export interface Applied {
 
 /** Reports what any node has committed. */
 export interface RowEvents {
-  /** A client has stored a standalone blob. */
+  /** A client has stored a standalone blob, whose row is loaded. */
   onStored(stored: Digest): void;
-  /** Likewise for key records, with the key as the hash. */
+  /** A key record was written or loaded, with the key as the hash. */
   onKeyRecord(written: Digest): void;
   /** A client has stored a blob of any kind. This and the following events are not reported while loading. */
   onWritten(hash: BlobHash): void;
-  /** A chunked record was deleted or replaced at this revision. */
+  /** A chunked record was deleted or replaced at this revision. This and the following events need a loaded row. */
   onUnchunked(hash: BlobHash, revision: number): void;
   onDamaged(): void;
   onBlobDeleted(): void;
 }
 
 export class ObjectRows {
-  readonly catalog: Catalog;
+  readonly catalog: LazyCatalog;
   readonly #byNumber = new Map<number, LogObject>();
   readonly #byName = new Map<string, LogObject>();
   readonly #events: RowEvents;
-  #isLoading = false;
+  /** Objects that were removed during a lazy load. Deferred entries may still refer to them. */
+  readonly #removed = new Map<string, LogObject>();
   #lastNumber = 0;
   /** The revision of the checkpoint that this node started from; -1 without one. */
   readonly #knownTo: number;
@@ -67,7 +70,7 @@ export class ObjectRows {
 
   /** `known` describes the checkpoint that the catalog was loaded from. */
   constructor(
-    catalog: Catalog,
+    catalog: LazyCatalog,
     events: RowEvents,
     known: { readonly objects: readonly LogObject[]; readonly revision: number } = { objects: [], revision: -1 },
   ) {
@@ -105,12 +108,21 @@ export class ObjectRows {
   /** Applies a commit. Calls `onEntry` for each entry, in order. */
   commit(objectRow: ObjectRow, revision: number, contents: Contents, onEntry?: (applied: Applied) => void): void {
     const { number } = this.#add(objectRow, revision, contents);
+    this.catalog.loader?.defer(contents, number, this.#replayCommit(number));
     for (const entry of contents.entries()) {
+      // A conversion does not veto a pending delete, so no write may be acknowledged because of it.
+      const isWrite = (entry.kind === 'packed' || entry.kind === 'large') && !entry.isConversion;
+      if (isWrite && entry.collectable !== 'chunk') this.#events.onWritten(entry.hash);
+      if (!this.catalog.isLoaded(entry.hash)) {
+        // This node loads a blob's row before it commits an entry whose outcome it needs.
+        onEntry?.({ wasPresent: false, large: undefined });
+        continue;
+      }
       const row = this.#find(entry.hash);
       const wasPresent = this.#follow(number, entry, row);
-      if (this.#isLoading) continue;
-      const isBlob = entry.kind === 'packed' || entry.kind === 'large';
-      if (isBlob && !entry.isConversion && entry.collectable !== 'chunk') this.#events.onWritten(entry.hash);
+      if (isWrite && (!entry.collectable || this.catalog.hasStandalone(entry.hash))) {
+        this.#events.onStored(toDigest(entry.hash, entry.size));
+      }
       if (row?.encoding === 'chunked' && !this.isAt(entry.hash, row)) this.#events.onUnchunked(entry.hash, revision);
       if (entry.kind === 'damaged' && wasPresent) this.#events.onDamaged();
       if (entry.kind === 'deleted' && row !== undefined && !row.keyRecord) this.#events.onBlobDeleted();
@@ -131,8 +143,6 @@ export class ObjectRows {
         const isStandalone = row !== undefined && !row.collectable && (isIntact || entry.isConversion);
         const collectable = isStandalone ? undefined : entry.collectable;
         catalog.place(hash, rowOf(number, entry, collectable));
-        // A conversion does not veto a pending delete, so no write may be acknowledged because of it.
-        if (!collectable && !entry.isConversion) this.#events.onStored(toDigest(hash, entry.size));
         return isIntact && (!row.collectable || entry.collectable !== undefined);
       }
       case 'keyRecord':
@@ -142,7 +152,7 @@ export class ObjectRows {
         catalog.drop(hash);
         return row !== undefined;
       case 'damaged': {
-        const object = this.#byName.get(entry.object);
+        const object = this.#byName.get(entry.object) ?? this.#removed.get(entry.object);
         return object !== undefined && catalog.markDamaged(hash, { segment: object.number, offset: entry.offset });
       }
       case 'elsewhere':
@@ -166,11 +176,27 @@ export class ObjectRows {
   pack(row: ObjectRow, contents: Contents): void {
     const { number } = this.#add(row, contents.revision, contents);
     const replaced = new Set(contents.replaces.map((name) => this.#byName.get(name)?.number));
-    for (const entry of contents.entries()) {
-      if (!isPlaced(entry)) continue;
+    this.#applyOrDefer(contents, number, (entry) => {
+      if (!isPlaced(entry)) return;
       const current = this.catalog.find(entry.hash);
       if (current !== undefined && replaced.has(current.segment)) this.#move(number, entry, current);
-    }
+    });
+  }
+
+  #applyOrDefer(contents: Contents, number: number, apply: ApplyEntry): void {
+    const { loader } = this.catalog;
+    loader?.defer(contents, number, apply);
+    if (loader?.loadedFraction === 0) return;
+    for (const entry of contents.entries()) if (this.catalog.isLoaded(entry.hash)) apply(entry);
+  }
+
+  /** Reads the rows that these objects change off the main thread. Undefined if all rows are in memory. */
+  preload(objects: Iterable<Contents>): Promise<unknown> | undefined {
+    const { catalog } = this;
+    if (catalog.isInMemory) return undefined;
+    return catalog.preload(
+      [...objects].flatMap((contents) => contents.hashes().filter((hash) => catalog.isLoaded(hash))),
+    );
   }
 
   /** The row may have got its hint after the pack was built. */
@@ -180,35 +206,38 @@ export class ObjectRows {
 
   /** Call before `load`, with the objects that are still registered. */
   beginLoading(registered: ReadonlySet<string>): void {
-    this.#isLoading = true;
     for (const { name, number } of this.#byName.values()) if (!registered.has(name)) this.#gone.add(number);
   }
 
   /** Applies an object at startup. Objects must come in order of position, each pack after the objects it replaces. */
-  load(row: ObjectRow, position: number, contents: Contents): void {
-    if (row.packedAt === undefined) {
-      this.commit(row, position, contents);
-      return;
-    }
-    const { number } = this.#add(row, position, contents);
-    if (position <= this.#knownTo) {
-      this.#moveTo(number, contents);
-      return;
-    }
-    for (const entry of contents.entries()) {
+  load(row: ObjectRow, position: number, contents: Contents | CoveredObject): void {
+    const { number, isPack } = this.#add(row, position, contents);
+    const apply = isPack ? this.#replayPack(number) : this.#replayCommit(number);
+    if (!(contents instanceof Contents)) this.catalog.loader!.addCovered(contents, number, apply);
+    else if (isPack && position <= this.#knownTo) this.#moveTo(number, contents);
+    else this.#applyOrDefer(contents, number, apply);
+  }
+
+  #replayCommit(number: number): ApplyEntry {
+    return (entry) => this.#follow(number, entry, this.#find(entry.hash));
+  }
+
+  /** For a pack whose replaced objects this node has not seen. */
+  #replayPack(number: number): ApplyEntry {
+    return (entry) => {
       if (entry.kind === 'keyRecord') {
         this.#applyKeyRecord(number, entry);
       } else if (isPlaced(entry)) {
         this.catalog.place(entry.hash, rowOf(number, entry, entry.collectable));
       } else if (entry.kind === 'elsewhere') {
         const found = this.#find(entry.hash);
-        if (found === undefined) continue;
+        if (found === undefined) return;
         const { collectable, damaged } = entry;
         this.catalog.place(entry.hash, { ...found, collectable, damaged, encoding: found.encoding ?? entry.encoding });
       } else {
         this.#follow(number, entry, this.#find(entry.hash));
       }
-    }
+    };
   }
 
   /** Applies a pack that is not newer than the checkpoint. It only relocates blobs whose objects are gone. */
@@ -230,7 +259,12 @@ export class ObjectRows {
     }
     for (const number of this.#gone) this.remove(this.#byNumber.get(number)!.name);
     this.#gone.clear();
-    this.#isLoading = false;
+  }
+
+  /** Call when the catalog has loaded its last partition. */
+  endLazyLoad(): void {
+    for (const { number } of this.#removed.values()) this.catalog.usage.forget(number);
+    this.#removed.clear();
   }
 
   /** Forgets an object that is no longer registered. */
@@ -239,10 +273,15 @@ export class ObjectRows {
     if (object === undefined) return;
     this.#byName.delete(name);
     this.#byNumber.delete(object.number);
-    this.catalog.usage.forget(object.number);
+    if (this.catalog.isLoading) this.#removed.set(name, object);
+    else this.catalog.usage.forget(object.number);
   }
 
-  #add({ name, bytes, contentsBytes, packedAt }: ObjectRow, position: number, contents: Contents): LogObject {
+  #add(
+    { name, bytes, contentsBytes, packedAt }: ObjectRow,
+    position: number,
+    contents: Contents | CoveredObject,
+  ): LogObject {
     const isPack = packedAt !== undefined;
     const { count: entriesCount, remarksCount } = contents;
     const number = ++this.#lastNumber;

@@ -94,6 +94,7 @@ export class LostObjects {
 
   async #check(): Promise<Inventory> {
     const { kv, commitLog, rows, report } = this.deps;
+    await rows.catalog.waitWhileLoading();
     const inventory = await takeInventory(this.deps);
     const isMissing = new Set(inventory.missing.map(({ number }) => number));
     const lost = await findLostBlobs(this.deps, isMissing);

@@ -84,6 +84,7 @@ export class ObjectScrubber {
     }
     for (let after = typeof cursor === 'number' ? undefined : cursor; ; ) {
       const listed = await rows.catalog.list({ after, limit: limits.scrubListCountMax });
+      await rows.catalog.preload(listed.map(({ hash }) => hash));
       for (const { hash } of listed) {
         await pacing.pause(limits.bucketScrubBlobBytes);
         await this.#checkLarge(hash, pacing);
@@ -122,6 +123,7 @@ export class ObjectScrubber {
     const errors: Promise<CairnError>[] = [];
     const bytes = await objects.get(object.name, undefined, pacing);
     const contents = bytes && readContents(object.name, bytes);
+    if (contents !== undefined) await rows.preload([contents]);
     for (const { hash, row } of contents === undefined ? this.#rowsInto(object) : entriesOf(contents, object, rows)) {
       if (row.damaged) {
         if (contents && !pacing && (await this.#recover(object, bytes!, hash, row))) yield { row, isDamaged: false };

@@ -55,7 +55,7 @@ export class Packer {
   /** Runs one round of packing if it is worthwhile. Returns whether it did any work. */
   async packSome(): Promise<boolean> {
     const chosen = choosePack(this.#candidates());
-    if (chosen.length === 0) return this.#forgetRemarks();
+    if (chosen.length === 0) return !this.deps.rows.catalog.isLoading && this.#forgetRemarks();
     try {
       return await this.#packAll(chosen);
     } catch (error) {
@@ -125,6 +125,9 @@ export class Packer {
       if (source === undefined) this.#skipped.add(object.name);
       else sources.push(source);
     }
+    const { catalog } = this.deps.rows;
+    if (catalog.isLoading || !catalog.isInMemory)
+      for (const { contents } of sources) await catalog.preload(contents.hashes());
     await commitLog.recheckLostObjects();
     // This node has no rows for an object that it failed to read earlier, so packing it would drop live blobs.
     const known = sources.filter(({ object }) => !commitLog.isLost(object.name));
@@ -132,8 +135,10 @@ export class Packer {
   }
 
   #candidates(): (LogObject & Candidate)[] {
-    const { commitLog } = this.deps;
-    return this.#measured(({ name }) => !this.#skipped.has(name) && commitLog.maintains(sessionOf(name)));
+    const { commitLog, rows, session } = this.deps;
+    // Until all rows are loaded, the objects of other sessions would appear to be mostly dead.
+    const maintains = (writer: string) => (rows.catalog.isLoading ? writer === session : commitLog.maintains(writer));
+    return this.#measured(({ name }) => !this.#skipped.has(name) && maintains(sessionOf(name)));
   }
 
   #measured(isWanted: (object: LogObject) => boolean): (LogObject & Candidate)[] {

@@ -125,6 +125,7 @@ export class Rebuilder {
    */
   async rebuild({ signal, onMetadataIncomplete = async () => {} }: RebuildOptions = {}): Promise<Rebuilt> {
     const { kv, objects, fence } = this.deps;
+    await this.deps.rows.catalog.waitWhileLoading();
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
     const { unregistered, missing, isNewer } = await takeInventory(this.deps);

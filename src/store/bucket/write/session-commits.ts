@@ -49,6 +49,8 @@ export class SessionCommits {
     itemOf: (collectable: Collectable | undefined) => Promise<BlobItem>,
   ): Promise<boolean> {
     const { queue, rows, heartbeat, format, want } = this.deps;
+    const loading = rows.catalog.preload([hash]);
+    if (loading !== undefined) await loading;
     // Nothing may yield between the last check here and `tryBegin`.
     for (;;) {
       const waiting = this.#untilFree(hash);

@@ -36,7 +36,7 @@ export interface ChunkedWrite {
 
 export interface EncodableStore {
   readonly space: StoredSpace;
-  /** The number of chunked blobs, including damaged ones. */
+  /** The number of chunked blobs, including damaged ones. Infinite while the store is still loading its index. */
   readonly chunkedCount: number;
   readonly uses: Pick<BlobUses, 'tick' | 'idleSeconds'>;
   /** The name under which this process claims chunks. No other process uses it at the same time. */

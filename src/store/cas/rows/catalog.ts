@@ -71,6 +71,8 @@ export class Catalog {
   readonly #hidden = new Map<string, BlobRow>();
   /** During a checkpoint: the rows that were hidden at any time since it began. */
   #hiddenInSave: Map<string, BlobRow> | undefined;
+  /** Keys of hashes that an asynchronous lookup did not find in the index. */
+  readonly #misses = new Set<string>();
   #deletedCount = 0;
   #flushing: Promise<void> | undefined;
   #flushCount = 0;
@@ -116,7 +118,21 @@ export class Catalog {
 
   /** Whether a hash that misses in the table needs an index lookup. */
   #isElsewhere(hash: BlobHash): boolean {
-    return this.#memory.mayBeElsewhere(hash) && !this.#isPending(hashKey(hash));
+    if (!this.#memory.mayBeElsewhere(hash)) return false;
+    const key = hashKey(hash);
+    return !this.#isPending(key) && !this.#misses.has(key);
+  }
+
+  /** Whether no lookup reads the index. */
+  get isInMemory(): boolean {
+    return this.#memory.isComplete;
+  }
+
+  /** Reads these rows off the main thread, so that `find` does not block. Undefined if memory already has them. */
+  preload(hashes: readonly BlobHash[]): Promise<unknown> | undefined {
+    if (this.isInMemory) return undefined;
+    const elsewhere = hashes.filter((hash) => this.table.sizeOf(hash) < 0 && this.#isElsewhere(hash));
+    return elsewhere.length === 0 ? undefined : this.rows(elsewhere);
   }
 
   /** Where a blob is. May have to read the index, which blocks the event loop. */
@@ -183,10 +199,12 @@ export class Catalog {
     const rows = await this.#index.rows(hashes);
     // If a flush has ended meanwhile, these rows may be stale and must not be cached.
     if (flushCount !== this.#flushCount) return rows;
+    if (this.#misses.size >= limits.indexMissesCountMax) this.#misses.clear();
     for (const [i, row] of rows.entries()) {
       const hash = hashes[i]!;
-      if (row === undefined || this.#memory.table.sizeOf(hash) >= 0 || !this.#isEvictable(hash)) continue;
-      this.#memory.keep(hash, row, this.#isEvictable);
+      if (this.#memory.table.sizeOf(hash) >= 0 || !this.#isEvictable(hash)) continue;
+      if (row === undefined) this.#misses.add(hashKey(hash));
+      else this.#memory.keep(hash, row, this.#isEvictable);
     }
     return rows;
   }
@@ -209,6 +227,7 @@ export class Catalog {
 
   #markChanged(key: string): void {
     this.#changed.add(key);
+    this.#misses.delete(key);
     this.#unsaved.changes++;
     if (this.#changed.size === limits.indexLagRowsMax) this.onLag();
   }

@@ -4,7 +4,8 @@ import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../../../src/meta/kv.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
-import { BucketNodes, blobItem } from '../../../support/bucket-nodes.js';
+import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { blobItem } from '../../../support/fill-bucket.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 

@@ -3,7 +3,8 @@ import type { BlobStore } from '../../../../src/base/blob-store.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
-import { BucketNodes, blobItem } from '../../../support/bucket-nodes.js';
+import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { blobItem } from '../../../support/fill-bucket.js';
 import { seededRandom } from '../../../support/random.js';
 
 const random = seededRandom(1);

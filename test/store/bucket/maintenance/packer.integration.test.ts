@@ -4,7 +4,8 @@ import { limits } from '../../../../src/base/limits.js';
 import { Contents, type LogItem } from '../../../../src/store/bucket/format/log-object.js';
 import { choosePack } from '../../../../src/store/bucket/maintenance/packer.js';
 import { encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
-import { BucketNodes, blobItem } from '../../../support/bucket-nodes.js';
+import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { blobItem } from '../../../support/fill-bucket.js';
 import { seededRandom } from '../../../support/random.js';
 
 const kib = 1024;
