@@ -24,6 +24,7 @@ import { fileClients } from './scenarios/file-clients.js';
 import { fileDeletions } from './scenarios/file-deletions.js';
 import { fileEdits } from './scenarios/file-edits.js';
 import { findMissing } from './scenarios/find-missing.js';
+import { firstDeletion } from './scenarios/first-deletion.js';
 import { downloads, uploads } from './scenarios/grpc-streams.js';
 import { hashing } from './scenarios/hashing.js';
 import { httpReads } from './scenarios/http-reads.js';
@@ -129,6 +130,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'find-missing': (directory) => compare(findMissing(directory, quick ? 4 : 200), effort),
   'many-blobs': (directory) => manyBlobs(directory, quick ? few : tenMillion),
   collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
+  'first-deletion': (directory) => firstDeletion(directory, quick ? 1500 : 1_000_000, kept),
   'remote-cache': (directory) => remoteCache(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),
   'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),

@@ -2,9 +2,11 @@
 // rows. Blobs are appended directly to the log in large batches; the store indexes them when it is next opened.
 
 import { createHash, randomBytes } from 'node:crypto';
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { systemClock } from '../src/base/clock.js';
-import type { BlobHash } from '../src/base/digest.js';
+import { type BlobHash, toHash } from '../src/base/digest.js';
 import { limits } from '../src/base/limits.js';
 import { systemRandom } from '../src/base/random.js';
 import type { Chunk } from '../src/format/chunk/chunk.js';
@@ -28,8 +30,33 @@ const fileBytes = chunkBytes * chunkCount;
 const filesPerTransaction = 32;
 const transactionsInFlight = 16;
 
-/** Returns the file ids. */
-export async function fillWithFiles(data: string, count: number): Promise<string[]> {
+export interface FillOptions {
+  /** One file in this many is complete. The others have only what marking reads: a version row and a manifest. */
+  readonly filesPerComplete?: number;
+  /** A directory that caches filled stores between runs. */
+  readonly kept?: string | undefined;
+}
+
+/** Returns the ids of the complete files. */
+export async function fillWithFiles(
+  data: string,
+  count: number,
+  { filesPerComplete = 1, kept }: FillOptions = {},
+): Promise<string[]> {
+  if (kept === undefined) return fill(data, count, filesPerComplete);
+  const original = join(kept, `${count}-${filesPerComplete}`);
+  const idsPath = `${original}.ids.json`;
+  if (!existsSync(idsPath)) {
+    await mkdir(dirname(original), { recursive: true });
+    // Fails if the directory exists, for example after an interrupted fill.
+    await mkdir(original);
+    await writeFile(idsPath, JSON.stringify(await fill(original, count, filesPerComplete)));
+  }
+  await cp(original, data, { recursive: true });
+  return JSON.parse(await readFile(idsPath, 'utf8'));
+}
+
+async function fill(data: string, count: number, filesPerComplete: number): Promise<string[]> {
   const store = await openBenchStore(data);
   // The first collectable blob marks the directory as containing collectable blobs.
   await store.write(Buffer.from('collectable'), { collectable: true });
@@ -48,14 +75,18 @@ export async function fillWithFiles(data: string, count: number): Promise<string
     const start = Math.floor((index / count) * 2 ** 32);
     return `f_${start.toString(16).padStart(8, '0')}${randomBytes(4).toString('hex')}`;
   });
+  const complete = new Set(ids.filter((_, index) => index % filesPerComplete === 0));
   try {
     await concurrently(transactionsInFlight, Math.ceil(count / filesPerTransaction), async (turn) => {
       const files = ids.slice(turn * filesPerTransaction, (turn + 1) * filesPerTransaction);
-      const contents = await storeContents(log, files.length);
-      await kv.txn({ success: files.flatMap((id, i) => fileRows(id, contents[i]!)) });
+      const contents = await storeContents(
+        log,
+        files.map((id) => complete.has(id)),
+      );
+      await kv.txn({ success: files.flatMap((id, i) => fileRows(id, contents[i]!, complete.has(id))) });
     });
     const counts = new Map<string, number>();
-    for (const id of ids) counts.set(id.slice(0, 4), (counts.get(id.slice(0, 4)) ?? 0) + 1);
+    for (const id of complete) counts.set(id.slice(0, 4), (counts.get(id.slice(0, 4)) ?? 0) + 1);
     for (const [start, files] of counts) {
       const value = encodeCounts({ files, versions: files, chunks: files * chunkCount, bytes: files * fileBytes });
       await kv.txn({ success: [{ kind: 'put', key: fileKeys.countsOf(start), value }] });
@@ -65,11 +96,11 @@ export async function fillWithFiles(data: string, count: number): Promise<string
     await log.close();
   }
   await (await openBenchStore(data)).close();
-  return ids;
+  return [...complete];
 }
 
-/** Stores the contents of `count` files durably and returns their manifest roots. */
-async function storeContents(log: Log, count: number): Promise<BlobHash[]> {
+/** Stores the contents of files durably and returns their manifest roots. */
+async function storeContents(log: Log, areComplete: readonly boolean[]): Promise<BlobHash[]> {
   await log.waitForSpace();
   const writes: Promise<void>[] = [];
   const write = (bytes: Uint8Array) => {
@@ -77,11 +108,12 @@ async function storeContents(log: Log, count: number): Promise<BlobHash[]> {
     writes.push(log.append(packedBlobRecord(digest.hash, bytes, true), () => {}));
     return digest;
   };
-  const random = randomBytes(count * fileBytes);
-  const manifests = Array.from({ length: count }, (_, file) => {
+  const random = randomBytes(areComplete.length * fileBytes);
+  const manifests = areComplete.map((isComplete, file) => {
     const chunks = Array.from({ length: chunkCount }, (_, chunk): Chunk => {
       const start = file * fileBytes + chunk * chunkBytes;
       const bytes = random.subarray(start, start + chunkBytes);
+      if (!isComplete) return { digest: { hash: toHash(bytes), size: chunkBytes }, sha256: bytes };
       return { digest: write(bytes), sha256: createHash('sha256').update(bytes).digest() };
     });
     return write(encodeLeaf(chunks)).hash;
@@ -90,14 +122,16 @@ async function storeContents(log: Log, count: number): Promise<BlobHash[]> {
   return manifests;
 }
 
-function fileRows(fileId: string, root: BlobHash): Operation[] {
+function fileRows(fileId: string, root: BlobHash, isComplete: boolean): Operation[] {
   const manifest = { root, bytes: fileBytes, chunkCount };
   const latest = { version: 1, manifest, contentType: undefined, storedAt: 0 };
+  const version: Operation = { kind: 'put', key: fileKeys.version(fileId, 1), value: encodeVersionRow(latest) };
+  if (!isComplete) return [version];
   const sums = { versions: 1, chunks: chunkCount, bytes: fileBytes };
   const row: FileRow = { fileId, name: `file ${fileId}`, createdAt: 0, latest, ...sums };
   return [
     { kind: 'put', key: fileKeys.byId(fileId), value: encodeFileRow(row) },
     { kind: 'put', key: fileKeys.byName(row.name), value: encodeFileRow(row) },
-    { kind: 'put', key: fileKeys.version(fileId, 1), value: encodeVersionRow(latest) },
+    version,
   ];
 }

@@ -2,14 +2,11 @@
 // how the cost scales.
 
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { blobCount, deleteFile, pathOf, secondsFor } from '../deletions.js';
 import { concurrently, median } from '../harness.js';
 import { countGets, put } from '../load.js';
 import { blobsPerFile, fillWithFiles } from '../many-files.js';
@@ -45,9 +42,7 @@ export async function collection(
   const columns: string[][] = [];
   for (const count of files) {
     const data = join(directory, String(count));
-    const ids = await (kept === undefined
-      ? fillWithFiles(data, count)
-      : copyOfFilled(join(kept, String(count)), data, count));
+    const ids = await fillWithFiles(data, count, { kept });
     columns.push(await collect(data, ids, { seconds, waitsForScan }));
   }
   const row = (name: string, cells: readonly string[]) => `| ${name} | ${cells.join(' | ')} |`;
@@ -71,7 +66,6 @@ export async function collection(
 const rowNames = [
   'GET throughput during the full scan, relative to before',
   'share of all CPUs that the scan uses',
-  'first deletion of a blob after a start, seconds',
   'files deleted per second',
   'seconds from then until 99.9 % of their blobs are collected',
   'memory growth, MiB',
@@ -104,24 +98,11 @@ async function reading(server: ServerProcess, path: string, seconds: number): Pr
   };
 }
 
-async function copyOfFilled(kept: string, data: string, count: number): Promise<string[]> {
-  const idsPath = `${kept}.ids.json`;
-  if (!existsSync(idsPath)) {
-    await mkdir(dirname(kept), { recursive: true });
-    // Fails if the directory exists, for example after an interrupted fill.
-    await mkdir(kept);
-    await writeFile(idsPath, JSON.stringify(await fillWithFiles(kept, count)));
-  }
-  await cp(kept, data, { recursive: true });
-  return JSON.parse(await readFile(idsPath, 'utf8'));
-}
-
 async function collect(
   data: string,
   ids: readonly string[],
   { seconds, waitsForScan }: Pick<CollectionOptions, 'seconds' | 'waitsForScan'>,
 ): Promise<string[]> {
-  const first = await firstDeletion(data);
   const start = performance.now();
   const server = await spawnCairn(data, [defaultThreads]);
   const empty = await spawnCairn(`${data}.empty`, [defaultThreads]);
@@ -174,7 +155,6 @@ async function collect(
     return [
       `${kept.toFixed(2)}, ${formatBudget(kept, 0.9)}`,
       (median(taken) / availableParallelism()).toFixed(2),
-      formatNumber(first),
       formatNumber(deleted.length / deleting),
       formatNumber(collecting),
       formatNumber(most - before),
@@ -182,47 +162,6 @@ async function collect(
   } finally {
     await closeAll([server, empty]);
   }
-}
-
-/** Times the first blob deletion after startup, which must first compute reachability. */
-async function firstDeletion(data: string): Promise<number> {
-  const server = await spawnCairn(data, [defaultThreads]);
-  try {
-    return await secondsFor(() => deleteBlob(server));
-  } finally {
-    await server.close();
-  }
-}
-
-async function secondsFor(work: () => Promise<void>): Promise<number> {
-  const start = performance.now();
-  await work();
-  return (performance.now() - start) / 1000;
-}
-
-function pathOf(bytes: Uint8Array): string {
-  return `/blobs/${hashHex(digestBlob(bytes).hash)}`;
-}
-
-async function deleteBlob({ url }: ServerProcess): Promise<void> {
-  const bytes = randomBytes(readBytes);
-  await put(url + pathOf(bytes), bytes);
-  await remove(url + pathOf(bytes));
-}
-
-function deleteFile({ url }: ServerProcess, id: string): Promise<void> {
-  return remove(`${url}/api/v1/files/${id}`);
-}
-
-async function remove(url: string): Promise<void> {
-  const response = await fetch(url, { method: 'DELETE' });
-  await response.arrayBuffer();
-  if (!response.ok) throw new Error(`DELETE ${url}: ${response.status}`);
-}
-
-async function blobCount({ url }: ServerProcess): Promise<number> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
-  return Number(/^cairn_store_blobs (\d+)/m.exec(metrics)![1]);
 }
 
 function byEnd(one: string, other: string): number {

@@ -32,6 +32,7 @@ it('runs every scenario to its end', async () => {
     'Find',
     'Many',
     'Garbage',
+    'First',
     'Remote',
     'Build',
     'Build',

@@ -6,6 +6,7 @@ import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { type Random, systemRandom } from '../../src/base/random.js';
 import type { Chunking } from '../../src/format/chunk/chunking.js';
+import type { FileSystem } from '../../src/lib/log/file-system.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
 import { textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
@@ -30,6 +31,7 @@ import {
   MetadataRollbackGuard,
 } from '../../src/store/gc/known-metadata.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import { MarksFile } from '../../src/store/gc/marks-file.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';
 import { UsageMeter } from '../../src/store/gc/usage.js';
@@ -50,6 +52,8 @@ export interface RetainedDeps<Plain extends BlobStore>
   /** Metadata of another engine, instead of `rows`. */
   readonly kv?: KvStore | undefined;
   readonly storage?: KnownMetadataStorage | undefined;
+  /** Where `saveMarks` writes, in `/data`. */
+  readonly marksFs?: FileSystem | undefined;
   /** A kind of GC root to omit. */
   readonly forgets?: 'trees' | undefined;
   /** Wraps the reachability check. */
@@ -85,12 +89,20 @@ export async function openRetainedOver<Plain extends BlobStore>({
   kv: given,
   storage = memoryStorage(),
   forgets,
+  marksFs,
   adaptReachability = (reachability) => reachability,
   ...callbacks
 }: RetainedDeps<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
   const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
-  const reachability = new Reachability({ kv, clock, kinds });
+  const file =
+    marksFs &&
+    new MarksFile({
+      ...{ fs: marksFs, directory: '/data', kv, random, kinds, release: 'test' },
+      verifyMetadata: () => rollbackGuard.verify(),
+      onIgnored: () => {},
+    });
+  const reachability = new Reachability({ kv, clock, kinds, file });
   const shared = shareHolds(64);
   const holds = new Holds(shared, (need) => collector.release(need));
   const store = new RetainingStore({
@@ -110,6 +122,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const deps = { store, retention: store, kv, clock, random, chunking, budget };
   return {
     ...{ plain, kv, store, collector, holds, storage },
+    saveMarks: () => store.runExclusive(() => reachability.save()),
     usage: new UsageMeter({ kv, store: plain, kinds }),
     files: new FileService(deps),
     uploads: new UploadSessions({ ...deps, staging: new MemoryStaging(), isShared: () => false, report: () => {} }),

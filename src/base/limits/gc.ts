@@ -25,6 +25,15 @@ export const gcLimits = {
   /** Released roots, and candidate blobs of one root, tracked for incremental GC. Beyond either, a full GC runs. */
   releasedRootsCountMax: 100_000,
   gcCandidatesCountMax: 250_000,
+  /** Fewer GC marks than this are computed quickly, and are not saved. */
+  savedMarksCountMin: 10_000,
+  /** The marks are saved only if they take at most this share of the free disk space. */
+  savedMarksSpaceDivisor: 4,
+  /** How often a server checks whether it has marks to save, and the interval once it has tried to. */
+  marksCheckMilliseconds: minute,
+  marksSaveMilliseconds: hour,
+  /** How long a shutdown waits for the metadata to store the stamp of the marks. */
+  marksStampMilliseconds: 3 * second,
   /** Attempts at an explicit delete that races with writes of the same blobs, or with unresponsive servers. */
   deletionTriesCountMax: 3,
   /** Versions pruned per transaction. The rest of `kvOperationsCountMax` is left for other rows. */

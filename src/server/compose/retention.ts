@@ -20,7 +20,6 @@ import { evictWithChunks } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
 import { Collector } from '../../store/gc/collector.js';
 import { Holds } from '../../store/gc/holds.js';
-import { Reachability } from '../../store/gc/reachability.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
@@ -28,6 +27,7 @@ import { dataKinds } from '../data-kinds.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import type { Cache } from '../open/open-cache.js';
 import type { Foundation } from './foundation.js';
+import { composeMarks } from './marks.js';
 import { composeMetadataGuard } from './metadata-guard.js';
 import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
@@ -67,15 +67,12 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const closers = deps.closers.reserve();
 
   const kinds = dataKinds.roots({ store: blobs, kv });
-  const byMetadata = new Reachability({ kv, clock, kinds });
-  // A restore of etcd, also under running servers, interrupts the watch of these rows.
-  const { rows } = deps.nodeView;
-  if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
+  const guard = await composeMetadataGuard(deps);
+  const { reachability: byMetadata, keepMarks } = composeMarks(deps, kinds, guard);
   const reachability = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
   const findReferenced = async (candidates: readonly BlobHash[]) =>
     ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
 
-  const guard = await composeMetadataGuard(deps);
   const distrust = async (isHealthCheck = false) => {
     // On a bucket, another server may have withdrawn or restored the trust.
     if (guard.refusal !== undefined || (isHealthCheck && gc.inventory)) await guard.verify().catch(() => {});
@@ -97,6 +94,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
         onForced: () => forced.emit(),
       }),
   });
+
+  keepMarks(retaining, closers);
 
   const isMetadataTrusted = () => guard.refusal === undefined && gc.inventory?.isMetadataIncomplete !== true;
   const savings = backend.savings && composeSavings({ ...deps, store, retaining, isMetadataTrusted }, backend.savings);
@@ -156,7 +155,14 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
-      ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll, rollbackGuard: guard },
+      ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll },
+      rollbackGuard: {
+        check: guard.check,
+        trust() {
+          byMetadata.forget();
+          return guard.trust();
+        },
+      },
       isSuspended: () => !isMetadataTrusted(),
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
       onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),

@@ -86,11 +86,20 @@ export class Collector {
     this.#cancelFullScan = this.deps.clock.after(milliseconds, () => {
       const scanning = this.deps.scansAll()
         ? this.#inBackground(() => this.#fullScan(limits.backgroundPauseMillisecondsMax))
-        : Promise.resolve();
+        : this.#markAhead();
       void scanning.then(() => {
         if (!this.#isClosed) this.#scheduleFullScan(limits.fullGcMilliseconds);
       });
     });
+  }
+
+  /** Computes the marks, so that this server's first deletion does not have to. */
+  async #markAhead(): Promise<void> {
+    try {
+      await this.#lock.run(() => this.#sweep([], this.#pauser(limits.backgroundPauseMillisecondsMax)));
+    } catch {
+      // The first run that needs the marks tries again, and reports its failure.
+    }
   }
 
   /** Schedules an incremental run over the blobs that the referrer used to reference. */

@@ -1,5 +1,5 @@
-// The mark phase of GC: finds which blobs are reachable, and from which root. The first query reads all roots and marks
-// their blobs in memory, by root group. Later queries only apply the changes to the metadata.
+// The mark phase of GC: finds which blobs are reachable, and from which root. The first query loads the saved marks, or
+// else reads all roots and marks their blobs in memory, by root group. Later queries only apply the metadata's changes.
 //
 // Marks are never removed individually. When a group loses a root, its marks may be stale, so a query that depends on
 // them marks the group again from scratch. Each result is exact for one revision of the metadata. Queries must not
@@ -13,49 +13,17 @@ import { changesBetween } from '../../meta/changes-between.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import { keyText } from '../../meta/keys.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../meta/kv.js';
-import { HashGroups } from './hash-groups.js';
+import { MarkedGroups } from './marked-groups.js';
+import type { MarksFile } from './marks-file.js';
 import type { Root, RootKind } from './root.js';
-import { RootGroups } from './root-groups.js';
-import { rootRows } from './root-rows.js';
-
-/** A group gets a new number each time it is marked from scratch. */
-class MarkedGroups extends RootGroups {
-  readonly #isInUse = (group: number) => this.has(group);
-  readonly #blobs = new HashGroups({ keptWords: 2, isInUse: this.#isInUse });
-  /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
-  readonly #nodes = new HashGroups({ keptWords: 4, isInUse: this.#isInUse });
-  /** By group, a root with an unreadable tree node, which may therefore reference any blob. */
-  readonly unreadable = new Map<number, Root>();
-
-  override drop(group: number): void {
-    super.drop(group);
-    this.unreadable.delete(group);
-  }
-
-  groupsOf(blob: BlobHash): number[] {
-    return this.#blobs.groupsOf(blob);
-  }
-
-  /** Marks the blobs that are reachable from the root, and calls `onMark` with each. */
-  async mark(group: number, root: Root, onMark: (blob: BlobHash) => void = () => {}): Promise<void> {
-    const add = (blob: BlobHash) => {
-      this.#blobs.add(blob, group);
-      onMark(blob);
-    };
-    const enter = (node: BlobHash) => {
-      add(node);
-      return this.#nodes.add(node, group);
-    };
-    if (await root.mark({ enter, add })) return;
-    // If another root has failed meanwhile, the group is dropped, and the one that it was to replace remains.
-    if (this.has(group) && !this.unreadable.has(group)) this.unreadable.set(group, root);
-  }
-}
+import { type RootRowsOptions, rootRows } from './root-rows.js';
 
 export interface ReachabilityDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly kinds: readonly RootKind[];
+  /** Without it, each process marks all roots. */
+  readonly file?: Pick<MarksFile, 'load' | 'save' | 'remove'> | undefined;
 }
 
 /** Awaited periodically during a long scan of the roots. */
@@ -81,6 +49,11 @@ export class Reachability {
   /** The revision for which the marks are valid; undefined while they are incomplete. */
   #revision: number | undefined;
   #isForgotten = false;
+  /** False from `forget` until the next save. */
+  #trustsFile = true;
+  /** Whether the file has these marks, and the next start can do without older history. */
+  #isSaved = false;
+  #hasReplayFailed = false;
 
   constructor(private readonly deps: ReachabilityDeps) {}
 
@@ -91,7 +64,8 @@ export class Reachability {
     for (const group of [...this.#marked.unreadable.keys()]) await this.#markAgain(group, revision, { search });
     for (const blob of blobs) {
       for (const group of this.#marked.groupsOf(blob)) {
-        if (!search.reachable.has(hashKey(blob))) await this.#markAgain(group, revision, { search });
+        if (search.reachable.has(hashKey(blob))) break;
+        await this.#markAgain(group, revision, { search });
       }
     }
     return search.reachable;
@@ -103,20 +77,56 @@ export class Reachability {
     for (const group of [...this.#marked.unreadable.keys()]) await this.#markAgain(group, revision, { pause });
     const unreachable: BlobHash[] = [];
     for (const blob of blobs) {
-      let groups = this.#marked.groupsOf(blob);
-      while (groups.length > 0 && groups.every((group) => this.#marked.hasLostRoot(group))) {
-        await this.#markAgain(groups[0]!, revision, { pause });
-        groups = this.#marked.groupsOf(blob);
-      }
-      if (groups.length === 0) unreachable.push(blob);
+      const groups = this.#marked.groupsOf(blob);
+      const isStale = groups.every((group) => this.#marked.hasLostRoot(group));
+      if (isStale && !(await this.#isStillMarked(blob, groups, revision, pause))) unreachable.push(blob);
     }
-    for (const root of this.#marked.unreadable.values()) throw await unreadableRootError(root);
+    // Each of these groups was marked by this query, so its root is known.
+    for (const root of this.#marked.unreadable.values()) throw await unreadableRootError(root!);
     return unreachable;
+  }
+
+  /** Marks the groups again until one of them references the blob. */
+  async #isStillMarked(blob: BlobHash, groups: readonly number[], revision: number, pause?: Pause): Promise<boolean> {
+    for (const group of groups) {
+      const search = new Search([blob]);
+      await this.#markAgain(group, revision, { search, pause });
+      if (search.reachable.size > 0) return true;
+    }
+    return false;
+  }
+
+  /** Approximate, and 0 while the marks are incomplete. May be read at any time. */
+  get marksCount(): number {
+    return this.#revision === undefined || this.#isForgotten ? 0 : this.#marked.marksCount;
+  }
+
+  /** Yields arguments for `refresh`. May be advanced at any time. */
+  staleGroups(): Iterable<readonly number[]> {
+    return this.#marked.staleGroups();
+  }
+
+  /** A query that drops the marks of these groups' deleted roots, which otherwise stay until a query depends on them. */
+  async refresh(groups: readonly number[]): Promise<void> {
+    const revision = await this.#bringUpToDate();
+    for (const group of groups) if (this.#marked.hasLostRoot(group)) await this.#markAgain(group, revision, {});
+  }
+
+  /** Saves the marks as of the last query, if they are complete. Must not overlap with a query. */
+  async save(signal?: AbortSignal): Promise<void> {
+    if (this.#revision === undefined || this.#isForgotten || this.#isSaved) return;
+    const revision = await this.deps.file?.save({ marked: this.#marked, revision: this.#revision }, signal);
+    // The stamp may have gone into metadata that had just been replaced.
+    if (this.#isForgotten) return this.deps.file?.remove();
+    this.#revision = revision ?? this.#revision;
+    this.#trustsFile = true;
+    this.#isSaved = true;
   }
 
   /** Discards the marks. Call this, at any time, when the metadata may have been replaced and its revisions reset. */
   forget(): void {
     this.#isForgotten = true;
+    this.#trustsFile = false;
   }
 
   async *roots(): AsyncGenerator<Root> {
@@ -133,10 +143,26 @@ export class Reachability {
     if (last === revision) return revision;
     // If anything below fails, the marks are incomplete and must not be used.
     this.#revision = undefined;
+    this.#isSaved = false;
     let reached = last === undefined ? undefined : await this.#follow(last, revision);
+    reached ??= await this.#resume(pause);
     while (reached === undefined) reached = await this.#readAll(pause);
     this.#revision = reached;
     return reached;
+  }
+
+  /** Loads the saved marks, and brings them up to date. Returns the revision reached, or undefined if they are unusable. */
+  async #resume(pause?: Pause): Promise<number | undefined> {
+    const { kv, file } = this.deps;
+    if (!this.#trustsFile) return void (await file?.remove());
+    this.#marked = new MarkedGroups();
+    const saved = await file?.load();
+    if (saved === undefined) return undefined;
+    this.#marked = saved.marked;
+    // The history may contain a row that cannot be marked, and that has been deleted since.
+    const reached = this.#hasReplayFailed ? undefined : await this.#follow(saved.revision, await currentRevision(kv));
+    this.#isSaved = reached === saved.revision;
+    return reached ?? this.#readChanged(saved.revision, pause);
   }
 
   /** Applies changes from `last` to at least `revision`. Returns the revision reached, or undefined if compacted. */
@@ -151,6 +177,7 @@ export class Reachability {
       return Math.max(reached, revision);
     } catch (error) {
       if (errorCode(error) === 'out_of_range') return undefined;
+      this.#hasReplayFailed = true;
       throw error;
     }
   }
@@ -163,14 +190,46 @@ export class Reachability {
     }
   }
 
-  /** Marks all roots, and then applies the changes made meanwhile. Returns undefined if those have been compacted. */
-  async #readAll(pause?: Pause): Promise<number | undefined> {
+  #readAll(pause?: Pause): Promise<number | undefined> {
     this.#marked = new MarkedGroups();
+    return this.#scan({ pause }, (items) => Promise.all(items.map((item) => this.#mark(item))));
+  }
+
+  /** Catches up from revision `last` without the history: lists the keys of all roots, and marks only the newer ones. */
+  async #readChanged(last: number, pause?: Pause): Promise<number | undefined> {
+    const census = this.#marked.beginCensus();
+    let isConsistent = true;
+    const reached = await this.#scan({ pause, keysOnly: true }, async (items) => {
+      const changed: Uint8Array[] = [];
+      for (const { key, revision } of items) {
+        if (revision > last) changed.push(key);
+        else {
+          const group = this.#marked.find(this.#groupOf(key)!.prefix);
+          isConsistent &&= group !== undefined && census.count(group);
+        }
+      }
+      while (isConsistent && changed.length > 0) {
+        const rows = await Promise.all(
+          changed.splice(0, limits.rootsPerTurnCountMax).map((key) => this.deps.kv.get(key)),
+        );
+        await Promise.all(rows.map((row) => row && this.#mark(row)));
+        await pause?.();
+      }
+    });
+    census.end();
+    return isConsistent ? reached : undefined;
+  }
+
+  /** Visits all roots, and then applies the changes made meanwhile. Returns undefined if those have been compacted. */
+  async #scan(
+    options: RootRowsOptions,
+    visit: (items: readonly KeyValue[]) => Promise<unknown>,
+  ): Promise<number | undefined> {
     let reached: number | undefined = await currentRevision(this.deps.kv);
     let followedAt = this.deps.clock.monotonic();
     for (const { prefix } of this.deps.kinds) {
-      for await (const items of rootRows(this.deps.kv, prefix, { pause })) {
-        await Promise.all(items.map((item) => this.#mark(item)));
+      for await (const items of rootRows(this.deps.kv, prefix, options)) {
+        await visit(items);
         // Catch up before the history is compacted.
         if (this.deps.clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
         reached = await this.#follow(reached, await currentRevision(this.deps.kv));
@@ -215,14 +274,16 @@ export class Reachability {
     let isEmpty = true;
     try {
       for await (const items of rootRows(this.deps.kv, prefix, { revision, pause })) {
-        isEmpty = false;
-        const roots = items.map((item) => kind.root(item));
+        // One group's prefix may begin with another's.
+        const roots = items.filter(({ key }) => kind.groupOf(keyText(key)) === prefix).map((item) => kind.root(item));
+        isEmpty &&= roots.length === 0;
         await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.record(blob, root))));
       }
     } catch (error) {
       this.#marked.drop(group);
       throw error;
     }
+    this.#isSaved = false;
     this.#marked.drop(old);
     this.#marked.keep(group);
     if (isEmpty) this.#marked.drop(group);

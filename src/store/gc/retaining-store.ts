@@ -182,6 +182,11 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#deletions.runExclusive(() => this.#findCandidates(blobs, true, () => nextTurn()));
   }
 
+  /** Runs work that must not overlap with a reachability query. Deletes wait meanwhile. */
+  runExclusive(work: () => Promise<void>): Promise<void> {
+    return this.#deletions.runExclusive(work);
+  }
+
   /** Describes a root that references the blob, for display; undefined if there is none. */
   referrersOf(blob: BlobHash): Promise<string | undefined> {
     return this.#deletions.runExclusive(async () =>

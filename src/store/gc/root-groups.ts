@@ -4,10 +4,16 @@
 
 import { hash } from 'node:crypto';
 import { toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
+import type { NextFrame } from './frame-file.js';
 import { HashGroups } from './hash-groups.js';
 import type { RootKind } from './root.js';
 
 const groupsPerBlock = 64;
+const blocksPerFrame = 64;
+/** Numbers are stored in 32 bits. A table that has used half of them is not decoded, so that numbering starts over. */
+const decodedNumberMax = 2 ** 31;
 const states = { dropped: 0, exact: 1, hasLostRoot: 2 } as const;
 
 /** Groups with consecutive numbers. It is freed when all of them are dropped. */
@@ -17,6 +23,19 @@ interface Block {
   /** The concatenated prefixes, and the offset at which each ends. */
   prefixes: string;
   readonly ends: Uint32Array;
+  /** How many times a root was marked in each group: at least once for each of its roots. */
+  readonly rootCounts: Uint32Array;
+}
+
+/** A block's index, and its columns. Kinds are indexes. */
+type BlockJson = [index: number, states: number[], kinds: number[], prefixes: string, ends: number[], counts: number[]];
+
+/** Counts the roots that remain of those that were marked, to find deleted ones without the metadata's history. */
+export interface Census {
+  /** Returns false if the group now has more roots than were marked, so that the marks cannot be trusted. */
+  count(group: number): boolean;
+  /** Records a lost root in each group that has fewer. */
+  end(): void;
 }
 
 export class RootGroups {
@@ -79,6 +98,69 @@ export class RootGroups {
     this.#blockOf(group)!.states[group % groupsPerBlock] = states.hasLostRoot;
   }
 
+  /** Yields the groups that have lost a root, a few at a time. The table may change in between. */
+  *staleGroups(): Generator<number[]> {
+    for (const index of [...this.#blocks.keys()]) {
+      if (this.#blocks.get(index)?.states.includes(states.hasLostRoot))
+        yield groupsIn(index).filter((group) => this.hasLostRoot(group));
+    }
+  }
+
+  protected countRoot(group: number): void {
+    this.#blockOf(group)!.rootCounts[group % groupsPerBlock]!++;
+  }
+
+  /** Roots that are marked after this call are not part of the census. */
+  beginCensus(): Census {
+    const missing = new Map([...this.#blocks].map(([index, block]) => [index, block.rootCounts.slice()]));
+    return {
+      count(group) {
+        const counts = missing.get(blockIndex(group));
+        return counts !== undefined && counts[group % groupsPerBlock]!-- > 0;
+      },
+      end: () => {
+        for (const [index, counts] of missing)
+          for (const group of groupsIn(index))
+            if (counts[group % groupsPerBlock]! > 0 && this.has(group)) this.recordLostRoot(group);
+      },
+    };
+  }
+
+  /** Yields the frames that `decode` reads. The table must not change until the last one is written. */
+  *encode(kinds: readonly RootKind[]): Generator<Uint8Array> {
+    const all = [...this.#blocks];
+    yield encodeJsonRow({ lastGroup: this.#lastNumber, blocksCount: all.length });
+    for (let at = 0; at < all.length; at += blocksPerFrame) {
+      const blocks = all.slice(at, at + blocksPerFrame).map(([index, block]): BlockJson => {
+        const kindIndexes = Array.from(block.kinds, (kind) => kinds.indexOf(kind));
+        return [index, [...block.states], kindIndexes, block.prefixes, [...block.ends], [...block.rootCounts]];
+      });
+      yield encodeJsonRow({ blocks });
+    }
+    yield* this.#byPrefix.encode();
+  }
+
+  /** Fills a new table. */
+  async decode(next: NextFrame, kinds: readonly RootKind[]): Promise<void> {
+    const { lastGroup, blocksCount } = decodeJsonRow(await next()) as { lastGroup: number; blocksCount: number };
+    if (lastGroup > decodedNumberMax) throw new CairnError('out_of_range', 'the root groups must be renumbered');
+    this.#lastNumber = lastGroup;
+    this.#hasDropped = true;
+    while (this.#blocks.size < blocksCount) {
+      const { blocks } = decodeJsonRow(await next()) as { blocks: BlockJson[] };
+      for (const [index, blockStates, kindIndexes, prefixes, ends, counts] of blocks) {
+        this.#blocks.set(index, {
+          states: new Uint8Array(blockStates),
+          kinds: kindIndexes.map((kind) => kinds[kind]!),
+          prefixes,
+          ends: new Uint32Array(ends),
+          rootCounts: new Uint32Array(counts),
+        });
+      }
+    }
+    await this.#byPrefix.decode(next);
+  }
+
   #stateOf(group: number): number {
     return this.#blockOf(group)?.states[group % groupsPerBlock] ?? states.dropped;
   }
@@ -92,8 +174,18 @@ function blockIndex(group: number): number {
   return Math.floor(group / groupsPerBlock);
 }
 
+function groupsIn(index: number): number[] {
+  return Array.from({ length: groupsPerBlock }, (_, row) => index * groupsPerBlock + row);
+}
+
 function emptyBlock(): Block {
-  return { states: new Uint8Array(groupsPerBlock), kinds: [], prefixes: '', ends: new Uint32Array(groupsPerBlock) };
+  return {
+    states: new Uint8Array(groupsPerBlock),
+    kinds: [],
+    prefixes: '',
+    ends: new Uint32Array(groupsPerBlock),
+    rootCounts: new Uint32Array(groupsPerBlock),
+  };
 }
 
 function hashOf(prefix: string) {

@@ -8,6 +8,8 @@ import type { KeyValue, KvStore } from '../../meta/kv.js';
 export interface RootRowsOptions {
   /** The snapshot to read. By default each page is read at the latest revision. */
   readonly revision?: number | undefined;
+  /** Leaves the values empty, and yields whole pages. */
+  readonly keysOnly?: boolean | undefined;
   /** Awaited after each batch. The default yields to the event loop. */
   readonly pause?: (() => Promise<void>) | undefined;
 }
@@ -16,13 +18,14 @@ export interface RootRowsOptions {
 export async function* rootRows(
   kv: Pick<KvStore, 'range'>,
   prefix: string,
-  { revision, pause = nextTurn }: RootRowsOptions = {},
+  { revision, keysOnly, pause = nextTurn }: RootRowsOptions = {},
 ): AsyncGenerator<readonly KeyValue[]> {
+  const step = keysOnly ? limits.kvPageCountMax : limits.rootsPerTurnCountMax;
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
-    const page = await kv.range(prefixRange(textKey(prefix)), { after, revision });
-    for (let at = 0; at < page.items.length; at += limits.rootsPerTurnCountMax) {
-      yield page.items.slice(at, at + limits.rootsPerTurnCountMax);
+    const page = await kv.range(prefixRange(textKey(prefix)), { after, revision, keysOnly });
+    for (let at = 0; at < page.items.length; at += step) {
+      yield page.items.slice(at, at + step);
       await pause();
     }
     after = page.items.at(-1)?.key;

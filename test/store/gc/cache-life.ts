@@ -107,7 +107,7 @@ export class CacheLife {
     });
     const retained = await openRetainedOver({
       chunking: { kind: 'fastcdc', averageBytes: 2048 },
-      ...{ clock, random, plain: local, rows: this.#rows, storage: this.#place },
+      ...{ clock, random, plain: local, rows: this.#rows, storage: this.#place, marksFs: this.#disk.fs },
       adapt: (store, holds) => new LeasingStore({ store, leases: new Leases(shared), holds }),
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
       adaptReachability: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,
@@ -130,6 +130,7 @@ export class CacheLife {
         await this.#stop();
       }
       this.#machine = await this.start();
+      await this.#machine.collector.collectAll();
       await this.#check();
     } finally {
       isOver = true;
@@ -396,6 +397,7 @@ export class CacheLife {
 
   async #collect(): Promise<void> {
     await this.#machine.collector.collectAll();
+    await this.#machine.saveMarks();
   }
 
   async #wait(): Promise<void> {

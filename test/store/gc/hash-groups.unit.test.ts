@@ -25,3 +25,15 @@ itRandom('returns exactly the groups that have a hash and are in use', 4, (rando
     }
   }
 });
+
+itRandom('adds a hash that very many groups share without visiting them all', 1, (random) => {
+  let visitsCount = 0;
+  const table = new HashGroups({ keptWords: 2, isInUse: (group) => ++visitsCount > 0 && group !== 3 });
+  const hash = toHash(random.bytes(32));
+  const groups = Array.from({ length: 5000 }, (_, index) => index + 1);
+  expect(groups.every((group) => table.add(hash, group))).toBe(true);
+  expect(visitsCount).toBeLessThan(100 * groups.length);
+  groups.splice(2, 1);
+  expect(groups.some((group) => table.add(hash, group))).toBe(false);
+  expect(table.groupsOf(hash).sort((a, b) => a - b)).toEqual(groups);
+});

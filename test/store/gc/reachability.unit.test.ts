@@ -2,9 +2,8 @@
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { type BlobHash, hashKey, toHash } from '../../../src/base/digest.js';
+import { type BlobHash, hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
@@ -12,42 +11,7 @@ import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import type { RootKind } from '../../../src/store/gc/root.js';
 import { itRandom } from '../../support/it-random.js';
-
-const blobs = Array.from({ length: 40 }, (_, i) => hashBytes(Buffer.from(`${i}`)));
-
-function hashesIn(value: Uint8Array): BlobHash[] {
-  return Array.from({ length: value.length / 32 }, (_, i) => toHash(value.slice(32 * i, 32 * i + 32)));
-}
-
-/** Rows `PREFIX/GROUP/NAME`. */
-class TestRoots implements RootKind {
-  /** The keys of the rows that were marked. */
-  read: string[] = [];
-  /** Unreadable blobs, which may reference any other blob. */
-  missing: BlobHash | undefined;
-  /** Runs while the next row is being marked. */
-  meanwhile = async () => {};
-
-  constructor(readonly prefix: string) {}
-
-  groupOf = (key: string) => key.slice(0, this.prefix.length + 2);
-
-  root = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }) => {
-    const name = Buffer.from(key).toString();
-    return {
-      mark: async (marks: { add(blob: BlobHash): void }) => {
-        this.read.push(name);
-        const { meanwhile } = this;
-        this.meanwhile = async () => {};
-        await meanwhile();
-        const reachability = hashesIn(value);
-        for (const blob of reachability) marks.add(blob);
-        return !reachability.some((blob) => this.missing !== undefined && hashKey(blob) === hashKey(this.missing));
-      },
-      describe: async () => name,
-    };
-  };
-}
+import { blobs, hashesIn, TestRoots } from './test-roots.js';
 
 async function begin() {
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
@@ -145,6 +109,16 @@ it('finds unreachable blobs by rereading only the groups that have lost a root',
   expect(await reachability.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
   expect(await reachability.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
   expect(files.read).toEqual(['file/b/2', 'file/b/2', 'file/b/2']);
+});
+
+it("forgets a deleted root whose group's prefix begins with another's", async () => {
+  const { put, remove, reachability, kinds } = await begin();
+  kinds[0].groupOf = (key) => key;
+  await put('file/a', 1);
+  await put('file/ab', 2);
+  await reachability.find([blobs[1]!]);
+  await remove('file/ab');
+  expect(await reachability.findUnreachable(blobs.slice(1, 3))).toEqual([blobs[2]]);
 });
 
 it('trusts no mark of a group with an unreadable root', async () => {

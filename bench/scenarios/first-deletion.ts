@@ -1,0 +1,77 @@
+// Measures the first deletion after a start, which needs the GC marks, and the memory that marking and collecting take.
+
+import { readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { currentRevision } from '../../src/meta/current-revision.js';
+import { LevelKv } from '../../src/meta/level-kv.js';
+import { blobCount, deleteBlob, deleteFile, secondsFor } from '../deletions.js';
+import { concurrently } from '../harness.js';
+import { blobsPerFile, fillWithFiles } from '../many-files.js';
+import { processorSeconds, residentMib, type ServerProcess, spawnCairn } from '../processes.js';
+import { formatNumber } from '../report.js';
+import { defaultThreads } from '../servers.js';
+
+const filesPerComplete = 100;
+const deletesInFlight = 32;
+const budget = { seconds: 5, mib: 500 };
+
+/** Returns the report section. */
+export async function firstDeletion(directory: string, files: number, kept?: string): Promise<string> {
+  const data = join(directory, 'data');
+  const ids = await fillWithFiles(data, files, { filesPerComplete, kept });
+  const kill = (server: ServerProcess) => server.kill();
+  const rows = [
+    await measureStart(data, 'without saved marks', (server) => server.close()),
+    await measureStart(data, `after a shutdown; then ${formatNumber(ids.length)} files are collected`, kill, ids),
+    await measureStart(data, 'after SIGKILL, with those changes in the history', kill),
+  ];
+  await compactHistory(data);
+  rows.push(await measureStart(data, 'after SIGKILL, with the history compacted', kill));
+  const { size } = await stat(join(data, 'marks'));
+  return [
+    `## First deletion after a start: ${formatNumber(files)} files, each of ${blobsPerFile} blobs`,
+    '',
+    `One server with its default workers. The store is written directly. Each file has what marking reads: a version row and a manifest of distinct chunks. Only one file in ${filesPerComplete} also has its name and its chunks stored. Memory is the peak resident size, and its growth since the server became ready. The saved marks take ${formatNumber(size / 2 ** 20)} MiB.`,
+    '',
+    `| start | seconds | CPU seconds | peak MiB | growth, MiB | ≤ ${budget.seconds} s | growth ≤ ${budget.mib} MiB |`,
+    '|---|---:|---:|---:|---:|---|---|',
+    ...rows,
+    '',
+  ].join('\n');
+}
+
+/** Returns a row of the table. Only the memory includes collecting the `deleted` files. */
+async function measureStart(
+  data: string,
+  name: string,
+  stop: (server: ServerProcess) => Promise<void>,
+  deleted: readonly string[] = [],
+): Promise<string> {
+  const server = await spawnCairn(data, [defaultThreads]);
+  try {
+    const [idleMib, idleSeconds] = [await residentMib(server), await processorSeconds(server)];
+    const seconds = await secondsFor(() => deleteBlob(server));
+    const processor = (await processorSeconds(server)) - idleSeconds;
+    const left = (await blobCount(server)) - Math.floor(0.99 * deleted.length * blobsPerFile);
+    await concurrently(deletesInFlight, deleted.length, (index) => deleteFile(server, deleted[index]!));
+    while ((await blobCount(server)) > left) await sleep(100);
+    const peak = Number(/VmHWM:\s+(\d+)/.exec(await readFile(`/proc/${server.pid}/status`, 'utf8'))![1]) / 1024;
+    const figures = [seconds, processor, peak, peak - idleMib].map(formatNumber);
+    const verdicts = [seconds <= budget.seconds, peak - idleMib <= budget.mib].map((isMet) =>
+      isMet ? 'met' : '**missed**',
+    );
+    return `| ${[name, ...figures, ...verdicts].join(' | ')} |`;
+  } finally {
+    await stop(server);
+  }
+}
+
+async function compactHistory(data: string): Promise<void> {
+  const kv = await LevelKv.open({ directory: join(data, 'meta'), nodeId: 'bench' });
+  try {
+    await kv.compact(await currentRevision(kv));
+  } finally {
+    await kv.close();
+  }
+}

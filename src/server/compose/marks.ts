@@ -1,0 +1,48 @@
+// Builds the mark phase of GC: the marks, their file, and the events after which they cannot be trusted.
+
+import type { BackgroundTime } from '../../base/async/background-time.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { MarksFile } from '../../store/gc/marks-file.js';
+import { MarksKeeper } from '../../store/gc/marks-keeper.js';
+import { Reachability } from '../../store/gc/reachability.js';
+import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import type { RootKind } from '../../store/gc/root.js';
+import type { Closers } from '../open/closers.js';
+import { version } from '../version.js';
+import type { Foundation } from './foundation.js';
+import type { MetadataGuard } from './metadata-guard.js';
+
+export interface MarksComposition {
+  readonly reachability: Reachability;
+  /** Starts their upkeep. Add the closers of everything that deletes blobs afterwards, so that it stops first. */
+  keepMarks(retaining: Pick<RetainingStore, 'runExclusive'>, closers: Closers): void;
+}
+
+export function composeMarks(
+  deps: Foundation & { readonly background: BackgroundTime },
+  kinds: readonly RootKind[],
+  guard: MetadataGuard,
+): MarksComposition {
+  const { config, logger, kv, clock, random, background } = deps;
+  const file = new MarksFile({
+    ...{ fs: nodeFileSystem, directory: config.data, kv, random, kinds, release: version },
+    verifyMetadata: () => guard.verify(),
+    onIgnored: (reason) => logger.info({ reason }, 'ignoring the saved GC marks'),
+  });
+  const reachability = new Reachability({ kv, clock, kinds, file: config.store === undefined ? file : undefined });
+  return {
+    reachability,
+    keepMarks(retaining, closers) {
+      // A restore of etcd, also under running servers, interrupts the watch of these rows.
+      const { rows } = deps.nodeView;
+      if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || reachability.forget()));
+      const keeper = new MarksKeeper({
+        ...{ reachability, clock, background },
+        runExclusive: (work) => retaining.runExclusive(work),
+        onFailed: (err) => logger.warn({ err }, 'saving the GC marks failed'),
+      });
+      keeper.start();
+      closers.add(() => keeper.close());
+    },
+  };
+}
