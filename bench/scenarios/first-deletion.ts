@@ -8,7 +8,7 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { blobCount, deleteBlob, deleteFile, secondsFor } from '../deletions.js';
 import { concurrently } from '../harness.js';
 import { blobsPerFile, fillWithFiles } from '../many-files.js';
-import { processorSeconds, residentMib, type ServerProcess, spawnCairn } from '../processes.js';
+import { processorSeconds, type ServerProcess, spawnCairn } from '../processes.js';
 import { formatNumber } from '../report.js';
 import { defaultThreads } from '../servers.js';
 
@@ -32,10 +32,10 @@ export async function firstDeletion(directory: string, files: number, kept?: str
   return [
     `## First deletion after a start: ${formatNumber(files)} files, each of ${blobsPerFile} blobs`,
     '',
-    `One server with its default workers. The store is written directly. Each file has what marking reads: a version row and a manifest of distinct chunks. Only one file in ${filesPerComplete} also has its name and its chunks stored. Memory is the peak resident size, and its growth since the server became ready. The saved marks take ${formatNumber(size / 2 ** 20)} MiB.`,
+    `One server with its default workers. The store is written directly. Each file has what marking reads: a version row and a manifest of distinct chunks. Only one file in ${filesPerComplete} also has its name and its chunks stored. Memory is the peak resident size, and its growth since the server became ready. Mapped files are LevelDB's tables in the page cache, at the end of the run. The saved marks take ${formatNumber(size / 2 ** 20)} MiB.`,
     '',
-    `| start | seconds | CPU seconds | peak MiB | growth, MiB | ≤ ${budget.seconds} s | growth ≤ ${budget.mib} MiB |`,
-    '|---|---:|---:|---:|---:|---|---|',
+    `| start | seconds, ≤ ${budget.seconds} | CPU seconds | peak MiB | growth, ≤ ${budget.mib} MiB | growth without mapped files |`,
+    '|---|---:|---:|---:|---:|---:|',
     ...rows,
     '',
   ].join('\n');
@@ -50,21 +50,33 @@ async function measureStart(
 ): Promise<string> {
   const server = await spawnCairn(data, [defaultThreads]);
   try {
-    const [idleMib, idleSeconds] = [await residentMib(server), await processorSeconds(server)];
+    const [idle, idleSeconds] = [await memoryMib(server), await processorSeconds(server)];
     const seconds = await secondsFor(() => deleteBlob(server));
     const processor = (await processorSeconds(server)) - idleSeconds;
     const left = (await blobCount(server)) - Math.floor(0.99 * deleted.length * blobsPerFile);
     await concurrently(deletesInFlight, deleted.length, (index) => deleteFile(server, deleted[index]!));
     while ((await blobCount(server)) > left) await sleep(100);
-    const peak = Number(/VmHWM:\s+(\d+)/.exec(await readFile(`/proc/${server.pid}/status`, 'utf8'))![1]) / 1024;
-    const figures = [seconds, processor, peak, peak - idleMib].map(formatNumber);
-    const verdicts = [seconds <= budget.seconds, peak - idleMib <= budget.mib].map((isMet) =>
-      isMet ? 'met' : '**missed**',
-    );
-    return `| ${[name, ...figures, ...verdicts].join(' | ')} |`;
+    const { peak, mapped } = await memoryMib(server);
+    const growth = peak - idle.resident;
+    const cells = [
+      judged(seconds, budget.seconds),
+      ...[processor, peak].map(formatNumber),
+      ...[growth, growth - (mapped - idle.mapped)].map((mib) => judged(mib, budget.mib)),
+    ];
+    return `| ${name} | ${cells.join(' | ')} |`;
   } finally {
     await stop(server);
   }
+}
+
+function judged(value: number, most: number): string {
+  return `${formatNumber(value)}${value > most ? ' **missed**' : ''}`;
+}
+
+async function memoryMib({ pid }: ServerProcess) {
+  const status = await readFile(`/proc/${pid}/status`, 'utf8');
+  const mib = (field: string) => Number.parseInt(status.split(`${field}:`)[1]!, 10) / 1024;
+  return { resident: mib('VmRSS'), peak: mib('VmHWM'), mapped: mib('RssFile') };
 }
 
 async function compactHistory(data: string): Promise<void> {

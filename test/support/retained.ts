@@ -41,7 +41,7 @@ import { MemoryStore } from './memory-store.js';
 const smallChunks = { kind: 'fastcdc', averageBytes: 1024 } as const;
 
 export interface RetainedDeps<Plain extends BlobStore>
-  extends Partial<Pick<CollectorDeps, 'onCollected' | 'onFailed'>> {
+  extends Partial<Pick<CollectorDeps, 'onCollected' | 'onFailed' | 'scansAll'>> {
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
   readonly chunking?: Chunking | undefined;

@@ -33,7 +33,7 @@ export const gcLimits = {
   marksCheckMilliseconds: minute,
   marksSaveMilliseconds: hour,
   /** How long a shutdown waits for the metadata to store the stamp of the marks. */
-  marksStampMilliseconds: 3 * second,
+  marksStampMilliseconds: 10 * second,
   /** Attempts at an explicit delete that races with writes of the same blobs, or with unresponsive servers. */
   deletionTriesCountMax: 3,
   /** Versions pruned per transaction. The rest of `kvOperationsCountMax` is left for other rows. */

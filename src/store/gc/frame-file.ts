@@ -9,7 +9,7 @@ import type { FileSystem } from '../../lib/log/file-system.js';
 const headerBytes = 8;
 const writeBytesMin = 64 * 1024;
 
-/** Returns the next payload, in an `ArrayBuffer` of its own. Throws `corrupt` if it is damaged or missing. */
+/** Returns the next payload, which is aligned and valid until the next call. Throws `corrupt` if it is damaged or missing. */
 export type NextFrame = () => Promise<Uint8Array>;
 
 /** Replaces the file atomically and durably. Calls for the same path must not overlap. */
@@ -55,18 +55,20 @@ export async function readFrames<T>(
   try {
     const size = await file.size();
     let [position, checksum] = [0, 0];
+    let buffer = Buffer.alloc(0);
     const read = async (length: number) => {
       if (position + length > size) throw new CairnError('corrupt', `${path} is truncated`);
-      const bytes = Buffer.alloc(length);
+      if (buffer.length < length) buffer = Buffer.alloc(length);
+      const bytes = buffer.subarray(0, length);
       position += await file.read(bytes, position);
       return bytes;
     };
     return await decode(async () => {
       const header = await read(headerBytes);
+      const expected = header.readUInt32LE(4);
       const frame = await read(header.readUInt32LE(0));
       checksum = crc32(frame, checksum);
-      if (frame.length === 0 || checksum !== header.readUInt32LE(4))
-        throw new CairnError('corrupt', `${path} is damaged`);
+      if (frame.length === 0 || checksum !== expected) throw new CairnError('corrupt', `${path} is damaged`);
       return frame;
     });
   } finally {

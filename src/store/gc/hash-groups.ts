@@ -9,6 +9,7 @@
 import type { BlobHash } from '../../base/digest.js';
 import type { NextFrame } from './frame-file.js';
 import { hashWord } from './hash-set.js';
+import { allocateWords, freeWords } from './mapped-words.js';
 
 const shardsCount = 256;
 const slotsCountMin = 16;
@@ -81,14 +82,15 @@ class Shard {
   }
 
   encode(): Uint8Array {
-    return new Uint8Array(this.#words.buffer);
+    return new Uint8Array(this.#words.buffer, 0, this.#words.byteLength);
   }
 
   decode(frame: Uint8Array): void {
-    const words = new Uint32Array(frame.buffer);
+    const words = new Uint32Array(frame.buffer, frame.byteOffset, frame.length / 4);
     let taken = 0;
     for (let at = 0; at < words.length; at += this.#slotWords) if (words[at] !== 0) taken++;
-    this.#words = words;
+    this.#words = allocateWords(words.length);
+    this.#words.set(words);
     this.#slotsCount = words.length / this.#slotWords;
     this.#taken = taken;
   }
@@ -156,7 +158,7 @@ class Shard {
 
   #next(at: number): number {
     const next = at + this.#slotWords;
-    return next === this.#words.length ? 0 : next;
+    return next === this.#slotsCount * this.#slotWords ? 0 : next;
   }
 
   #isOf(hash: BlobHash, key: number, at: number): boolean {
@@ -176,13 +178,14 @@ class Shard {
       this.#taken -= 1;
     }
     this.#slotsCount = Math.max(slotsCountMin, Math.ceil((this.#taken + 1) / loadAfterGrowth));
-    this.#words = new Uint32Array(this.#slotsCount * this.#slotWords);
+    this.#words = allocateWords(this.#slotsCount * this.#slotWords);
     for (let from = 0; from < old.length; from += this.#slotWords) {
       if (old[from] === 0) continue;
       let at = this.#home(old[from + 1]!);
       while (this.#words[at] !== 0) at = this.#next(at);
       for (let i = 0; i < this.#slotWords; i++) this.#words[at + i] = old[from + i]!;
     }
+    freeWords(old);
   }
 }
 

@@ -3,7 +3,7 @@
 // A group is identified by its number, which starts at 1 and is never reused.
 
 import { hash } from 'node:crypto';
-import { toHash } from '../../base/digest.js';
+import { type BlobHash, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import type { NextFrame } from './frame-file.js';
@@ -43,6 +43,8 @@ export class RootGroups {
   readonly #byPrefix = new HashGroups({ keptWords: 2, isInUse: (group) => this.has(group) });
   #lastNumber = 0;
   #hasDropped = false;
+  /** Scans visit the roots of a group one after the other. */
+  #lastHashed: { readonly prefix: string; readonly hash: BlobHash } | undefined;
 
   /** Creates a group that `find` does not return until it is passed to `keep`. */
   begin(kind: RootKind, prefix: string): number {
@@ -60,7 +62,7 @@ export class RootGroups {
 
   /** The caller must first drop any other kept group with the same prefix. */
   keep(group: number): void {
-    this.#byPrefix.add(hashOf(this.prefixOf(group)), group);
+    this.#byPrefix.add(this.#hashOf(this.prefixOf(group)), group);
   }
 
   drop(group: number): void {
@@ -71,7 +73,7 @@ export class RootGroups {
   }
 
   find(prefix: string): number | undefined {
-    return this.#byPrefix.groupsOf(hashOf(prefix)).find((group) => this.prefixOf(group) === prefix);
+    return this.#byPrefix.groupsOf(this.#hashOf(prefix)).find((group) => this.prefixOf(group) === prefix);
   }
 
   /** Whether a group that `begin` returned has not been dropped. The other methods require that. */
@@ -161,6 +163,13 @@ export class RootGroups {
     await this.#byPrefix.decode(next);
   }
 
+  #hashOf(prefix: string): BlobHash {
+    // The `buffer` encoding would allocate an `ArrayBuffer` for each digest.
+    if (this.#lastHashed?.prefix !== prefix)
+      this.#lastHashed = { prefix, hash: toHash(Buffer.from(hash('sha256', prefix, 'binary'), 'binary')) };
+    return this.#lastHashed.hash;
+  }
+
   #stateOf(group: number): number {
     return this.#blockOf(group)?.states[group % groupsPerBlock] ?? states.dropped;
   }
@@ -186,8 +195,4 @@ function emptyBlock(): Block {
     ends: new Uint32Array(groupsPerBlock),
     rootCounts: new Uint32Array(groupsPerBlock),
   };
-}
-
-function hashOf(prefix: string) {
-  return toHash(hash('sha256', prefix, 'buffer'));
 }

@@ -32,6 +32,23 @@ it('soon frees the blobs that only a deleted file referenced', async () => {
   await expect.poll(pausing).toEqual([{ blobs: both.blobs - left.blobs, bytes: both.bytes - left.bytes }]);
 });
 
+it('marks in the background on a server that runs no full scans', async () => {
+  const clock = new ManualClock();
+  const asked: number[] = [];
+  const { collector } = await openRetained({
+    clock,
+    scansAll: () => false,
+    adaptReachability: (reachability) => ({
+      find: (blobs) => reachability.find(blobs),
+      findUnreachable: (blobs) => reachability.findUnreachable(blobs).finally(() => asked.push(blobs.length)),
+    }),
+  });
+  collector.start();
+  clock.advance(limits.firstFullGcMilliseconds);
+  await collector.close();
+  expect(asked).toEqual([0]);
+});
+
 it('interrupts a full scan to free a file that was just deleted', async () => {
   const clock = new ManualClock();
   const asked: number[] = [];

@@ -2,7 +2,9 @@
 
 import { expect } from 'vitest';
 import { hashKey, toHash } from '../../../src/base/digest.js';
+import { readFrames, writeFrames } from '../../../src/store/gc/frame-file.js';
 import { HashGroups } from '../../../src/store/gc/hash-groups.js';
+import { emptyDisk } from '../../fault/machine.js';
 import { itRandom } from '../../support/it-random.js';
 
 itRandom('returns exactly the groups that have a hash and are in use', 4, (random) => {
@@ -36,4 +38,17 @@ itRandom('adds a hash that very many groups share without visiting them all', 1,
   groups.splice(2, 1);
   expect(groups.some((group) => table.add(hash, group))).toBe(false);
   expect(table.groupsOf(hash).sort((a, b) => a - b)).toEqual(groups);
+});
+
+itRandom('keeps a large shard through a file, and as it grows afterwards', 1, async (random) => {
+  const { fs } = emptyDisk(1);
+  await fs.makeDirectory('/data');
+  const options = { keptWords: 2, isInUse: () => true } as const;
+  const [saved, loaded] = [new HashGroups(options), new HashGroups(options)];
+  const hashes = Array.from({ length: 16_000 }, () => toHash(random.bytes(32).fill(7, 0, 1)));
+  for (const hash of hashes.slice(0, 8000)) saved.add(hash, 1);
+  await writeFrames(fs, '/data/table', saved.encode());
+  await readFrames(fs, '/data/table', (next) => loaded.decode(next));
+  for (const hash of hashes.slice(8000)) loaded.add(hash, 1);
+  expect(hashes.filter((hash) => loaded.groupsOf(hash).length !== 1)).toEqual([]);
 });

@@ -1,0 +1,81 @@
+// A restarted server deletes by its saved GC marks, on each metadata engine.
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { parseHash } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
+import { connect } from '../../src/client/client.js';
+import { FileClient } from '../../src/client/files/file-client.js';
+import { hashBytes } from '../../src/lib/blake3/hasher.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { etcdProgram, startEtcd } from '../support/etcd.js';
+import { freePorts } from '../support/free-ports.js';
+import { postgresPrograms, startPostgres } from '../support/postgres.js';
+import { describeWith } from '../support/shared.js';
+import { uploadTree } from '../support/upload-tree.js';
+
+/** Each name of a tree has its own marks. */
+const namesCount = 20;
+const tree = Object.fromEntries(
+  Array.from({ length: limits.savedMarksCountMin / namesCount }, (_, i) => [`${i}`, `content ${i}`]),
+);
+const late = Buffer.from('stored after the marks were saved');
+
+async function restartWith(flags: readonly string[]): Promise<void> {
+  const data = await mkdtemp(join(tmpdir(), 'cairn-marks-'));
+  onTestFinished(() => rm(data, { recursive: true }));
+  const serve = async (
+    signal: NodeJS.Signals,
+    work: (client: ReturnType<typeof connect>, url: string) => Promise<void>,
+  ) => {
+    const server = await startCairnServer(['--data', data, ...flags]);
+    const client = connect(server.url);
+    try {
+      await work(client, server.url);
+    } finally {
+      client.close();
+      await server.stop(signal);
+    }
+  };
+  await serve('SIGTERM', async (client, url) => {
+    const root = parseHash(await uploadTree(client, tree));
+    const names = await client.namedTrees();
+    for (let i = 0; i < namesCount; i++) await names.set(`tree-${i}`, root);
+    expect(await runCairn(['gc'], { server: url })).toMatchObject({ code: 0 });
+    // From now on, only the saved marks show what the tree references.
+    await client.delete([root], { force: true });
+  });
+  await serve('SIGKILL', async (_, url) => {
+    const files = new FileClient({ addresses: [url] });
+    await files.upload('late', late).finally(() => files.close());
+  });
+  await serve('SIGTERM', async (client, url) => {
+    expect(await runCairn(['gc'], { server: url })).toMatchObject({ code: 0 });
+    await expect(client.delete([hashBytes(late)])).rejects.toMatchObject({ code: 'failed_precondition' });
+    const fromScratch = await runCairn(['gc', '--trust-metadata'], { server: url });
+    expect(fromScratch.stderr).toContain('not fully readable');
+  });
+}
+
+it('LevelDB', () => restartWith([]));
+
+it('Raft', async () => {
+  const peer = `127.0.0.1:${(await freePorts(1))[0]}`;
+  await restartWith(['--meta', 'raft', '--node-id', 'a', '--peers', `a=${peer}`, '--peer-listen', peer]);
+});
+
+describeWith('saved marks', 'etcd', etcdProgram, (program) => {
+  it('etcd', async () => {
+    const etcd = await startEtcd(program, 1);
+    await restartWith(['--meta', 'etcd', '--etcd', etcd.endpoints[0]!]).finally(() => etcd.stop());
+  });
+});
+
+describeWith('saved marks', 'postgres', postgresPrograms, (programs) => {
+  it('PostgreSQL', async () => {
+    const { url, stop } = await startPostgres(programs);
+    await restartWith(['--meta', 'postgres', '--postgres', url]).finally(stop);
+  });
+});
