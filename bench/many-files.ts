@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../src/base/clock.js';
-import { type BlobHash, toHash } from '../src/base/digest.js';
+import { type BlobHash, toDigest, toHash } from '../src/base/digest.js';
 import { limits } from '../src/base/limits.js';
 import { systemRandom } from '../src/base/random.js';
 import type { Chunk } from '../src/format/chunk/chunk.js';
@@ -113,7 +113,7 @@ async function storeContents(log: Log, areComplete: readonly boolean[]): Promise
     const chunks = Array.from({ length: chunkCount }, (_, chunk): Chunk => {
       const start = file * fileBytes + chunk * chunkBytes;
       const bytes = random.subarray(start, start + chunkBytes);
-      if (!isComplete) return { digest: { hash: toHash(bytes), size: chunkBytes }, sha256: bytes };
+      if (!isComplete) return { digest: toDigest(toHash(bytes), chunkBytes), sha256: bytes };
       return { digest: write(bytes), sha256: createHash('sha256').update(bytes).digest() };
     });
     return write(encodeLeaf(chunks)).hash;

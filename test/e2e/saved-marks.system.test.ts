@@ -1,4 +1,4 @@
-// A restarted server deletes by its saved GC marks, on each metadata engine.
+// A restarted server deletes by its saved GC marks, on each metadata engine and with a bucket.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,6 +12,7 @@ import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { etcdProgram, startEtcd } from '../support/etcd.js';
 import { freePorts } from '../support/free-ports.js';
+import { minioProgram, startMinio } from '../support/minio.js';
 import { postgresPrograms, startPostgres } from '../support/postgres.js';
 import { describeWith } from '../support/shared.js';
 import { uploadTree } from '../support/upload-tree.js';
@@ -23,14 +24,14 @@ const tree = Object.fromEntries(
 );
 const late = Buffer.from('stored after the marks were saved');
 
-async function restartWith(flags: readonly string[]): Promise<void> {
+async function restartWith(flags: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<void> {
   const data = await mkdtemp(join(tmpdir(), 'cairn-marks-'));
   onTestFinished(() => rm(data, { recursive: true }));
   const serve = async (
     signal: NodeJS.Signals,
     work: (client: ReturnType<typeof connect>, url: string) => Promise<void>,
   ) => {
-    const server = await startCairnServer(['--data', data, ...flags]);
+    const server = await startCairnServer(['--data', data, ...flags], { env });
     const client = connect(server.url);
     try {
       await work(client, server.url);
@@ -59,7 +60,12 @@ async function restartWith(flags: readonly string[]): Promise<void> {
   });
 }
 
-it('LevelDB', () => restartWith([]));
+describeWith('saved marks', 'minio', minioProgram, (program) => {
+  it('LevelDB and a bucket', async () => {
+    const minio = await startMinio(program);
+    await restartWith(['--store', 's3://cairn/marks'], minio.variables).finally(() => minio.stop());
+  });
+});
 
 it('Raft', async () => {
   const peer = `127.0.0.1:${(await freePorts(1))[0]}`;

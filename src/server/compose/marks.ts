@@ -2,12 +2,12 @@
 
 import type { BackgroundTime } from '../../base/async/background-time.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
-import { MarksFile } from '../../store/gc/marks-file.js';
-import { MarksKeeper } from '../../store/gc/marks-keeper.js';
+import { MarksSaver } from '../../store/gc/marks-saver.js';
 import { Reachability } from '../../store/gc/reachability.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { RootKind } from '../../store/gc/root.js';
 import type { Closers } from '../open/closers.js';
+import { MarksFile } from '../open/marks-file.js';
 import { version } from '../version.js';
 import type { Foundation } from './foundation.js';
 import type { MetadataGuard } from './metadata-guard.js';
@@ -36,13 +36,13 @@ export function composeMarks(
       // A restore of etcd, also under running servers, interrupts the watch of these rows.
       const { rows } = deps.nodeView;
       if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || reachability.forget()));
-      const keeper = new MarksKeeper({
+      const saver = new MarksSaver({
         ...{ reachability, clock, background },
         runExclusive: (work) => retaining.runExclusive(work),
         onFailed: (err) => logger.warn({ err }, 'saving the GC marks failed'),
       });
-      keeper.start();
-      closers.add(() => keeper.close());
+      saver.start();
+      closers.add(() => saver.close());
     },
   };
 }

@@ -1,4 +1,4 @@
-// Arrays whose memory can be returned to the system at once. An ordinary array stays until V8 collects it, and then
+// Arrays whose memory can be returned to the system immediately. An ordinary array stays until V8 collects it, and then
 // leaves a hole in malloc's heap that the next, larger table does not fit into, so growing tables take nearly twice
 // their size. V8 maps a resizable buffer by itself, and releases its pages when it shrinks.
 

@@ -2,8 +2,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
-import type { NextFrame } from './frame-file.js';
-import { HashGroups } from './hash-groups.js';
+import { HashGroups, type NextFrame } from './hash-groups.js';
 import type { Root, RootKind } from './root.js';
 import { RootGroups } from './root-groups.js';
 

@@ -14,16 +14,29 @@ import { currentRevision } from '../../meta/current-revision.js';
 import { keyText } from '../../meta/keys.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../meta/kv.js';
 import { MarkedGroups } from './marked-groups.js';
-import type { MarksFile } from './marks-file.js';
 import type { Root, RootKind } from './root.js';
 import { type RootRowsOptions, rootRows } from './root-rows.js';
+
+export interface MarksAt {
+  readonly marked: MarkedGroups;
+  /** The revision for which the marks are complete. */
+  readonly revision: number;
+}
+
+export interface MarksStorage {
+  /** Undefined unless there are intact marks from this metadata's history. Throws if the metadata is unavailable. */
+  load(): Promise<MarksAt | undefined>;
+  /** Returns the revision that it has recorded. The marks must not change meanwhile. `signal` ends the wait for the stamp. */
+  save(marks: MarksAt, signal?: AbortSignal): Promise<number>;
+  remove(): Promise<void>;
+}
 
 export interface ReachabilityDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly kinds: readonly RootKind[];
   /** Without it, each process marks all roots. */
-  readonly file?: Pick<MarksFile, 'load' | 'save' | 'remove'> | undefined;
+  readonly file?: MarksStorage | undefined;
 }
 
 /** Awaited periodically during a long scan of the roots. */

@@ -6,8 +6,7 @@ import { hash } from 'node:crypto';
 import { type BlobHash, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
-import type { NextFrame } from './frame-file.js';
-import { HashGroups } from './hash-groups.js';
+import { HashGroups, type NextFrame } from './hash-groups.js';
 import type { RootKind } from './root.js';
 
 const groupsPerBlock = 64;

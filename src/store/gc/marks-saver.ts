@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js';
 import type { Reachability } from './reachability.js';
 import { Throttle } from './throttle.js';
 
-export interface MarksKeeperDeps {
+export interface MarksSaverDeps {
   readonly reachability: Pick<Reachability, 'marksCount' | 'staleGroups' | 'refresh' | 'save'>;
   /** Runs work while no reachability query does. */
   runExclusive(work: () => Promise<void>): Promise<void>;
@@ -16,14 +16,14 @@ export interface MarksKeeperDeps {
   onFailed(error: unknown): void;
 }
 
-export class MarksKeeper {
+export class MarksSaver {
   #cancel = () => {};
   #running: Promise<void> | undefined;
   #isClosed = false;
   /** Aborted when a shutdown has waited long enough for the metadata, whose quorum may have stopped first. */
   readonly #deadline = new AbortController();
 
-  constructor(private readonly deps: MarksKeeperDeps) {}
+  constructor(private readonly deps: MarksSaverDeps) {}
 
   start(): void {
     this.#schedule(limits.marksCheckMilliseconds);

@@ -5,12 +5,10 @@ import { dirname } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { crc32 } from '../../base/node/crc32.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
+import type { NextFrame } from '../../store/gc/hash-groups.js';
 
 const headerBytes = 8;
 const writeBytesMin = 64 * 1024;
-
-/** Returns the next payload, which is aligned and valid until the next call. Throws `corrupt` if it is damaged or missing. */
-export type NextFrame = () => Promise<Uint8Array>;
 
 /** Replaces the file atomically and durably. Calls for the same path must not overlap. */
 export async function writeFrames(fs: FileSystem, path: string, frames: Iterable<Uint8Array>): Promise<void> {

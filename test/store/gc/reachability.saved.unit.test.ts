@@ -11,8 +11,8 @@ import { replaceFile } from '../../../src/lib/log/replace-file.js';
 import { currentRevision } from '../../../src/meta/current-revision.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
-import { MarksFile, type MarksFileDeps } from '../../../src/store/gc/marks-file.js';
-import { MarksKeeper } from '../../../src/store/gc/marks-keeper.js';
+import { MarksFile, type MarksFileDeps } from '../../../src/server/open/marks-file.js';
+import { MarksSaver } from '../../../src/store/gc/marks-saver.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import { emptyDisk } from '../../fault/machine.js';
 import { itRandom } from '../../support/it-random.js';
@@ -200,7 +200,7 @@ it('keeps two stamps, and writes none if nothing has changed', async () => {
 });
 
 /** Adds enough marks to be worth saving, and starts their upkeep. */
-async function startKeeper(server: Server) {
+async function startSaver(server: Server) {
   for (let row = 0; row < 10; row++) {
     const value = server.random.bytes((32 * limits.savedMarksCountMin) / 10);
     await server.kv.txn({ success: [{ kind: 'put', key: textKey(`r/z/${row}`), value }] });
@@ -208,35 +208,35 @@ async function startKeeper(server: Server) {
   const { reachability, clock } = server;
   await reachability.find([]);
   const failures: string[] = [];
-  const keeper = new MarksKeeper({
+  const saver = new MarksSaver({
     ...{ reachability, clock, background: new BackgroundTime(clock) },
     runExclusive: (work) => work(),
     onFailed: (error) => failures.push(errorCode(error)),
   });
-  keeper.start();
-  return { keeper, failures };
+  saver.start();
+  return { saver, failures };
 }
 
 it('drops stale marks and saves the rest in the background, and saves again at shutdown', async () => {
   const server = await Server.saved();
   await server.remove('r/a/1');
-  const { keeper } = await startKeeper(server);
+  const { saver } = await startSaver(server);
   const { reachability } = server;
   server.clock.advance(limits.marksCheckMilliseconds);
   while ((await server.rows('retain/marks/')).length < 2 || server.clock.waiting === 0) await nextTurn();
   expect(await server.start().check()).toEqual([]);
   await server.put('r/c/1', 5);
   await reachability.find([]);
-  await keeper.close();
+  await saver.close();
   expect(await server.start().check()).toEqual([]);
   expect(server.clock.waiting).toBe(0);
 });
 
 it('shuts down although the metadata does not respond', async () => {
   const server = await Server.saved();
-  const { keeper, failures } = await startKeeper(server);
+  const { saver, failures } = await startSaver(server);
   server.kv.txn = () => deferred<never>().promise;
-  const closing = keeper.close();
+  const closing = saver.close();
   server.clock.advance(limits.marksStampMilliseconds);
   await closing;
   expect(failures).toEqual(['canceled']);

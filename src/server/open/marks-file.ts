@@ -14,21 +14,17 @@ import type { FileSystem } from '../../lib/log/file-system.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
-import { type NextFrame, readFrames, writeFrames } from './frame-file.js';
-import { MarkedGroups } from './marked-groups.js';
-import type { RootKind } from './root.js';
+import type { NextFrame } from '../../store/gc/hash-groups.js';
+import { MarkedGroups } from '../../store/gc/marked-groups.js';
+import type { MarksAt, MarksStorage } from '../../store/gc/reachability.js';
+import type { RootKind } from '../../store/gc/root.js';
+import { readFrames, writeFrames } from './frame-file.js';
 
 /** Increment this when the frames change, or how a kind of root is grouped or marked. */
 const format = 1;
 const stampsPrefix = 'retain/marks/';
 /** A stamp is written twice. An import writes each row once, so it cannot reproduce one even at the same revision. */
 const stampVersion = 2;
-
-export interface MarksAt {
-  readonly marked: MarkedGroups;
-  /** The revision for which the marks are complete. */
-  readonly revision: number;
-}
 
 interface Header {
   readonly layout: string;
@@ -49,13 +45,12 @@ export interface MarksFileDeps {
   onIgnored(reason: string): void;
 }
 
-export class MarksFile {
+export class MarksFile implements MarksStorage {
   /** The stamp of the file on disk, if it has been read or written. */
   #stampKey: string | undefined;
 
   constructor(private readonly deps: MarksFileDeps) {}
 
-  /** Undefined if there are no usable marks. Throws if the metadata is unavailable. */
   async load(): Promise<MarksAt | undefined> {
     try {
       return await readFrames(this.deps.fs, this.#path, (next) => this.#decode(next));
@@ -78,7 +73,6 @@ export class MarksFile {
     return { marked, revision };
   }
 
-  /** Returns the revision that it has recorded. The marks must not change meanwhile. `signal` ends only the wait for the stamp. */
   async save({ marked, revision }: MarksAt, signal?: AbortSignal): Promise<number> {
     const { fs, directory, kinds } = this.deps;
     const { totalBytes, freeBytes } = await fs.space(directory);
