@@ -21,7 +21,7 @@ const moduleTable = readModuleTable();
 
 const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'meta', 'server', 'cli'];
 /** The metadata engines that talk to other machines. */
-const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/)/.test(path);
+const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/|session-manager)/.test(path);
 const transportErrorModules = ['api', 'client'];
 const clockAndRandom = ['src/base/clock.ts', 'src/base/random.ts'];
 /** Folders of test/ whose tests follow a theme instead of one source file. */
