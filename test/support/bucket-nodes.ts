@@ -14,7 +14,7 @@ import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowChange } from '../../src/meta/row-db.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import { encodeLogObject, type LogItem } from '../../src/store/bucket/format/log-object.js';
-import type { RunSizes } from '../../src/store/bucket/index/run-writer.js';
+import type { RunSizes } from '../../src/store/bucket/index/partitions.js';
 import { type BucketStoreOptions, openBucketStore } from '../../src/store/bucket/open-bucket-store.js';
 import { plantObject } from './fill-bucket.js';
 import { MemoryIndex } from './memory-index.js';

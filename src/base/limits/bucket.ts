@@ -33,7 +33,7 @@ export const bucketLimits = {
     /** The most entries in an average block, and in an average partition, which is what one lookup loads. */
     blockEntries: 256,
     fileBlocksMax: 1024,
-    /** Partitions that the background load reads at once. */
+    /** Partitions that the background load reads in one request. */
     stepPartitions: 128,
     /** Entries that wait in memory for their partitions. Beyond this, the server pauses following the commit log. */
     deferredEntriesMax: 2 ** 22,

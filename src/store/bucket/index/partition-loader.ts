@@ -6,9 +6,15 @@ import { nextTurn } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type Contents, decodeEntry, type Entry } from '../format/log-object.js';
 import { type CoveredObject, tagEntries, taggedBytes, tagOf } from '../format/sorted-run.js';
-import { groupByPartition, type PartitionRange, partitionOf, partitionsFor, rescale } from './partitions.js';
+import {
+  groupByPartition,
+  type PartitionRange,
+  partitionOf,
+  partitionsFor,
+  type RunSizes,
+  rescale,
+} from './partitions.js';
 import { coverageOf, type RunReader } from './run-reader.js';
-import type { RunSizes } from './run-writer.js';
 
 export type ApplyEntry = (entry: Entry) => void;
 

@@ -10,7 +10,6 @@ import type { EncodingListener } from '../../cas/encoding/encodable-store.js';
 import type { Scrubbed, ScrubOptions } from '../../cas/scrub/scrubber.js';
 import type { DeadObjects } from '../delete/dead-objects.js';
 import { checkedKey, encodeNumber } from '../format/commit-log-rows.js';
-import type { RunWriter } from '../index/run-writer.js';
 import type { GenerationFence } from '../log/generation-fence.js';
 import type { Heartbeat } from '../log/heartbeat.js';
 import type { InlineObjects } from '../log/inline-objects.js';
@@ -21,6 +20,7 @@ import { LostObjects, type LostObjectsDeps } from './lost-objects.js';
 import { ObjectScrubber } from './object-scrubber.js';
 import { Orphans } from './orphans.js';
 import { Packer, type PackerDeps } from './packer.js';
+import type { RunWriter } from './run-writer.js';
 import { ScrubSchedule } from './scrub-schedule.js';
 
 export interface SessionMaintenanceDeps extends LostObjectsDeps, PackerDeps {

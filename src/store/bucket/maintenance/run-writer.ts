@@ -25,15 +25,12 @@ import {
   runFolder,
   tagEntries,
 } from '../format/sorted-run.js';
+import { groupByPartition, partitionsFor, type RunSizes, rescale } from '../index/partitions.js';
+import { countEntries, coverageOf, RunReader } from '../index/run-reader.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 import type { SessionChanges } from '../log/session-changes.js';
-import { isSessionOver } from '../maintenance/inventory.js';
-import { groupByPartition, partitionsFor, rescale } from './partitions.js';
-import { countEntries, coverageOf, RunReader } from './run-reader.js';
-
-/** See `limits.sortedRuns`. */
-export type RunSizes = { readonly [Name in keyof typeof limits.sortedRuns]: number };
+import { isSessionOver } from './inventory.js';
 
 export interface RunWriterDeps {
   readonly kv: Pick<KvStore, 'get'>;

@@ -9,12 +9,13 @@ import type { StoreReport } from '../../cas/store-report.js';
 import type { ObjectRow } from '../format/commit-log-rows.js';
 import { entryBytes } from '../format/log-object.js';
 import type { RunRow } from '../format/sorted-run.js';
+import { PartitionLoader } from '../index/partition-loader.js';
+import type { RunSizes } from '../index/partitions.js';
+import { RunReader } from '../index/run-reader.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
-import { PartitionLoader } from './partition-loader.js';
-import { RunReader } from './run-reader.js';
-import type { RunSizes, RunWriter } from './run-writer.js';
+import type { RunWriter } from './run-writer.js';
 
 export interface IndexLoadDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
