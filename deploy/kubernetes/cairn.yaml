@@ -132,7 +132,7 @@ spec:
             - secretRef: { name: cairn }
           ports:
             - { name: http, containerPort: 9000 }
-          # At startup the server loads the blob index, which takes a minute for ten million blobs.
+          # If the bucket has no sorted runs yet, a start takes one to two minutes for ten million blobs.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
