@@ -1,6 +1,7 @@
 // One session of this node, with all its components. It registers in the metadata, starts its heartbeat, loads and
 // follows the commit log, and only then becomes ready to serve.
 
+import { setMaxListeners } from 'node:events';
 import type { ListOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
@@ -140,6 +141,8 @@ export class LiveSession {
       onSessionLost();
     };
     const { signal } = this.#stopping;
+    // Every request for a sorted run adds a listener.
+    setMaxListeners(0, signal);
     // A guest checks or rebuilds the bucket, and must not rely on derived data.
     const usesRuns = !deps.isGuest && !deps.isMetadataInBucket;
     const queue = new CommitQueue();

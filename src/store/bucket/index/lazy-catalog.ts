@@ -6,7 +6,7 @@ import { inBatches } from '../../../base/async/in-batches.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
-import type { Clock } from '../../../base/clock.js';
+import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -116,14 +116,22 @@ export class LazyCatalog extends Catalog {
     let { after } = options;
     for (const step of loader.steps(after)) {
       if (found.length === options.limit) break;
-      if (clock.monotonic() > deadline) throw this.#stillLoading();
-      await this.#afterLoad(loader.loadStep(step));
+      await this.#untilDeadline(deadline, () => this.#afterLoad(loader.loadStep(step)));
       const end = lastHashIn(step);
       const page = await super.list({ ...options, after, end, limit: options.limit - found.length });
       for (const digest of page) if (Buffer.compare(digest.hash, end) <= 0) found.push(digest);
       after = end;
     }
     return found;
+  }
+
+  /** Stops waiting at the deadline. The load itself continues, so that a retry gets further. */
+  async #untilDeadline(deadline: number, load: () => Promise<void>): Promise<void> {
+    const { clock } = this.deps;
+    if (clock.monotonic() >= deadline) throw this.#stillLoading();
+    const done = new AbortController();
+    const late = sleep(clock, deadline - clock.monotonic(), done.signal).then(() => true);
+    if (await Promise.race([load(), late]).finally(() => done.abort())) throw this.#stillLoading();
   }
 
   /** Overlapping calls share one run, which stops when the session ends. */

@@ -136,6 +136,15 @@ it('draws no conclusion from the rows that it has not loaded, and reports its st
     expect(await indexLoadCheck(loaded).read(false)).toEqual([]);
   }));
 
+it('fails a listing whose partitions do not arrive in time', () =>
+  withTurningNodes(async (nodes) => {
+    await fill(nodes, seededRandom(1));
+    const objects = new HoldingObjects(nodes.objects);
+    const store = await nodes.start({ ...eager, objects });
+    await expect(store.list({ limit: 10 })).rejects.toThrow('still loading');
+    objects.released.resolve();
+  }));
+
 it('applies damage that is found during its load', () =>
   withTurningNodes(async (nodes) => {
     const { writer, digests } = await fill(nodes, seededRandom(1));
