@@ -2,7 +2,7 @@
 // namespace keeps that port free.
 
 import { spawnSync } from 'node:child_process';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -73,14 +73,15 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
   const sdk = join(projectRoot, 'sdk/go');
 
   /** Compiles a program that uses the client. */
-  async function compiled(name: string, program: string): Promise<string> {
+  async function compiled(name: string, program: string, ...flags: string[]): Promise<string> {
     const folder = join(directory, name);
     await mkdir(folder);
     const module = 'github.com/lumeofs/lumeofs-go-sdk';
     const lines = ['module program', 'go 1.23', `require ${module} v0.0.0`, `replace ${module} => ${sdk}`];
     await writeFile(join(folder, 'go.mod'), lines.join('\n'));
     await writeFile(join(folder, 'main.go'), program);
-    await run('go', ['build', '-C', folder, '-o', 'program', '.']);
+    if (flags.includes('-mod=mod')) await copyFile(join(sdk, 'go.sum'), join(folder, 'go.sum'));
+    await run('go', ['build', '-C', folder, ...flags, '-o', 'program', '.']);
     return join(folder, 'program');
   }
 
@@ -98,9 +99,10 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
   it('runs the examples of its README', async () => {
     const program = `package main
       import ("context"; "errors"; "fmt"; "io"; "os"; "strings"; "github.com/lumeofs/lumeofs-go-sdk/client")
+      import "github.com/lumeofs/lumeofs-go-sdk/cas"
       func check(err error) { if err != nil { panic(err) } }
       func main() { ctx := context.Background(); ${examplesOf('sdk/go/README.md', 'go')} }`;
-    const said = await runWithServer(await compiled('page', program));
-    expect(said).toBe('Hello, LumeoFS!Hello, LumeoFS!there is no f_0\n');
+    const said = await runWithServer(await compiled('page', program, '-mod=mod'));
+    expect(said).toBe('Hello, LumeoFS!Hello, LumeoFS!there is no f_0\nblobs\n');
   });
 });

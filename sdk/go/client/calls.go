@@ -83,6 +83,10 @@ type call struct {
 	isOnce bool
 	// servesDownload marks a call that a download depends on. Downloads can exhaust the first pool.
 	servesDownload bool
+	// isBridged marks a call of package cas. Its body can be sent again even without a size, and its errors have names.
+	isBridged bool
+	// read, if set, consumes the response as part of the attempt. The body is then closed.
+	read func(*http.Response) error
 }
 
 // do tries each server once, then retries up to RetryCount times. It returns a response with a status below 300, or
@@ -93,6 +97,10 @@ func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
 	for failures, rounds := 1, 0; ; failures++ {
 		at := c.firstExcept(tried)
 		response, err := c.attempt(ctx, c.addresses[at], call)
+		if err == nil && call.read != nil {
+			err = call.read(response)
+			response.Body.Close()
+		}
 		if err == nil {
 			c.hasReachedServer.Store(true)
 			return response, nil
@@ -108,7 +116,7 @@ func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
 		tried[at] = true
 		if needsOtherServer(err) {
 			excluded[at] = true
-			mayRetry = call.size >= 0
+			mayRetry = call.size >= 0 || call.isBridged
 		}
 		if hasLostServer(err) || excluded[at] {
 			c.preferred.CompareAndSwap(int64(at), int64((at+1)%count))
@@ -221,12 +229,16 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 	if response.StatusCode < 300 || response.StatusCode == http.StatusNotModified {
 		return response, nil
 	}
-	return nil, refusal(response)
+	return nil, refusal(response, call.isBridged)
 }
 
 // refusal decodes an error response.
-func refusal(response *http.Response) error {
+func refusal(response *http.Response, mayBeNamed bool) error {
 	text, err := textOf(response)
+	var named struct{ Code, Message string }
+	if mayBeNamed && json.Unmarshal(text, &named) == nil && named.Code != "" {
+		return namedError(orDefault(response.Header.Get("Cairn-Error"), named.Code), named.Message)
+	}
 	var body struct {
 		Code    int               `json:"code"`
 		Name    string            `json:"error"`

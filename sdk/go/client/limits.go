@@ -17,7 +17,7 @@ const (
 
 	manifestLevelMax = 4
 	batchFilesMax    = 1000
-	sessionsPage     = 100
+	listPage         = 100
 
 	// The maximum retry delay.
 	pauseMax = 10 * time.Second

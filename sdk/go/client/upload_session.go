@@ -89,7 +89,7 @@ func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, erro
 			PageSize int            `json:"page_size"`
 			Uploads  []sessionState `json:"uploads"`
 		}
-		request := call{method: http.MethodGet, path: pathOf(page(number, sessionsPage), "uploads")}
+		request := call{method: http.MethodGet, path: pathOf(page(number, listPage), "uploads")}
 		if _, err := c.calls.data(ctx, request, &found); err != nil {
 			return nil, err
 		}

@@ -1,0 +1,107 @@
+//go:build go1.25
+
+// All changes go through an os.Root, which no path or concurrently created link can escape. It can rename since Go 1.25.
+
+package cas
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// CheckoutOptions configure Checkout. By default it only adds to the directory.
+type CheckoutOptions struct {
+	// Overwrite replaces files, links and empty directories that differ from the tree.
+	Overwrite bool
+	// Delete first removes the paths that the tree lacks.
+	Delete bool
+	// Exclude reports whether to leave a path and everything below it untouched. Paths are relative, with slashes.
+	Exclude func(path string) bool
+}
+
+// ConflictError lists the paths that Checkout was not allowed to replace. It has written everything else.
+type ConflictError struct{ Paths []string }
+
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("kept %q, which differs from the tree (conflicts: %d)", e.Paths[0], len(e.Paths))
+}
+
+// Checkout writes a tree to a directory, which it creates if necessary. It validates the whole tree first, downloads
+// only files that differ, and renames each into place once it is verified. It requires Go 1.25.
+func (s *Store) Checkout(ctx context.Context, tree Hash, directory string, options CheckoutOptions) error {
+	entries, err := s.ReadTree(ctx, tree)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		_, err := filepath.Localize(entry.Path)
+		if err != nil || filepath.ToSlash(entry.Target) != entry.Target || filepath.VolumeName(entry.Target) != "" {
+			return invalid("this operating system cannot represent %q", entry.Path)
+		}
+	}
+	if err := os.MkdirAll(directory, 0o777); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(directory)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	target := &destination{CheckoutOptions: options, root: root, directories: map[string]bool{".": true}}
+	if options.Delete {
+		if _, err := target.prune(ctx, ".", entries); err != nil {
+			return err
+		}
+	}
+	changes, err := target.plan(ctx, entries)
+	if err != nil {
+		return err
+	}
+	if err := s.apply(ctx, target, changes); err != nil || len(target.conflicts) == 0 {
+		return err
+	}
+	return &ConflictError{Paths: target.conflicts}
+}
+
+func (s *Store) apply(ctx context.Context, target *destination, changes []change) error {
+	files := map[Digest][]change{}
+	for _, change := range changes {
+		if change.Kind == File {
+			files[change.Digest] = append(files[change.Digest], change)
+		} else if err := target.write(change, nil); err != nil {
+			return err
+		}
+	}
+	writeAll := func(digest Digest, fill func(io.Writer) error) error {
+		for _, change := range files[digest] {
+			if err := target.write(change, fill); err != nil {
+				return fmt.Errorf("%s: %w", change.Path, err)
+			}
+		}
+		return nil
+	}
+	batches := inBatches(slices.SortedFunc(maps.Keys(files), largestFirst))
+	return inParallel(ctx, len(batches), func(ctx context.Context, i int) error {
+		if digest := batches[i][0]; digest.isLarge() {
+			return writeAll(digest, func(file io.Writer) error { return s.getExactly(ctx, digest, file) })
+		}
+		for blob, err := range s.GetMany(ctx, batches[i]) {
+			if err != nil {
+				return fmt.Errorf("%s: %w", files[blob.Digest][0].Path, err)
+			}
+			err = writeAll(blob.Digest, func(file io.Writer) error {
+				_, err := file.Write(blob.Content)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,37 @@
+// Package bridge lets package cas make calls through a client.Client without widening that type's API. The two are
+// separate packages so that programs that import only client need no other modules.
+package bridge
+
+import (
+	"context"
+	"io"
+	"net/http"
+)
+
+// Call is an idempotent request. Open and Read run once for each attempt.
+type Call struct {
+	Method, Path string
+	Header       http.Header
+	// Open returns the body from its start. It is nil if there is no body.
+	Open func() (io.Reader, error)
+	// Size is the body's length, or -1 if that is unknown.
+	Size int64
+	// Read consumes a successful response. Its errors are retried by the same rules as those of the request.
+	Read func(*http.Response) error
+	// IsBackground selects the second connection pool, for a call that stays open while others run.
+	IsBackground bool
+}
+
+// Caller has a client's addresses, credentials, connections and retry policy.
+type Caller struct {
+	Do          func(context.Context, Call) error
+	Compression bool
+}
+
+// Package client sets these when it is initialized.
+var (
+	// CallerOf takes a *client.Client.
+	CallerOf func(client any) Caller
+	// NamedError returns the *client.Error for one of Cairn's or Connect's error codes.
+	NamedError func(code, message string) error
+)
