@@ -1,4 +1,4 @@
-"""Client for versioned, named files on Cairn servers, through the LumeoFS API."""
+"""Client for blobs, directory trees and versioned files on Cairn servers."""
 
 from .async_client import AsyncClient
 from .batch import DownloadedFile
@@ -23,7 +23,11 @@ from .errors import (
     StorageError,
     Timeout,
 )
+from .formats.digest import Digest
+from .formats.tree_entry import TreeEntry
+from .links import Link
 from .shapes import FileEntry, FileInfo
+from .trees.names import NamedTree
 from .upload_session import AsyncUploadSession
 
 __all__ = [
@@ -34,6 +38,7 @@ __all__ = [
     "Client",
     "ClientConfig",
     "ConnectionRefused",
+    "Digest",
     "DownloadedFile",
     "FileAlreadyExists",
     "FileEntry",
@@ -42,7 +47,9 @@ __all__ = [
     "InsufficientReplicas",
     "InternalError",
     "InvalidParameter",
+    "Link",
     "LumeoFSError",
+    "NamedTree",
     "NetworkError",
     "NoAvailableNode",
     "NodeNotFound",
@@ -51,5 +58,6 @@ __all__ = [
     "ReplicationFailed",
     "StorageError",
     "Timeout",
+    "TreeEntry",
     "UploadSession",
 ]

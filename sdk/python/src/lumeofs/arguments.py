@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import SupportsIndex
+
 from .errors import InvalidParameter
 
 
@@ -33,3 +35,9 @@ def check_bytes(value: object, name: str) -> memoryview:
         return view.cast("B")
     except (TypeError, ValueError):
         return memoryview(view.tobytes())
+
+
+def check_count(value: SupportsIndex, name: str) -> int:
+    if not hasattr(value, "__index__") or int(value) < 0:
+        raise wrong_argument(name, f"must be an integer that is not negative, not {value!r}")
+    return int(value)

@@ -1,4 +1,4 @@
-"""The asynchronous file client, with failover between servers."""
+"""The asynchronous client, with failover between servers."""
 
 from __future__ import annotations
 
@@ -12,10 +12,12 @@ from .batch import DownloadedFile, download_batch, upload_batch
 from .calls import Calls, data_of, is_conflict, path_of
 from .config import ClientConfig
 from .content import Content, WholePart, open_path, whole_part
+from .content_client import ContentClient
 from .download import Asked, download
 from .errors import FileNotFound, LumeoFSError
 from .info_cache import InfoCache
-from .limits import RESUMED_UPLOADS_MAX, SESSIONS_PAGE
+from .limits import LIST_PAGE, RESUMED_UPLOADS_MAX, SESSIONS_PAGE
+from .named_files import find_file, iter_files, upload_changes
 from .per_process import PerProcess
 from .shapes import FileEntry, FileInfo, IfExists
 from .upload_session import AsyncUploadSession, new_sender
@@ -25,9 +27,9 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 
-class AsyncClient:
+class AsyncClient(ContentClient):
     """
-    A file client for a list of server addresses or a `ClientConfig`. Failed calls raise a `LumeoFSError`.
+    A client for a list of server addresses or a `ClientConfig`. Failed calls raise a `LumeoFSError`.
 
     Tasks may share one client. A forked process may use it with its own event loop.
     """
@@ -50,20 +52,32 @@ class AsyncClient:
         content_type: str | None = None,
         if_exists: IfExists = "version",
         resume: bool = False,
+        delta: bool = False,
     ) -> str:
         """
         Stores bytes, a `Path`, an open file from its current position, or a stream, and returns the file's id.
 
         An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
-        of the same content. A stream without a `size` fails if its connection breaks.
+        of the same content. A stream without a `size` fails if its connection breaks. `delta` sends only the chunks
+        that the latest version lacks, unless the content is a stream.
         """
         check_text(file_name, "file_name")
         if isinstance(content, os.PathLike):
             with open_path(content) as file:
                 return await self.upload(
-                    file_name, file, size=size, content_type=content_type, if_exists=if_exists, resume=resume
+                    file_name,
+                    file,
+                    size=size,
+                    content_type=content_type,
+                    if_exists=if_exists,
+                    resume=resume,
+                    delta=delta,
                 )
         whole = whole_part(content, self._calls.wire)
+        if whole is not None and delta and if_exists == "version":
+            file_id = await upload_changes(self._calls, file_name, whole, content_type)
+            if file_id is not None:
+                return file_id
         if whole is not None and resume:
             return await self._upload_resumable(file_name, whole, content_type, if_exists)
         if whole is not None:
@@ -136,6 +150,36 @@ class AsyncClient:
         if cache is not None and tag is not None:
             cache.put(file_id, tag, info.copy())
         return info
+
+    async def find_file(self, file_name: str) -> FileEntry | None:
+        """Returns the file with exactly this name, or None."""
+        return await find_file(self._calls, file_name)
+
+    async def download_by_name(
+        self, file_name: str, *, version: int | None = None, start: int = 0, length: int | None = None
+    ) -> bytes:
+        found = await self.find_file(file_name)
+        if found is None:
+            raise FileNotFound(f"no file is named {file_name!r}", 404, {"file_name": file_name})
+        return await self.download(found["file_id"], version=version, start=start, length=length)
+
+    def iter_files(self, prefix: str = "") -> AsyncGenerator[FileEntry, None]:
+        """Yields all files whose names have this prefix, sorted bytewise by name."""
+        return iter_files(self._calls, check_text(prefix, "prefix"))
+
+    async def iter_versions(self, file_id: str) -> AsyncGenerator[FileInfo, None]:
+        """Yields all versions of a file, newest first."""
+        page, last = 1, None
+        while True:
+            versions = await self.list_versions(file_id, page, LIST_PAGE)
+            for info in versions:
+                # A new version shifts the pages.
+                if last is None or info["version"] < last:
+                    last = info["version"]
+                    yield info
+            if len(versions) < LIST_PAGE:
+                return
+            page += 1
 
     async def list_files(self, prefix: str = "", page: int = 1, page_size: int = 20) -> list[FileEntry]:
         """Returns one page of at most 100 files, sorted bytewise by name."""

@@ -11,8 +11,8 @@ from __future__ import annotations
 import json
 import random
 import ssl
-from collections.abc import AsyncGenerator, Mapping
-from typing import Any
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from .arguments import check_text
@@ -29,18 +29,26 @@ from .errors import (
     StorageError,
     Timeout,
     error_of_code,
+    error_of_name,
 )
 from .limits import ANSWER_BYTES_MAX, PAUSE_SECONDS_MAX
 from .wire import Answer, Body, Request, Wire
+
+T = TypeVar("T")
 
 
 class Calls:
     def __init__(self, config: ClientConfig, wire: Wire) -> None:
         self.wire = wire
         self._addresses = addresses_of(config)
-        self._config = config
+        self.config = config
         self._preferred = 0
         self._has_reached_server = False
+
+    @property
+    def address(self) -> str:
+        """The URL of the server that gets the next call."""
+        return self._addresses[self._preferred]
 
     async def call(
         self,
@@ -52,10 +60,29 @@ class Calls:
         is_repeatable: bool = True,
         serves_download: bool = False,
     ) -> Answer:
-        """
-        Tries each server once, then retries up to `retry_count` times. Returns a response with a status below 300, or
-        304. The caller must close it.
-        """
+        """Returns a response with a status below 300, or 304. The caller must close it."""
+        return await self.exchange(
+            method,
+            path,
+            _unread,
+            headers=headers,
+            body=body,
+            is_repeatable=is_repeatable,
+            serves_download=serves_download,
+        )
+
+    async def exchange(
+        self,
+        method: str,
+        path: str,
+        read: Callable[[Answer], Awaitable[T]],
+        *,
+        headers: Mapping[str, str] | None = None,
+        body: Body | None = None,
+        is_repeatable: bool = True,
+        serves_download: bool = False,
+    ) -> T:
+        """Tries each server once, then retries up to `retry_count` times. `read` is part of each attempt."""
         count = len(self._addresses)
         tried: set[int] = set()
         excluded: set[int] = set()
@@ -64,7 +91,7 @@ class Calls:
             at = self._first_except(tried)
             try:
                 request = Request(method, self._addresses[at] + path, headers or {}, body, serves_download)
-                response = await self._attempt(request)
+                response = await read(await self._attempt(request))
                 self._has_reached_server = True
                 return response
             except LumeoFSError as error:
@@ -75,10 +102,10 @@ class Calls:
                 if _needs_other_server(error):
                     excluded.add(at)
                     # A body of unknown size is a stream, which can be sent only once.
-                    may_retry = body is None or body.size is not None
+                    may_retry = body is None or body.size is not None or body.is_replayable
                 if (has_lost_server(error) or at in excluded) and at == self._preferred:
                     self._preferred = (at + 1) % count
-                if failures >= count + self._config.retry_count or len(excluded) == count or not may_retry:
+                if failures >= count + self.config.retry_count or len(excluded) == count or not may_retry:
                     raise
                 if len(tried) < count:
                     continue
@@ -108,7 +135,7 @@ class Calls:
 
     async def pause(self, earlier: int) -> None:
         """Backs off exponentially in the number of `earlier` pauses, with jitter to spread out clients."""
-        longest = min(PAUSE_SECONDS_MAX, self._config.retry_interval * 2 ** min(earlier, 30))
+        longest = min(PAUSE_SECONDS_MAX, self.config.retry_interval * 2 ** min(earlier, 30))
         await self.wire.sleep(longest * random.uniform(0.5, 1))
 
     def _first_except(self, tried: set[int]) -> int:
@@ -122,6 +149,10 @@ class Calls:
         if response.status < 300 or response.status == 304:
             return response
         raise await _refusal(response)
+
+
+async def _unread(response: Answer) -> Answer:
+    return response
 
 
 def path_of(*segments: str, **query: object) -> str:
@@ -172,7 +203,7 @@ def _needs_other_server(error: LumeoFSError) -> bool:
 def _may_retry(error: LumeoFSError, is_repeatable: bool) -> bool:
     if isinstance(error, ConnectionRefused):
         return not _is_about_tls(error)
-    return is_repeatable and (has_lost_server(error) or is_conflict(error))
+    return is_repeatable and (has_lost_server(error) or is_conflict(error) or error.details.get("code") == "overloaded")
 
 
 def _is_about_tls(error: BaseException | None) -> bool:
@@ -201,6 +232,9 @@ async def _refusal(response: Answer) -> LumeoFSError:
     status = response.status
     try:
         body = json.loads(await text_of(response))
+        if isinstance(body["code"], str):
+            name = response.headers.get("cairn-error", body["code"])
+            return error_of_name(name, str(body.get("message", name)), status)
         return error_of(body["code"], str(body["message"]), status, body.get("details"))
     except (LumeoFSError, ValueError, KeyError, TypeError):
         return _foreign_errors.get(status, InternalError)(_foreign(status), status)

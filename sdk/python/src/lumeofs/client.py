@@ -1,11 +1,12 @@
-"""The blocking file client. It has the same methods as `AsyncClient`."""
+"""The blocking client. It has the same methods as `AsyncClient`."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
+from functools import wraps
 from types import TracebackType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from .async_client import AsyncClient
 from .batch import DownloadedFile
@@ -19,7 +20,11 @@ from .upload_session import AsyncUploadSession
 from .wire import BlockingWire, Wire
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing_extensions import Concatenate, ParamSpec, Self
+
+    P = ParamSpec("P")
+
+T = TypeVar("T")
 
 
 class _BlockingClient(AsyncClient):
@@ -27,15 +32,59 @@ class _BlockingClient(AsyncClient):
         return BlockingWire(config)
 
 
+def _method(
+    method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Client, P], T]:
+    """Derives a blocking method, with the same signature and documentation."""
+
+    @wraps(method)
+    def blocking(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(method(self._client, *args, **kwargs))
+
+    return blocking
+
+
+def _iterator(
+    method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate[Client, P], Generator[T, None, None]]:
+    @wraps(method)
+    def blocking(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        return iterate(method(self._client, *args, **kwargs))
+
+    return blocking
+
+
 class Client:
     """
-    A file client for a list of server addresses or a `ClientConfig`. Failed calls raise a `LumeoFSError`.
+    A client for a list of server addresses or a `ClientConfig`. Failed calls raise a `LumeoFSError`.
 
     Threads may share one client, and forked processes may use it.
     """
 
     def __init__(self, master_addrs: Sequence[str] | ClientConfig) -> None:
         self._client = _BlockingClient(master_addrs)
+
+    put = _method(AsyncClient.put)
+    put_many = _method(AsyncClient.put_many)
+    get = _method(AsyncClient.get)
+    get_stream = _iterator(AsyncClient.get_stream)
+    get_many = _iterator(AsyncClient.get_many)
+    stat = _method(AsyncClient.stat)
+    find_missing = _method(AsyncClient.find_missing)
+    iter_blobs = _iterator(AsyncClient.iter_blobs)
+    sync = _method(AsyncClient.sync)
+    checkout = _method(AsyncClient.checkout)
+    iter_tree = _iterator(AsyncClient.iter_tree)
+    iter_trees = _iterator(AsyncClient.iter_trees)
+    iter_tree_versions = _iterator(AsyncClient.iter_tree_versions)
+    link_blob = _method(AsyncClient.link_blob)
+    link_file = _method(AsyncClient.link_file)
+    link_tree = _method(AsyncClient.link_tree)
+    link_upload = _method(AsyncClient.link_upload)
+    find_file = _method(AsyncClient.find_file)
+    download_by_name = _method(AsyncClient.download_by_name)
+    iter_files = _iterator(AsyncClient.iter_files)
+    iter_versions = _iterator(AsyncClient.iter_versions)
 
     def upload(
         self,
@@ -46,16 +95,24 @@ class Client:
         content_type: str | None = None,
         if_exists: IfExists = "version",
         resume: bool = False,
+        delta: bool = False,
     ) -> str:
         """
         Stores bytes, a `Path`, an open file from its current position, or a stream, and returns the file's id.
 
         An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
-        of the same content. A stream without a `size` fails if its connection breaks.
+        of the same content. A stream without a `size` fails if its connection breaks. `delta` sends only the chunks
+        that the latest version lacks, unless the content is a stream.
         """
         return run(
             self._client.upload(
-                file_name, content, size=size, content_type=content_type, if_exists=if_exists, resume=resume
+                file_name,
+                content,
+                size=size,
+                content_type=content_type,
+                if_exists=if_exists,
+                resume=resume,
+                delta=delta,
             )
         )
 

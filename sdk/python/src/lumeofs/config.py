@@ -35,7 +35,7 @@ class ClientConfig:
     """Caches the results of `get_file_info`, and revalidates them with conditional requests."""
     cache_size: int = 1000
     compression: bool = False
-    """Enables gzip for uploads that it makes smaller, and for whole-file downloads."""
+    """Compresses uploads if that makes them smaller, and whole-file downloads."""
     token: str | None = field(default=None, repr=False)
     username: str | None = None
     password: str | None = field(default=None, repr=False)

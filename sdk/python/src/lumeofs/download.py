@@ -77,7 +77,7 @@ async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGen
         first = None
         tag = tag or _tag_of(response)
         try:
-            async for piece in _wanted(response, at, asked.end):
+            async for piece in wanted_range(response, at, asked.end):
                 at += len(piece)
                 yield piece
             return
@@ -115,7 +115,7 @@ def _tag_of(response: Answer) -> str | None:
     return None if tag is None else tag.removeprefix("W/")
 
 
-async def _wanted(response: Answer, start: int, end: int | None) -> AsyncGenerator[bytes, None]:
+async def wanted_range(response: Answer, start: int, end: int | None) -> AsyncGenerator[bytes, None]:
     """Yields the bytes from `start` to `end`, from a response with that range or the whole file."""
     at = _start_of(response, start, end)
     if "content-length" not in response.headers and response.headers.get("transfer-encoding") != "chunked":

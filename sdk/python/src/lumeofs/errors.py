@@ -84,3 +84,40 @@ class PermissionDenied(LumeoFSError):
 
 
 error_of_code: Mapping[int, type[LumeoFSError]] = {each.code: each for each in LumeoFSError.__subclasses__()}
+
+# Connect's codes, and then the further ones of docs/reference/errors.md.
+_named: Mapping[str, tuple[type[LumeoFSError], int]] = {
+    "canceled": (NetworkError, 499),
+    "unknown": (InternalError, 500),
+    "invalid_argument": (InvalidParameter, 400),
+    "deadline_exceeded": (Timeout, 504),
+    "not_found": (FileNotFound, 404),
+    "already_exists": (FileAlreadyExists, 409),
+    "permission_denied": (PermissionDenied, 403),
+    "resource_exhausted": (StorageError, 507),
+    "failed_precondition": (InvalidParameter, 412),
+    "aborted": (NetworkError, 409),
+    "out_of_range": (InvalidParameter, 416),
+    "unimplemented": (InternalError, 501),
+    "internal": (InternalError, 500),
+    "unavailable": (NetworkError, 503),
+    "data_loss": (StorageError, 500),
+    "unauthenticated": (AuthenticationFailed, 401),
+    "conflict": (NetworkError, 409),
+    "corrupt": (StorageError, 500),
+    "digest_mismatch": (InvalidParameter, 400),
+    "no_node": (NoAvailableNode, 503),
+    "no_space": (StorageError, 507),
+    "overloaded": (NetworkError, 429),
+    "replication_failed": (ReplicationFailed, 503),
+    "storage": (StorageError, 500),
+    "timeout": (Timeout, 504),
+    "too_few_replicas": (InsufficientReplicas, 503),
+    "too_large": (InvalidParameter, 413),
+}
+
+
+def error_of_name(name: str, message: str, status: int = 500) -> LumeoFSError:
+    """Converts an error of an RPC or of /blobs. `status` applies if the name is unknown."""
+    kind, status = _named.get(name, (InternalError, status))
+    return kind(message, status, {"code": name})

@@ -21,8 +21,8 @@ from .limits import HELD_BACK_BYTES_MAX, MANIFEST_LEVEL_MAX, STANDSTILLS_MAX
 WANTS_MANIFEST = {"cairn-want-manifest": "1"}
 
 _HEAD = struct.Struct("<4sBBH16x")
-_CHUNK = struct.Struct("<32x32sQ")
-_CHILD = struct.Struct("<32s16x")
+_CHUNK = struct.Struct("<32s32sQ")
+_CHILD = struct.Struct("<32sQ8x")
 
 
 @dataclass(frozen=True)
@@ -88,8 +88,13 @@ async def _root(calls: Calls, manifest: Manifest) -> bytes:
         raise _damaged() from error
 
 
-async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncGenerator[tuple[bytes, int], None]:
-    """Yields the SHA-256 and size of each chunk below a node. `wanted_level` is None for the root."""
+def children_of(node: bytes, wanted_level: int | None) -> tuple[int, list[tuple[bytes, int]]]:
+    """Returns a node's level, and the BLAKE3 hash and content size of each of its chunks or children."""
+    level, rows = _rows_of(node, wanted_level)
+    return level, [(row[0], row[-1]) for row in (_CHUNK if level == 0 else _CHILD).iter_unpack(rows)]
+
+
+def _rows_of(node: bytes, wanted_level: int | None) -> tuple[int, bytes]:
     if len(node) < _HEAD.size:
         raise _damaged()
     magic, version, level, count = _HEAD.unpack_from(node)
@@ -98,13 +103,19 @@ async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncG
     row = _CHUNK if level == 0 else _CHILD
     if (magic, version) != (b"CMAN", 1) or not is_in_place or len(rows) != count * row.size:
         raise _damaged()
+    return level, rows
+
+
+async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncGenerator[tuple[bytes, int], None]:
+    """Yields the SHA-256 and size of each chunk below a node. `wanted_level` is None for the root."""
+    level, rows = _rows_of(node, wanted_level)
     if level == 0:
-        for checksum, size in _CHUNK.iter_unpack(rows):
+        for _, checksum, size in _CHUNK.iter_unpack(rows):
             if size == 0:
                 raise _damaged()
             yield checksum, size
         return
-    for (child,) in _CHILD.iter_unpack(rows):
+    for child, _ in _CHILD.iter_unpack(rows):
         async for chunk in _chunks(calls, await _node(calls, child.hex()), level - 1):
             yield chunk
 

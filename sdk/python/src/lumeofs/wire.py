@@ -11,7 +11,7 @@ import os
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass, field
 from time import sleep
-from typing import BinaryIO, Protocol
+from typing import BinaryIO, Protocol, TypeVar
 
 import anyio
 import httpcore
@@ -23,6 +23,8 @@ from .errors import ConnectionRefused, InvalidParameter, LumeoFSError, NetworkEr
 from .limits import DIRECT_BYTES_MIN, PIECE_BYTES
 from .per_process import PerProcess
 
+T = TypeVar("T")
+
 
 @dataclass(frozen=True)
 class Body:
@@ -30,6 +32,10 @@ class Body:
 
     size: int | None
     pieces: Callable[[], AsyncGenerator[bytes, None]]
+    is_replayable: bool = False
+    """It can be sent again although its size is unknown."""
+    work_seconds: float = 0
+    """How much longer than the timeout the server may be silent, while it works on this body."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +68,9 @@ class Wire(Protocol):
 
     async def read(self, file: BinaryIO, size: int) -> bytes: ...
 
+    async def offload(self, work: Callable[[], T]) -> T:
+        """Runs work that would block an event loop."""
+
     async def sleep(self, seconds: float) -> None: ...
 
     async def close(self) -> None: ...
@@ -83,6 +92,12 @@ def _headers(request: Request) -> dict[str, str]:
     size = None if request.body is None else request.body.size
     # httpx requests compression by default.
     return {"accept-encoding": "identity", **request.headers, **({} if size is None else {"content-length": str(size)})}
+
+
+def _timeout(request: Request, usual: httpx.Timeout) -> httpx.Timeout:
+    if request.body is None or usual.read is None:
+        return usual
+    return httpx.Timeout(usual.read + request.body.work_seconds, connect=usual.connect, pool=None)
 
 
 class _Settings:
@@ -166,7 +181,13 @@ class BlockingWire:
     async def send(self, request: Request) -> Answer:
         content = None if request.body is None else iterate(request.body.pieces())
         http = self._pools.get()[request.serves_download]
-        prepared = http.build_request(request.method, request.url, headers=_headers(request), content=content)
+        prepared = http.build_request(
+            request.method,
+            request.url,
+            headers=_headers(request),
+            content=content,
+            timeout=_timeout(request, http.timeout),
+        )
         try:
             return _BlockingResponse(http.send(prepared, stream=True), self._timeout)
         except httpx.TransportError as error:
@@ -174,6 +195,9 @@ class BlockingWire:
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
         return file.read(size)
+
+    async def offload(self, work: Callable[[], T]) -> T:
+        return work()
 
     async def sleep(self, seconds: float) -> None:
         sleep(seconds)  # noqa: ASYNC251
@@ -234,7 +258,13 @@ class WaitingWire:
     async def send(self, request: Request) -> Answer:
         content = None if request.body is None else request.body.pieces()
         http = self._pools.get()[request.serves_download]
-        prepared = http.build_request(request.method, request.url, headers=_headers(request), content=content)
+        prepared = http.build_request(
+            request.method,
+            request.url,
+            headers=_headers(request),
+            content=content,
+            timeout=_timeout(request, http.timeout),
+        )
         try:
             return _AsyncResponse(await http.send(prepared, stream=True), self._timeout)
         except httpx.TransportError as error:
@@ -242,6 +272,9 @@ class WaitingWire:
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
         return await anyio.to_thread.run_sync(file.read, size)
+
+    async def offload(self, work: Callable[[], T]) -> T:
+        return await anyio.to_thread.run_sync(work)
 
     async def sleep(self, seconds: float) -> None:
         await anyio.sleep(seconds)

@@ -1,0 +1,1 @@
+"""Transfers of blobs. Everything that is read is verified against its hash."""

@@ -1,0 +1,54 @@
+"""Finds out which blobs the server has, and groups blobs into batches."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from ..calls import Calls
+from ..errors import StorageError
+from ..formats.digest import Digest, decode_digest, encode_digest, hash_of
+from ..formats.protobuf import field
+from ..limits import BATCHED_BLOB_BYTES_MAX, BLOB_BATCH_BYTES_MAX, DIGESTS_MAX
+from ..rpc import unary
+
+
+async def with_sizes(calls: Calls, digests: Sequence[Digest | str]) -> list[Digest | None]:
+    """Looks up the sizes of digests that are given as text. None stands for such a blob that is missing."""
+    hashes = [hash_of(digest) for digest in digests if not isinstance(digest, Digest)]
+    found: dict[bytes, Digest] = {}
+    for at in range(0, len(hashes), DIGESTS_MAX):
+        response = await unary(calls, "BlobService/Stat", *(field(1, each) for each in hashes[at : at + DIGESTS_MAX]))
+        found |= {item.data(1): Digest(item.data(1), item.integer(2)) for item in response.messages(1) if item.has(2)}
+    return [digest if isinstance(digest, Digest) else found.get(hash_of(digest)) for digest in digests]
+
+
+async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: bool = False) -> list[Digest]:
+    """Collectable blobs count as present only with `collectable`."""
+    unique = list(dict.fromkeys(digests))
+    missing: list[Digest] = []
+    for at in range(0, len(unique), DIGESTS_MAX):
+        fields = (field(1, encode_digest(digest)) for digest in unique[at : at + DIGESTS_MAX])
+        response = await unary(calls, "BlobService/FindMissing", *fields, field(2, collectable))
+        missing += map(decode_digest, response.messages(1))
+    if not set(missing).issubset(unique):
+        raise StorageError("the server reported a blob that was not requested")
+    return missing
+
+
+def is_small(digest: Digest) -> bool:
+    return digest.size <= BATCHED_BLOB_BYTES_MAX
+
+
+def in_batches(digests: Iterable[Digest]) -> Iterator[list[Digest]]:
+    """Keeps the order. A blob that is not small is alone in its batch."""
+    batch: list[Digest] = []
+    total = 0
+    for digest in digests:
+        weight = digest.size if is_small(digest) else BLOB_BATCH_BYTES_MAX + 1
+        if batch and (len(batch) == DIGESTS_MAX or total + weight > BLOB_BATCH_BYTES_MAX):
+            yield batch
+            batch, total = [], 0
+        batch.append(digest)
+        total += weight
+    if batch:
+        yield batch

@@ -1,0 +1,106 @@
+"""Stores blobs: small ones in batches, and large ones whole or as deltas."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from typing import BinaryIO, cast
+
+from blake3 import blake3
+
+from ..calls import Calls, data_of
+from ..content import BytesPart, Content, FilePart, Part, body_of_part, open_path, pieces_of, whole_part
+from ..errors import FileAlreadyExists, InvalidParameter
+from ..formats.digest import Digest, encode_digest
+from ..formats.protobuf import field
+from ..limits import PART_BYTES
+from ..rpc import unary
+from .delta import Step, assemble, try_delta
+from .lookup import find_missing, in_batches, is_small
+
+
+async def digest_of(content: Part) -> Digest:
+    hasher = blake3()
+    async for piece in content.pieces(0, content.size):
+        hasher.update(piece)
+    return Digest(hasher.digest(), content.size)
+
+
+async def put_blob(calls: Calls, content: Content | os.PathLike[str], base: bytes | None) -> Digest:
+    async with _rereadable(calls, content) as part:
+        digest = await digest_of(part)
+        if is_small(digest):
+            await _write_batch(calls, {digest: b"".join([piece async for piece in part.pieces(0, part.size)])}, False)
+        elif await find_missing(calls, [digest]):
+            await _write(calls, part, digest, base, False)
+        return digest
+
+
+async def put_missing(
+    calls: Calls,
+    sources: Mapping[Digest, bytes | memoryview | os.PathLike[str]],
+    bases: Mapping[Digest, bytes],
+    *,
+    collectable: bool = False,
+) -> None:
+    """Stores the blobs that the server lacks. `bases` has the hashes of similar stored blobs."""
+    missing = await find_missing(calls, sources, collectable=collectable)
+    for batch in in_batches(filter(is_small, missing)):
+        blobs = {digest: await calls.wire.offload(partial(_load, sources[digest], digest)) for digest in batch}
+        await _write_batch(calls, blobs, collectable)
+    for digest in missing:
+        if not is_small(digest):
+            async with _rereadable(calls, sources[digest]) as part:
+                await _write(calls, part, digest, bases.get(digest), collectable)
+
+
+def _load(source: bytes | memoryview | os.PathLike[str], digest: Digest) -> bytes:
+    if not isinstance(source, os.PathLike):
+        return bytes(source)
+    with open_path(source) as file:
+        data = file.read(digest.size)
+    if Digest.of(data) != digest:
+        raise InvalidParameter(f"{os.fspath(source)!r} changed during the upload")
+    return data
+
+
+@asynccontextmanager
+async def _rereadable(calls: Calls, content: Content | os.PathLike[str]) -> AsyncGenerator[Part, None]:
+    """A stream is spooled, because its digest is needed before its bytes."""
+    if isinstance(content, os.PathLike):
+        with open_path(content) as file:
+            async with _rereadable(calls, file) as part:
+                yield part
+    elif (whole := whole_part(content, calls.wire)) is not None:
+        yield whole
+    else:
+        with tempfile.SpooledTemporaryFile(PART_BYTES) as spool:
+            async for piece in pieces_of(content, calls.wire):
+                await calls.wire.offload(partial(spool.write, piece))
+            spool.seek(0)
+            yield FilePart(cast(BinaryIO, spool), calls.wire)
+
+
+async def _write_batch(calls: Calls, blobs: Mapping[Digest, bytes], collectable: bool) -> None:
+    items = (field(1, field(1, encode_digest(digest)) + field(2, data)) for digest, data in blobs.items())
+    response = await unary(calls, "BlobService/BatchWrite", *items, field(2, collectable))
+    stored = {digest for digest, item in zip(blobs, response.messages(1)) if not item.message(2).has(1)}
+    for digest, data in blobs.items():
+        if digest not in stored:
+            # A request of its own retries a failed item, or raises its exact error.
+            await _write(calls, BytesPart(data), digest, None, collectable)
+
+
+async def _write(calls: Calls, content: Part, digest: Digest, base: bytes | None, collectable: bool) -> None:
+    target = field(3, collectable)
+    if base is not None and await try_delta(calls, content, digest, field(1, base), target):
+        return
+    if collectable or calls.config.compression:
+        # PUT stores only standalone blobs, and limits the compression ratio. The empty blob is always a valid base.
+        with suppress(FileAlreadyExists):
+            await assemble(calls, content, digest, field(1, Digest.of(b"").hash), target, [Step(digest.size)])
+    else:
+        await calls.exchange("PUT", f"/blobs/{digest.hash.hex()}", data_of, body=body_of_part(content, 0, digest.size))

@@ -1,0 +1,148 @@
+"""The content-addressed methods of `AsyncClient`: blobs, trees and signed links."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncGenerator, Callable, Iterable
+from pathlib import Path
+from typing import TypeVar
+
+from .arguments import check_bytes, check_count, check_text, wrong_argument
+from .blobs.lookup import find_missing, with_sizes
+from .blobs.node_cache import NodeCache
+from .blobs.read import read_blob, read_blobs, stream_blob
+from .blobs.write import put_blob, put_missing
+from .calls import Calls
+from .content import Content
+from .errors import FileNotFound
+from .formats.digest import Digest, decode_digest, hash_of, is_digest
+from .formats.protobuf import field
+from .formats.tree_entry import TreeEntry
+from .links import Link, create_link
+from .rpc import paged
+from .trees.checkout import write_tree
+from .trees.destination import Destination
+from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
+from .trees.reader import TreeReader
+from .trees.scan import scan
+from .trees.sync import store_tree
+
+D = TypeVar("D", bound="Digest | str")
+
+
+class ContentClient:
+    """A digest may be given as text. A tree is a digest, or a name such as `site` or `site@3`."""
+
+    _calls: Calls
+
+    async def put(self, content: Content | os.PathLike[str], *, like: Digest | str | None = None) -> Digest:
+        """Stores bytes, a `Path`, an open file or a stream. Chunks that the stored blob `like` has are not sent."""
+        return await put_blob(self._calls, content, None if like is None else hash_of(like))
+
+    async def put_many(self, contents: Iterable[bytes | bytearray | memoryview]) -> list[Digest]:
+        """Stores the blobs that the server lacks, in batches. Returns all digests in order."""
+        views = [check_bytes(content, "content") for content in contents]
+        digests = await self._calls.wire.offload(lambda: [Digest.of(view) for view in views])
+        await put_missing(self._calls, dict(zip(digests, views)), {})
+        return digests
+
+    async def get(self, digest: Digest | str, *, start: int = 0, length: int | None = None) -> bytes:
+        """Returns a verified blob, or a verified range that is clipped to the blob."""
+        start = check_count(start, "start")
+        end = None if length is None else start + check_count(length, "length")
+        return await read_blob(self._calls, digest, start, end)
+
+    def get_stream(self, digest: Digest | str) -> AsyncGenerator[bytes, None]:
+        """Streams a blob. It is verified only once the iteration has ended without an error."""
+        return stream_blob(self._calls, digest)
+
+    async def get_many(self, digests: Iterable[Digest | str]) -> AsyncGenerator[bytes, None]:
+        """Fetches verified blobs in batches, and yields them in order. A missing one raises `FileNotFound`."""
+        given = list(digests)
+        sized = await with_sizes(self._calls, given)
+        if None in sized:
+            raise FileNotFound(f"blob {given[sized.index(None)]} not found", 404)
+        async for blob in read_blobs(self._calls, filter(None, sized)):
+            yield blob
+
+    async def stat(self, digest: Digest | str) -> Digest | None:
+        """Returns the digest with the blob's size, or None if the blob is missing."""
+        return (await with_sizes(self._calls, [str(digest)]))[0]
+
+    async def find_missing(self, digests: Iterable[D]) -> list[D]:
+        """Returns those that are not stored as standalone blobs, in order and without duplicates."""
+        given = list(dict.fromkeys(digests))
+        sized = await with_sizes(self._calls, given)
+        missing = {None, *await find_missing(self._calls, filter(None, sized))}
+        return [each for each, digest in zip(given, sized) if digest in missing]
+
+    async def iter_blobs(self) -> AsyncGenerator[Digest, None]:
+        """Yields all blobs, sorted by hash."""
+        async for item in paged(self._calls, "BlobService/List", 2):
+            yield decode_digest(item)
+
+    async def sync(
+        self,
+        directory: str | os.PathLike[str],
+        *,
+        name: str | None = None,
+        like: Digest | str | None = None,
+        exclude: Callable[[str], bool] | None = None,
+        times: bool = False,
+    ) -> Digest:
+        """
+        Stores a directory as a tree, and as the next version of `name`. Returns the tree's digest.
+
+        A large file is sent as its changes since the tree `like`, which defaults to `name`. `exclude` gets each
+        relative path, and skips it by returning True. `times` records modification times.
+        """
+        if name is not None and ("@" in check_text(name, "name") or is_digest(name)):
+            raise wrong_argument("name", "must not contain '@' or look like a digest")
+        entries = await self._calls.wire.offload(lambda: scan(Path(directory), exclude, times))
+        return await store_tree(self._calls, Path(directory), entries, name, like)
+
+    async def checkout(
+        self, tree: Digest | str, directory: str | os.PathLike[str], *, force: bool = False
+    ) -> list[str]:
+        """
+        Writes the entries of a tree that the directory lacks, and returns their paths. Other paths are kept.
+
+        If something else is in an entry's place, raises `FileAlreadyExists` before it writes anything. `force` replaces
+        that, unless it is a directory with contents.
+        """
+        entries = [entry async for entry in self.iter_tree(tree)]
+        return await write_tree(self._calls, entries, Destination(Path(directory), force))
+
+    async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
+        """Yields the files, links and empty directories below a directory of a tree, sorted by path."""
+        reader = TreeReader(NodeCache(self._calls), await root_of(self._calls, tree))
+        async for entry in reader.entries(directory.strip("/")):
+            yield entry
+
+    def iter_trees(self) -> AsyncGenerator[NamedTree, None]:
+        """Yields the latest version of each named tree."""
+        return iter_trees(self._calls)
+
+    def iter_tree_versions(self, name: str) -> AsyncGenerator[NamedTree, None]:
+        """Yields the versions of a named tree, newest first."""
+        return iter_tree_versions(self._calls, check_text(name, "name"))
+
+    async def link_blob(self, digest: Digest | str, *, expires_in: int = 3600) -> Link:
+        """Signs a link that reads a blob for this many seconds."""
+        return await create_link(self._calls, field(1, hash_of(digest)), expires_in)
+
+    async def link_file(self, file: str, *, version: int | None = None, expires_in: int = 3600) -> Link:
+        """Signs a link to one version of a file, given by its id or name."""
+        target = field(1, check_text(file, "file")) + field(2, check_count(version or 0, "version"))
+        return await create_link(self._calls, field(2, target), expires_in)
+
+    async def link_tree(self, tree: Digest | str, *, expires_in: int = 3600) -> Link:
+        """Signs a link to a tree. Append a path to its URL."""
+        target = field(3, hash_of(tree)) if is_digest(tree) else field(4, check_text(tree, "tree"))
+        return await create_link(self._calls, target, expires_in)
+
+    async def link_upload(self, digest: Digest, *, expires_in: int = 3600) -> Link:
+        """Signs a link that stores exactly this blob with one PUT."""
+        if not isinstance(digest, Digest):
+            raise wrong_argument("digest", "must be a Digest, because an upload link needs the size")
+        return await create_link(self._calls, field(5, field(1, digest.hash) + field(2, digest.size)), expires_in)

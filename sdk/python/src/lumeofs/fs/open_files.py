@@ -1,0 +1,71 @@
+"""The file objects of the file system."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable
+from typing import Any, BinaryIO, cast
+
+from fsspec.spec import AbstractBufferedFile
+
+from ..limits import PART_BYTES, READ_AHEAD_BYTES_MAX
+from .catalog import Info
+
+
+class FileReader(AbstractBufferedFile):
+    """
+    Keeps reading the version that it opened.
+
+    It reads ahead as much as it has read since the last jump, so a scan needs few requests and a seek wastes nothing.
+    """
+
+    def __init__(self, fs: Any, info: Info, options: dict[str, Any]) -> None:
+        self._details = info
+        self._options = options
+        self._window = b""
+        self._window_start = self._run_start = 0
+        super().__init__(fs, info["name"], "rb", size=info["size"], **options)
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        end = min(end, self.size)
+        if not 0 <= start - self._window_start <= len(self._window):
+            self._window = b""
+            self._window_start = self._run_start = start
+        window_end = self._window_start + len(self._window)
+        if end > window_end:
+            ahead = min(READ_AHEAD_BYTES_MAX, start - self._run_start)
+            fetched = self.fs._read(self._details, window_end, end + ahead)
+            self._window, self._window_start = self._window[start - self._window_start :] + fetched, start
+        return self._window[start - self._window_start : end - self._window_start]
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return FileReader, (self.fs, self._details, self._options), {"loc": self.loc}
+
+
+class FileWriter(AbstractBufferedFile):
+    """Spools the content, and stores it when it is closed. An exception in its `with` block stores nothing."""
+
+    def __init__(self, fs: Any, path: str, store: Callable[[BinaryIO], None], autocommit: bool) -> None:
+        self._store = store
+        self._spool = tempfile.SpooledTemporaryFile(PART_BYTES)  # noqa: SIM115
+        super().__init__(fs, path, "wb", autocommit=autocommit)
+
+    def _upload_chunk(self, final: bool = False) -> None:
+        if not self._spool.closed:
+            self._spool.write(self.buffer.getvalue())
+        if final and self.autocommit:
+            self.commit()
+
+    def commit(self) -> None:
+        if not self._spool.closed:
+            with self._spool as spool:
+                spool.seek(0)
+                self._store(cast(BinaryIO, spool))
+
+    def discard(self) -> None:
+        self._spool.close()
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        if kind is not None:
+            self.discard()
+        self.close()

@@ -1,0 +1,24 @@
+"""Signed links (access_service.proto)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timezone
+
+from .arguments import check_count
+from .calls import Calls
+from .formats.protobuf import field
+from .rpc import unary
+
+
+@dataclass(frozen=True)
+class Link:
+    """The URL works without credentials, so it is a secret."""
+
+    url: str
+    expires_at: datetime
+
+
+async def create_link(calls: Calls, target: bytes, expires_in: int) -> Link:
+    link = await unary(calls, "AccessService/CreateLink", target, field(6, check_count(expires_in, "expires_in")))
+    return Link(f"{calls.address}/{link.text(1)}", datetime.fromtimestamp(link.integer(2) / 1000, timezone.utc))

@@ -1,0 +1,112 @@
+"""
+Calls the services of proto/cairn/v1 with the Connect protocol, over the same connections as the HTTP API.
+
+All methods that the client uses are safe to repeat.
+"""
+
+from __future__ import annotations
+
+import json
+import struct
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+
+import zstandard
+
+from .calls import Calls, body_of, text_of
+from .errors import NetworkError, error_of_name
+from .formats.protobuf import Message, field
+from .limits import COMPRESS_BYTES_MIN
+from .wire import Answer, Body
+
+_ENVELOPE = struct.Struct(">BI")
+_COMPRESSED, _END = 1, 2
+_UNARY = {"content-type": "application/proto", "connect-protocol-version": "1"}
+_STREAM = {"content-type": "application/connect+proto", "connect-protocol-version": "1"}
+
+
+async def unary(calls: Calls, method: str, *fields: bytes) -> Message:
+    request = b"".join(fields)
+    shorter = await _compress(calls, request)
+    headers = _UNARY if shorter is None else {**_UNARY, "content-encoding": "zstd"}
+    body = body_of(shorter or request)
+    return Message(await calls.exchange("POST", f"/cairn.v1.{method}", _read_body, headers=headers, body=body))
+
+
+async def paged(calls: Calls, method: str, token_field: int, *fields: bytes) -> AsyncGenerator[Message, None]:
+    """Yields the items of all pages. Every list has its items in field 1, and its next token in field 2."""
+    token = ""
+    while True:
+        page = await unary(calls, method, *fields, field(token_field, token))
+        for item in page.messages(1):
+            yield item
+        token = page.text(2)
+        if not token:
+            return
+
+
+async def send_stream(
+    calls: Calls, method: str, messages: Callable[[], AsyncGenerator[bytes, None]], work_seconds: float
+) -> Message:
+    """Returns the last response message."""
+
+    async def envelopes() -> AsyncGenerator[bytes, None]:
+        async for message in messages():
+            shorter = await _compress(calls, message)
+            data = shorter or message
+            yield _ENVELOPE.pack(0 if shorter is None else _COMPRESSED, len(data)) + data
+
+    headers = dict(_STREAM)
+    if calls.config.compression:
+        headers |= {"connect-content-encoding": "zstd", "connect-accept-encoding": "identity"}
+    body = Body(None, envelopes, is_replayable=True, work_seconds=work_seconds)
+    return await calls.exchange("POST", f"/cairn.v1.{method}", _read_last, headers=headers, body=body)
+
+
+@asynccontextmanager
+async def hold(calls: Calls) -> AsyncGenerator[None, None]:
+    """Asks the server not to collect the blobs that are stored or looked up meanwhile. It may refuse, or restart."""
+    path, body = "/cairn.v1.RetentionService/HoldParts", body_of(_ENVELOPE.pack(0, 0))
+    # The call occupies a connection, so it must not use the pool of the calls that it protects.
+    response = await calls.call("POST", path, headers=_STREAM, body=body, serves_download=True)
+    keepalives = response.pieces()
+    try:
+        async for _ in keepalives:
+            break
+        yield
+    finally:
+        await response.close()
+        await keepalives.aclose()
+
+
+async def _compress(calls: Calls, message: bytes) -> bytes | None:
+    if not calls.config.compression or len(message) < COMPRESS_BYTES_MIN:
+        return None
+    shorter = await calls.wire.offload(lambda: zstandard.compress(message))
+    return shorter if len(shorter) < len(message) else None
+
+
+async def _read_body(response: Answer) -> bytes:
+    body = await text_of(response)
+    if response.headers.get("content-type") not in (_UNARY["content-type"], _STREAM["content-type"]):
+        raise NetworkError("the response is not from a Cairn server: is the address correct?", response.status)
+    return body
+
+
+async def _read_last(response: Answer) -> Message:
+    body = await _read_body(response)
+    last, at = b"", 0
+    try:
+        while True:
+            flags, size = _ENVELOPE.unpack_from(body, at)
+            at += _ENVELOPE.size + size
+            if flags & _END:
+                break
+            last = body[at - size : at]
+        end = json.loads(body[at - size : at])
+        if "error" in end:
+            [name] = end.get("metadata", {}).get("cairn-error", [end["error"]["code"]])
+            raise error_of_name(name, end["error"].get("message", name))
+    except (struct.error, ValueError, KeyError, TypeError) as error:
+        raise NetworkError("the response is truncated or malformed") from error
+    return Message(last)

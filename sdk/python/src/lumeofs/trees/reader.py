@@ -1,0 +1,110 @@
+"""Reads a tree from its verified nodes, and loads only those that can contain the requested paths."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Sequence
+
+from ..blobs.node_cache import NodeCache
+from ..formats.digest import Digest
+from ..formats.tree_entry import EntryCheck, TreeEntry
+from ..formats.tree_nodes import Child, child_of, decode_node, not_a_tree
+from ..limits import LINKS_FOLLOWED_MAX, TREE_HEIGHT_MAX
+
+
+class TreeReader:
+    """An invalid tree raises `InvalidParameter`."""
+
+    def __init__(self, nodes: NodeCache, root: bytes) -> None:
+        self._nodes = nodes
+        self._root = root
+
+    async def entries(self, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
+        """Yields all files, links and empty directories below a directory, sorted by path."""
+        rules = EntryCheck()
+        async for entry in self._walk(None, None, 1, f"{directory}/" if directory else ""):
+            rules.check(entry)
+            yield entry
+
+    async def children(self, directory: str) -> AsyncGenerator[TreeEntry, None]:
+        """Yields what is directly in a directory, including the directories that are not empty."""
+        start = prefix = f"{directory}/" if directory else ""
+        while entries := await self._seek(start):
+            for entry in entries:
+                if not entry.path.startswith(prefix):
+                    return
+                if entry.path >= start:
+                    name, slash, _ = entry.path[len(prefix) :].partition("/")
+                    yield TreeEntry(prefix + name) if slash else entry
+                    # "0" follows "/", so this skips the rest of a subdirectory.
+                    start = prefix + name + ("0" if slash else "\0")
+
+    async def find(self, path: str) -> TreeEntry | None:
+        """Follows no links."""
+        entries = await self._seek(path)
+        if entries and entries[0].path == path:
+            return entries[0]
+        below = await self._seek(f"{path}/")
+        return TreeEntry(path) if path == "" or (below and below[0].path.startswith(f"{path}/")) else None
+
+    async def resolve(self, path: str) -> TreeEntry | None:
+        """Returns the file or directory that a path leads to, through any links."""
+        found = await self.find(path)
+        if found is not None and found.target is None:
+            return found
+        current, names, links = TreeEntry(""), path.split("/"), 0
+        while names:
+            name = names.pop(0)
+            if name == "..":
+                current = TreeEntry(current.path.rpartition("/")[0])
+            elif name not in ("", "."):
+                found = await self.find(f"{current.path}/{name}".lstrip("/"))
+                if found is None or links > LINKS_FOLLOWED_MAX:
+                    return None
+                if found.target is None:
+                    current = found
+                else:
+                    names, links = found.target.split("/") + names, links + 1
+        return current
+
+    async def _seek(
+        self, start: str, child: Child | None = None, end: str | None = None, depth: int = 1
+    ) -> list[TreeEntry]:
+        """Returns the entries from `start` to the end of the first leaf that has any."""
+        rows = await self._load(child, end, depth)
+        for each, bound in _with_bounds(rows, start, end):
+            if entries := await self._seek(start, each, bound, depth + 1):
+                return entries
+        return [row for row in rows if isinstance(row, TreeEntry) and row.path >= start]
+
+    async def _walk(
+        self, child: Child | None, end: str | None, depth: int, prefix: str
+    ) -> AsyncGenerator[TreeEntry, None]:
+        rows = await self._load(child, end, depth)
+        wanted = [pair for pair in _with_bounds(rows, prefix, end) if pair[0].path[: len(prefix)] <= prefix]
+        await self._nodes.prefetch([each.node for each, _ in wanted])
+        for each, bound in wanted:
+            async for entry in self._walk(each, bound, depth + 1, prefix):
+                yield entry
+        for row in rows:
+            if isinstance(row, TreeEntry) and row.path.startswith(prefix):
+                yield row
+
+    async def _load(self, child: Child | None, end: str | None, depth: int) -> Sequence[TreeEntry | Child]:
+        """Loads the root or a child, all of whose paths must sort before `end`."""
+        encoded = await self._nodes.get(self._root if child is None else child.node.hash)
+        rows = decode_node(encoded)
+        if child is not None and (not rows or child_of(Digest(child.node.hash, len(encoded)), rows) != child):
+            raise not_a_tree()
+        if depth > TREE_HEIGHT_MAX or (end is not None and rows[-1].path >= end):
+            raise not_a_tree()
+        rules = EntryCheck()
+        for row in rows:
+            rules.check(row if isinstance(row, TreeEntry) else TreeEntry(row.path))
+        return rows
+
+
+def _with_bounds(rows: Sequence[TreeEntry | Child], start: str, end: str | None) -> list[tuple[Child, str | None]]:
+    """Returns the children that may have paths from `start` on, each with the path before which it ends."""
+    children = [row for row in rows if isinstance(row, Child)]
+    bounds = [*(child.path for child in children[1:]), end]
+    return [(child, bound) for child, bound in zip(children, bounds) if bound is None or bound > start]

@@ -1,0 +1,134 @@
+"""`cairn://`: fsspec's own suite, trees, and the libraries that read through fsspec."""
+
+import pickle
+from random import Random
+from uuid import uuid4
+
+import duckdb
+import fsspec
+import numpy as np
+import pandas as pd
+import pyarrow.dataset
+import pytest
+from fsspec.tests import abstract
+
+
+class TestAbstractSuite(
+    abstract.AbstractFixtures,
+    abstract.AbstractCopyTests,
+    abstract.AbstractGetTests,
+    abstract.AbstractPutTests,
+    abstract.AbstractOpenTests,
+    abstract.AbstractPipeTests,
+):
+    @pytest.fixture
+    def fs(self, server, options):
+        return fsspec.filesystem("cairn", **options | {"master_addrs": server.url})
+
+    @pytest.fixture
+    def fs_path(self):
+        return f"files/{uuid4()}"
+
+    @pytest.fixture
+    def supports_empty_directories(self):
+        return False
+
+
+@pytest.fixture
+def fs(options, proxy):
+    return fsspec.filesystem("cairn", **options)
+
+
+def test_trees(fs, tmp_path):
+    paths = [f"{directory}/{i}.txt" for directory in ("a", "a-b", "a/c", "a0") for i in range(60)]
+    for path in paths:
+        (tmp_path / path).parent.mkdir(exist_ok=True)
+        (tmp_path / path).write_text(path)
+    (tmp_path / "empty").mkdir()
+    for name, target in {"a/up": "..", "loop": "loop", "link": "a/up/a0/1.txt"}.items():
+        (tmp_path / name).symlink_to(target)
+    tree = fs.client.sync(tmp_path, name="fs/tree")
+    assert "trees/fs%2Ftree" in fs.ls("cairn://trees", detail=False)
+    for root in ("trees/fs%2Ftree", "trees/fs%2Ftree@1", f"trees/{tree}"):
+        assert fs.find(root) == sorted(f"{root}/{path}" for path in [*paths, "link"])
+    assert fs.glob(f"{root}/a/**/7.txt") == [f"{root}/a/7.txt", f"{root}/a/c/7.txt"]
+    assert fs.ls(f"{root}/empty") == []
+    assert fs.cat_file(f"{root}/link", 1, -1) == b"0/1.tx"
+    assert not any(map(fs.exists, [f"{root}/loop", f"{root}/a/1", "trees/absent", "other"]))
+    fs.cp(f"{root}/link", "files/from-tree")
+    assert fs.cat("files/from-tree") == b"a0/1.txt"
+    for change in (fs.touch, fs.rm):
+        with pytest.raises(PermissionError):
+            change(f"{root}/link")
+
+
+def test_open_file_keeps_its_version_and_verifies(fs, proxy):
+    data = Random("pinned").randbytes(3_000_000)
+    fs.pipe("files/pinned", data)
+    with fs.open("files/pinned") as file:
+        fs.pipe("files/pinned", b"newer")
+        file.seek(400_000)
+        assert pickle.loads(pickle.dumps(file)).read() == data[400_000:]
+        proxy.flip("/blobs/")
+        with pytest.raises(OSError, match="does not match"):
+            file.read(10)
+
+
+def test_reads_and_seeks(fs):
+    random = Random("seeks")
+    data = random.randbytes(200_000)
+    fs.pipe("files/seeks", data)
+    with fs.open("files/seeks") as file:
+        assert b"".join(file) == data
+        at = 0
+        for _ in range(30):
+            at, size = file.seek(max(0, at + random.choice([0, 0, -3000, 20_000]))), random.randrange(9000)
+            assert file.read(size) == data[at : at + size]
+            at += size
+
+
+def test_failed_write_stores_nothing(fs):
+    with pytest.raises(KeyError), fs.open("files/unfinished", "wb") as file:
+        file.write(b"half")
+        raise KeyError
+    with fs.transaction:
+        fs.touch("files/unfinished")
+        assert not fs.exists("files/unfinished")
+    assert fs.exists("files/unfinished")
+
+
+def test_listing_is_complete_and_has_only_paths(fs):
+    names = [f"odd/{i:03}" for i in range(101)]
+    fs.client.upload_batch([(name, b"") for name in [*names, "odd/../a", "odd//b", "odd/"]])
+    assert fs.find("files/odd") == [f"files/{name}" for name in names]
+
+
+def test_errors_do_not_look_like_missing_files(options, proxy):
+    fs = fsspec.filesystem("cairn", **options | {"token": None})
+    for call, path in [(fs.exists, "files/a"), (fs.glob, "files/*")]:
+        with pytest.raises(PermissionError):
+            call(path)
+
+
+@pytest.mark.parametrize("top", ["files", "trees"])
+def test_parquet(fs, server, proxy, tmp_path, monkeypatch, top):
+    monkeypatch.setenv("CAIRN_SERVER", proxy.url)
+    monkeypatch.setenv("CAIRN_TOKEN", server.token)
+    frame = pd.DataFrame(np.random.default_rng(1).random((40_000, 40))).add_prefix("c")
+    url = f"cairn://{top}/table/data.parquet"
+    frame.to_parquet(url if top == "files" else tmp_path / "data.parquet", row_group_size=10_000)
+    if top == "trees":
+        fs.client.sync(tmp_path, name="table")
+    size = fs.size(url)
+    database = duckdb.connect(config={"autoinstall_known_extensions": False})
+    database.register_filesystem(fs)
+    for read in (
+        lambda: pd.read_parquet(url, columns=["c7"]),
+        lambda: pyarrow.dataset.dataset(f"{top}/table", filesystem=fs).to_table(["c7"]).to_pandas(),
+        lambda: database.sql(f"select c7 from read_parquet('cairn://{top}/table/*.parquet')").df(),
+    ):
+        proxy.reset()
+        assert read().equals(frame[["c7"]])
+        print(f"{top}: received {proxy.received} of {size}")
+        assert proxy.received < 0.1 * size
+    database.close()
