@@ -11,6 +11,17 @@ from proxy import Proxy
 PASSWORD = "a long test password"
 
 
+def pytest_addoption(parser):
+    parser.addoption("--all-globs", action="store_true", help="run all glob edge cases of fsspec's suite")
+
+
+def pytest_collection_modifyitems(config, items):
+    """fsspec repeats its slow glob cases for get, put and copy. By default, every fifth of them runs."""
+    if not config.getoption("--all-globs"):
+        globs = [item for item in items if "glob_edge_cases" in item.name]
+        items[:] = [item for item in items if item not in globs or item in globs[::5]]
+
+
 class Server:
     def __init__(self, directory):
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")}

@@ -115,7 +115,6 @@ def test_small_edit_sends_little(client, proxy, tmp_path, kind):
         path.write_bytes(data)
         proxy.reset()
         store()
-    print(f"{kind}: sent {proxy.sent}, received {proxy.received}")
     assert proxy.sent + proxy.received < 0.03 * len(new)
     assert (client.download_by_name("edited") if kind == "file" else client.get(Digest.of(new))) == new
 

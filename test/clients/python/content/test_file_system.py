@@ -1,6 +1,7 @@
 """`cairn://`: fsspec's own suite, trees, and the libraries that read through fsspec."""
 
 import pickle
+from concurrent.futures import ThreadPoolExecutor
 from random import Random
 from uuid import uuid4
 
@@ -28,6 +29,17 @@ class TestAbstractSuite(
     @pytest.fixture
     def fs_path(self):
         return f"files/{uuid4()}"
+
+    @pytest.fixture
+    def fs_target(self, fs_path):
+        """Each test has its own path, so nothing needs removing."""
+        return f"{fs_path}/target"
+
+    @pytest.fixture
+    def fs_glob_edge_cases_files(self, fs, fs_join):
+        """Dozens of tests only read these files, so they share them."""
+        source = "files/globs/source"
+        return source if fs.exists(source) else self._glob_edge_cases_files(fs, fs_join, "files/globs")
 
     @pytest.fixture
     def supports_empty_directories(self):
@@ -87,6 +99,16 @@ def test_reads_and_seeks(fs):
             at += size
 
 
+def test_threads_share_an_open_file(fs):
+    fs.pipe("files/shared", b"0123456789")
+    with fs.open("files/shared") as file, ThreadPoolExecutor(1) as other:
+        file.seek(1)
+        other.submit(file.seek, 5).result()
+        assert (file.read(2), other.submit(file.read, 2).result()) == (b"12", b"56")
+        file.seek(0)
+        assert (other.submit(file.read, 2).result(), file.read(2)) == (b"01", b"23")
+
+
 def test_failed_write_stores_nothing(fs):
     with pytest.raises(KeyError), fs.open("files/unfinished", "wb") as file:
         file.write(b"half")
@@ -129,6 +151,5 @@ def test_parquet(fs, server, proxy, tmp_path, monkeypatch, top):
     ):
         proxy.reset()
         assert read().equals(frame[["c7"]])
-        print(f"{top}: received {proxy.received} of {size}")
         assert proxy.received < 0.1 * size
     database.close()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
+import threading
 from collections.abc import Callable
 from typing import Any, BinaryIO, cast
 
@@ -17,6 +19,9 @@ class FileReader(AbstractBufferedFile):
     Keeps reading the version that it opened.
 
     It reads ahead as much as it has read since the last jump, so a scan needs few requests and a seek wastes nothing.
+
+    DuckDB calls `seek` and then `read` from several threads without a lock. A read therefore starts at the offset that
+    its own thread has just sought, if there is one.
     """
 
     def __init__(self, fs: Any, info: Info, options: dict[str, Any]) -> None:
@@ -24,7 +29,28 @@ class FileReader(AbstractBufferedFile):
         self._options = options
         self._window = b""
         self._window_start = self._run_start = 0
+        self._lock = threading.Lock()
+        self._sought: dict[int, int] = {}
         super().__init__(fs, info["name"], "rb", size=info["size"], **options)
+
+    def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
+        with self._lock:
+            offset: int = super().seek(loc, whence)
+            if whence == os.SEEK_SET:
+                self._sought[threading.get_ident()] = offset
+            else:
+                self._sought.clear()
+            return offset
+
+    def read(self, length: int = -1) -> bytes:
+        with self._lock:
+            offset = self._sought.pop(threading.get_ident(), None)
+            if offset is None:
+                # The threads take turns at one position, so this read uses up the seeks of the others.
+                self._sought.clear()
+            else:
+                super().seek(offset)
+            return cast(bytes, super().read(length))
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         end = min(end, self.size)
