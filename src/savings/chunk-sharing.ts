@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { allDone } from '../base/async/all-done.js';
 import { TaskGroup } from '../base/async/task-group.js';
 import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore, NamedBlob, WriteOptions } from '../base/blob-store.js';
+import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
@@ -18,7 +18,7 @@ import { type Manifest, ManifestBuilder } from '../format/chunk/manifest-builder
 import { createHasher, digestBlob } from '../lib/blake3/hasher.js';
 import { builderReferrer, manifestsReferrer } from '../names/file/file-roots.js';
 import { refuseMissingChunks } from '../names/file/missing-chunks.js';
-import type { Pause } from '../store/cas/encoding/encodable-store.js';
+import type { ChunkedWrite, Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import { verifyChunks } from './check-chunked.js';
@@ -81,24 +81,30 @@ export class ChunkSharing {
       await this.#withChunks(source, pause, async (digest, manifest) => {
         // An existing chunk may have damage that nothing has noticed yet. It must not replace good bytes.
         await verifyChunks(backend.chunks, digest, manifest, pause);
-        await this.#commit(digest, manifest, undefined);
+        await this.#commit(digest, manifest, {});
       }).finally(() => handle.close());
     });
   }
 
-  /** Stores a new standalone blob as chunks, without a plain copy. Only for a store without replicas. */
-  create(source: Source, pause: Pause): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
+  /** Stores a new blob as chunks, without a plain copy. Only for a store without replicas. */
+  create(
+    source: Source,
+    pause: Pause,
+    collectable?: Collectable,
+  ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     return this.#withChunks(source, pause, async (digest, manifest) => {
-      const isNew = await this.deps.claims.whileLocked(digest.hash, () => this.#commit(digest, manifest, true));
+      const isNew = await this.deps.claims.whileLocked(digest.hash, () =>
+        this.#commit(digest, manifest, { creates: true, collectable }),
+      );
       return { digest, existed: !isNew };
     });
   }
 
-  async #commit(digest: Digest, manifest: Manifest, creates: true | undefined): Promise<boolean> {
+  async #commit(digest: Digest, manifest: Manifest, options: Omit<ChunkedWrite, 'writer'>): Promise<boolean> {
     const { backend, store, claims, onUnused } = this.deps;
     try {
       const writer = await claims.add(digest.hash, manifest, () => refuseMissingChunks(store, manifest));
-      return await backend.store.storeChunked(digest, manifest, { writer, creates });
+      return await backend.store.storeChunked(digest, manifest, { writer, ...options });
     } finally {
       onUnused(digest.hash);
     }

@@ -144,6 +144,11 @@ export class Savings implements NodeSavings {
     await Promise.all(nodes.map((node) => node.shareBlob(hash, lengths, signal).catch(failed)));
   }
 
+  /** Makes a stored blob share existing chunks of these sizes, if it can. */
+  async shareChunks(hash: BlobHash, lengths: readonly number[], signal?: AbortSignal): Promise<void> {
+    if (this.#sharing.accepts(lengths) && (await this.#mayShare())) await this.#shareEverywhere(hash, lengths, signal);
+  }
+
   /**
    * Returns a manifest of the blob whose chunks exist. That is a lookup if the blob is stored as chunks; otherwise the
    * blob is converted now. Undefined if it is missing or small, or cannot be converted.
@@ -157,20 +162,24 @@ export class Savings implements NodeSavings {
   }
 
   /**
-   * Like `BlobStore.write`, for a standalone blob that consists of existing chunks of these sizes. The blob shares those
+   * Like `BlobStore.write`, for a blob that consists of existing chunks of these sizes. The blob shares those
    * chunks if it can. With replicas, it is written whole first, and converted before the call returns. The source must
    * not reuse its pieces.
    */
   async splice(
     pieces: AsyncIterable<Uint8Array>,
     lengths: readonly number[],
-    options: Pick<WriteOptions, 'expect' | 'size' | 'signal'>,
+    options: Pick<WriteOptions, 'expect' | 'size' | 'signal' | 'collectable'>,
   ): Promise<WriteResult> {
     const { backend, store, config } = this.deps;
-    const { expect, signal } = options;
+    const { expect, signal, collectable } = options;
     const isShared = this.#sharing.accepts(lengths) && (await this.#mayShare());
     if (isShared && backend.replicas() === undefined) {
-      const created = await this.#sharing.create({ pieces, lengths, expect }, this.#pacer.pauser('now', signal));
+      const created = await this.#sharing.create(
+        { pieces, lengths, expect },
+        this.#pacer.pauser('now', signal),
+        collectable,
+      );
       return { ...created, durability: config.durability };
     }
     const written = await store.write(pieces, options);

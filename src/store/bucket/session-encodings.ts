@@ -142,12 +142,16 @@ export class SessionEncodings {
     }
   }
 
-  async storeChunked(digest: Digest, manifest: Manifest, { writer, creates }: ChunkedWrite): Promise<boolean> {
+  async storeChunked(
+    digest: Digest,
+    manifest: Manifest,
+    { writer, creates, collectable }: ChunkedWrite,
+  ): Promise<boolean> {
     const { commits, rows } = this.deps;
     const { hash } = digest;
     // Other nodes may release the claims of a session that has ended.
     if (writer !== this.writer) throw new CairnError('unavailable', "this node's session has ended; try again");
-    if (creates) return !(await commits.store(hash, undefined, async () => chunkedItem(digest, manifest, undefined)));
+    if (creates) return !(await commits.store(hash, collectable, async (flag) => chunkedItem(digest, manifest, flag)));
     return commits.convert(chunkedItem(digest, manifest, rows.catalog.find(hash)?.collectable), () => true);
   }
 

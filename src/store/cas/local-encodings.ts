@@ -136,7 +136,7 @@ export class LocalEncodings implements EncodableStore {
     }
   }
 
-  storeChunked(digest: Digest, manifest: Manifest, { creates }: ChunkedWrite): Promise<boolean> {
+  storeChunked(digest: Digest, manifest: Manifest, { creates, collectable }: ChunkedWrite): Promise<boolean> {
     const { commits, catalog, quota, allow, run } = this.deps;
     assert(digest.size > limits.packedBlobBytesMax, 'a chunked blob is large');
     assert(manifest.chunkCount > 1, 'a blob is not its own chunk');
@@ -144,15 +144,17 @@ export class LocalEncodings implements EncodableStore {
       await allow('encoded');
       // In `memory` durability, a crash must not take the chunks and leave the record.
       await catalog.makeDurable();
-      if (creates) quota?.want(digest.hash);
+      if (creates && !collectable) quota?.want(digest.hash);
       return commits.rewrite(digest.hash, {
         appliesTo: (row) =>
           creates
-            ? row === undefined || isHidden(row, { intent: 'keep' })
+            ? row === undefined || isHidden(row, { intent: collectable ? 'hold' : 'keep' })
             : row !== undefined && !row.keyRecord && !isPathKnown(row),
         async commit(row) {
-          if (creates && (await commits.promoteInPlace(digest.hash))) return;
-          const record = chunkedBlobRecord(digest, manifest, creates ? undefined : row!.collectable);
+          if (creates && !collectable && (await commits.promoteInPlace(digest.hash))) return;
+          // A damaged standalone blob stays standalone.
+          const created = row === undefined || row.collectable ? collectable : undefined;
+          const record = chunkedBlobRecord(digest, manifest, creates ? created : row!.collectable);
           await commits.commitRecord(digest.hash, record, creates ? undefined : true);
         },
       });

@@ -2,7 +2,7 @@
 // the bucket implement it; `src/savings` decides what to convert, and when. Every change is atomic: after a crash the
 // blob has its old form or its new one. A change never brings back a blob that was deleted meanwhile.
 
-import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import type { BlobHandle, BlobStore, Collectable } from '../../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import type { BlobUses } from './blob-uses.js';
@@ -30,8 +30,10 @@ export interface EncodingListener {
 export interface ChunkedWrite {
   /** The `writer` that has claimed the chunks. The call fails with `unavailable` if the store has another one by now. */
   readonly writer: string;
-  /** Stores a standalone blob, like a client's write. Without it, the call only converts a blob that exists. */
+  /** Stores a blob, like a client's write. Without it, the call only converts a blob that exists. */
   readonly creates?: true | undefined;
+  /** With `creates`: as in `WriteOptions`. */
+  readonly collectable?: Collectable | undefined;
 }
 
 export interface EncodableStore {
