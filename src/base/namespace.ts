@@ -22,10 +22,10 @@ export interface NamespaceSettings {
 /** What the settings demand of a write to a name, whichever protocol it comes from. */
 export interface WriteRules {
   isWriteOnce(name: string): boolean;
-  /** Throws `no_space` if these bytes would exceed a quota. */
-  checkQuota(name: string, bytes: number): Promise<void>;
+  /** Throws `no_space` if these bytes would exceed a quota. Bytes that are `movedFrom` a name are free in its namespaces. */
+  checkQuota(name: string, bytes: number, movedFrom?: string): Promise<void>;
   /** Like `checkQuota`, and then commits. The bytes count from the start, so that concurrent writes cannot overshoot. */
-  charge<T>(name: string, bytes: number, commit: () => Promise<T>): Promise<T>;
+  charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T>;
 }
 
 export const noWriteRules: WriteRules = {

@@ -143,7 +143,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
     const [outcomes, expected]: [string[], string[]] = [[], []];
     for (const [start, owner] of Object.entries(owners)) {
       // Trees and pins refuse such names.
-      if (start.includes('..') && (/tree|Pin/i.test(rule) || rule.endsWith('/CreateLink'))) continue;
+      if (start.includes('..') && (/tree|snapshot|Pin/i.test(rule) || rule.endsWith('/CreateLink'))) continue;
       const isLookAlike = start !== 'team-a/x' && start !== 'open/x';
       for (const caller of isLookAlike ? ['account of team-a'] : Object.keys(rights)) {
         const name = `${start}${++count}`;

@@ -68,6 +68,8 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
       '/api/v1/files/{file_id}/info',
     ],
     ...['/api/v1/files/{file_id}/chunks?page=1', '/api/v1/files/{file_id}/versions', '/api/v1/uploads'],
+    ...['/files/{name...}?version=1', '/api/v1/folders/archive?prefix=fuzz/&only=form'],
+    ...['/trees/{tree}.tar?path=a&only=b.txt', '/api/v1/files/{file_id}/digest?keep_alive_after=1'],
     ...['/api/v1/uploads/{upload_id}', '/api/v1/uploads/{upload_id}/chunks'],
   ]
     .map((path): Sample => [`GET ${path}`])
@@ -107,6 +109,12 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
         ['POST /api/v1/files/stored', { file_name: 'fuzz/stored', manifest, content_type: 'text/plain' }],
         ['POST /api/v1/files/{file_id}/versions/{version}/restore'],
         ['POST /api/v1/files/{file_id}/versions/prune', { keep_last: 2, dry_run: false }],
+        ['POST /api/v1/files/{file_id}/rename', { file_name: 'fuzz/renamed' }],
+        ['POST /api/v1/files/batch/digests', { files: [{ file_id: fileId, version: 1 }] }],
+        ['POST /api/v1/folders/open', { tree: treeHex, prefix: 'opened/', overwrite: true }],
+        ['POST /api/v1/folders/snapshot', { prefix: 'opened/', tree_name: 'snapshot' }],
+        ['POST /api/v1/folders/move', { from: 'opened/', to: 'moved/' }],
+        ['GET /trees/{tree}/', undefined, { accept: 'text/html' }],
         ['DELETE /api/v1/files/{file_id}'],
         ['POST /api/v1/uploads', { file_name: 'fuzz/upload', file_size: 19, chunk_size: 1024, content_type: 'a/b' }],
         ['PUT /api/v1/uploads/{upload_id}?offset=0', blob],

@@ -97,6 +97,7 @@ async function created(response: Promise<RawResponse>, field?: string): Promise<
 const form = (name: string) => formOf({ name, content: Buffer.from(content) });
 const nothing: Create = async () => '';
 const aFile: Create = (root, name) => created(root.http('POST /api/v1/files', form(name), formHeaders), 'file_id');
+const aFolder: Create = (root, name) => aFile(root, `${name}/a.txt`);
 const aManifest: Create = async (root) =>
   created(root.http(`GET /api/v1/files/${await aFile(root, 'other')}/info`), 'manifest');
 const session = (name: string, size: number) => ({ file_name: name, file_size: size });
@@ -179,11 +180,12 @@ function route(
         '{namespace...}': name,
         '{namespace}/{key...}': `${name}/key`,
         '{key...}': encoded(name),
+        '{name...}': encoded(name),
       },
       ...{ '{tree}': `@${encoded(name)}`, '{path...}': 'a.txt', '{hash}': 'key', '{oid}': oid, '{version}': '1' },
     };
     const path = rule.replace(/\{namespace\}\/\{key\.\.\.\}|\{.*?\}/g, (placeholder) => values[placeholder] ?? id);
-    const filled = (text: string) => text.replace('{name}', name).replace('{id}', id);
+    const filled = (text: string) => text.replaceAll('{name}', name).replace('{id}', id);
     const sent = typeof body === 'object' ? JSON.parse(filled(JSON.stringify(body))) : body;
     const response = await caller.http(path + query.replace('{name}', encoded(name)), sent, headers);
     return passed(response, /\{(file|upload)_id\}/.test(rule));
@@ -249,10 +251,25 @@ const rows: readonly Row[] = [
   route('POST /api/v1/files/stored', 'write', aManifest, { file_name: '{name}', manifest: '{id}' }),
   listing('GET /api/v1/files', aFile, (name) => `?prefix=${encoded(name)}`),
   listing('GET /api/v1/folders', aFile, (name) => `?prefix=${encoded(name)}`),
-  ...['', '/info', '/chunks', '/versions'].map((rest) => route(`GET /api/v1/files/{file_id}${rest}`, 'read', aFile)),
+  ...['', '/info', '/chunks', '/versions', '/digest'].map((rest) =>
+    route(`GET /api/v1/files/{file_id}${rest}`, 'read', aFile),
+  ),
   route('POST /api/v1/files/{file_id}/versions/{version}/restore', 'write', aFile),
   route('POST /api/v1/files/{file_id}/versions/prune', 'delete', aFile, { keep_last: 1 }),
   route('DELETE /api/v1/files/{file_id}', 'delete', aFile),
+  route('GET /files/{name...}', 'read', aFile),
+  route('POST /api/v1/files/{file_id}/rename', 'delete', aFile, { file_name: '{name}.new' }),
+  [
+    'POST /api/v1/files/batch/digests',
+    'read',
+    aFile,
+    async (caller, _, id) =>
+      (await caller.http('POST /api/v1/files/batch/digests', { files: [{ file_id: id }] })).text.includes('blake3:'),
+  ],
+  route('GET /api/v1/folders/archive', 'read', aFolder, undefined, {}, '?prefix={name}/'),
+  route('POST /api/v1/folders/move', 'delete', aFolder, { from: '{name}/', to: '{name}.new/' }),
+  route('POST /api/v1/folders/snapshot', 'write', aFolder, { prefix: '{name}/', tree_name: '{name}' }),
+  route('POST /api/v1/folders/open', 'write', nothing, { tree: hashHex(tree), prefix: '{name}/' }),
   route('POST /api/v1/uploads', 'write', nothing, session('{name}', 5)),
   listing('GET /api/v1/uploads', anUpload, () => '?page_size=100'),
   route('GET /api/v1/uploads/{upload_id}', 'read', anUpload),

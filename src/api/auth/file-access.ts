@@ -1,22 +1,28 @@
-// Applies the rights of namespaces to files and upload sessions, which requests identify by id. A name never changes, so
-// the check stays true. What a caller can neither read nor change looks as if it did not exist.
+// Applies the rights of namespaces to files and upload sessions, which requests identify by id. A file can be renamed at
+// any time, so a change repeats the check in its transaction, and a read repeats it on its result.
+// What a caller can neither read nor change looks as if it did not exist.
 
 import type { CairnError } from '../../base/errors.js';
 import { fileNotFound } from '../../names/file/file-info.js';
 import type { FileService } from '../../names/file/file-service.js';
 import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
+import type { Condition } from '../../names/file/version-adder.js';
 import { allows, type DataOperation } from './grants.js';
 import { authorizeName, needsName, type Principal } from './principal.js';
 
+/** Returns the same check as a precondition, or undefined if the caller's rights do not depend on the name. */
 export async function authorizeFile(
   files: Pick<FileService, 'info'>,
   principal: Principal,
   operation: DataOperation,
   fileId: string,
-): Promise<void> {
-  if (!needsName(principal, operation)) return;
-  authorizeFound(principal, operation, (await files.info(fileId)).name, () => fileNotFound(fileId));
+): Promise<Condition | undefined> {
+  if (!needsName(principal, operation)) return undefined;
+  const check: Condition = (file) =>
+    file && authorizeFound(principal, operation, file.name, () => fileNotFound(fileId));
+  check(await files.info(fileId));
+  return check;
 }
 
 /** Opens a file that the caller may read. */
@@ -28,7 +34,10 @@ export async function openFileAs(
   if (!needsName(principal, 'read')) return files.open(fileId, options);
   const latest = await files.open(fileId);
   authorizeFound(principal, 'read', latest.info.name, () => fileNotFound(fileId));
-  return options?.version === undefined ? latest : files.open(fileId, options);
+  if (options?.version === undefined || options.version === latest.info.version) return latest;
+  const file = await files.open(fileId, options);
+  authorizeFound(principal, 'read', file.info.name, () => fileNotFound(fileId));
+  return file;
 }
 
 export async function authorizeUpload(

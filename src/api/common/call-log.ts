@@ -4,7 +4,7 @@ import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 /** `account` covers passwords, grants, tokens and the settings of namespaces. */
-export type AuditEvent = 'login' | 'refused' | 'account' | 'cluster' | 'delete' | 'link';
+export type AuditEvent = 'login' | 'refused' | 'account' | 'cluster' | 'delete' | 'move' | 'link';
 
 /** What a handler adds to the record of a call that is audited. Details must never include secrets. */
 export interface AuditMark {

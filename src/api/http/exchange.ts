@@ -45,6 +45,8 @@ export class Exchange {
   protection: Protection | undefined;
   /** The name of what the path identifies by id, for the audit log. */
   subjectName: string | undefined;
+  /** The name that a move asks for, for the audit log. */
+  newName: string | undefined;
   /** The cause, if the server was at fault. */
   fault: unknown;
   /** Builds the body of an error, except in the file API. */
@@ -178,9 +180,7 @@ export class Exchange {
   respondWithError(reason: unknown): void {
     const { cause: error, headers, status } = reason instanceof Refusal ? reason : { cause: reason };
     const code = errorCode(error);
-    this.#fail(code);
-    this.refusal ??= refusalMark(error);
-    if (isServerFault(code)) this.fault = error;
+    this.recordFailure(error);
     if (this.response.headersSent) {
       this.abortResponse();
       return;
@@ -200,6 +200,14 @@ export class Exchange {
       : this.describeError(code, publicMessage(error));
     const allHeaders = { 'content-type': 'application/json', ...described.headers, ...headers, ...always };
     this.respond(status ?? httpStatus(code), allHeaders, described.body);
+  }
+
+  /** Makes the error the request's outcome in logs and metrics. */
+  recordFailure(error: unknown): void {
+    const code = errorCode(error);
+    this.#fail(code);
+    this.refusal ??= refusalMark(error);
+    if (isServerFault(code)) this.fault = error;
   }
 
   /** Destroys the HTTP/1.1 connection or resets the HTTP/2 stream. */

@@ -129,12 +129,21 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
   };
 }
 
-/** Refusals, deletions and the changes that need an admin belong in the audit log. */
-function auditMarkOf({ refusal, method, path, subjectName }: Exchange, need: Permission): AuditMark | undefined {
+/** Refusals, deletions, moves and the changes that need an admin belong in the audit log. */
+function auditMarkOf(
+  { refusal, method, path, subjectName, newName }: Exchange,
+  need: Permission,
+): AuditMark | undefined {
   const isDeletion = operationOf(need) === 'delete' || (method === 'DELETE' && need !== 'public');
-  const event =
-    refusal?.event ?? (isDeletion ? 'delete' : need === 'admin' && method !== 'GET' ? 'cluster' : undefined);
-  return event && { ...refusal, event, details: { path: withoutLink(path), name: subjectName, ...refusal?.details } };
+  const change = isDeletion ? 'delete' : need === 'admin' && method !== 'GET' ? 'cluster' : undefined;
+  const event = refusal?.event ?? (newName === undefined ? change : 'move');
+  return (
+    event && {
+      ...refusal,
+      event,
+      details: { path: withoutLink(path), name: subjectName, new_name: newName, ...refusal?.details },
+    }
+  );
 }
 
 /** Runs the handler, and resolves when the response is closed. Never rejects. */

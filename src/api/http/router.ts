@@ -82,7 +82,7 @@ export class Router {
 }
 
 /** Whether the Accept header names the type explicitly, with a non-zero weight. */
-function accepts(header: string, type: string): boolean {
+export function accepts(header: string, type: string): boolean {
   if (header.length < type.length) return false;
   return header.split(',').some((range) => {
     const [name, ...parameters] = range.split(';').map((part) => part.trim().toLowerCase());

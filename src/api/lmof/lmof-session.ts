@@ -81,8 +81,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
       };
     },
     async DELETE({ file_id }) {
-      await authorizeFile(files, caller, 'delete', file_id);
-      await files.delete(file_id);
+      await files.delete(file_id, { when: await authorizeFile(files, caller, 'delete', file_id) });
       return {};
     },
     async LIST({ page, page_size: pageSize, prefix }) {

@@ -31,6 +31,10 @@ export const filesLimits = {
   fileNameBytesMax: 1024,
   filesPageCountDefault: 20,
   filesPageCountMax: 100,
+  /** Largest page of the listings that have a cursor. */
+  filesCursorPageCountMax: 1000,
+  /** Rows of a subfolder that a folder listing reads through. Beyond about this many, a new seek is cheaper. */
+  folderRowsPerSeekCount: 8,
   /** Cached start positions of file list pages, valid until a file changes. */
   listMarksCountMax: 4096,
   /** Chunks listed in an upload's response. Also the default and maximum size of a page of chunks. */
@@ -57,6 +61,23 @@ export const filesLimits = {
   versionsInFlightCountMax: 512,
   /** Files deleted per transaction. Each uses three of `kvOperationsCountMax`. */
   filesDeletedPerTxnCountMax: 32,
+  /** Files moved per transaction. Each uses three of `kvOperationsCountMax`. */
+  filesMovedPerTxnCountMax: 40,
+  /** Files whose digests one request looks up concurrently, and pieces that the whole server reads for digests. */
+  fileDigestsConcurrencyMax: 16,
+  fileDigestReadsConcurrencyMax: 4,
+  /** Concurrent conversions between a folder and a tree, and the large files that each converts concurrently. */
+  folderConversionsCountMax: 8,
+  convertedFilesConcurrencyMax: 2,
+  /** A converted file with more chunks shares them only once its blob is cold. */
+  convertedFileChunksCountMax: 500_000,
+  /** Symbolic links and empty directories that are listed after opening a tree as files. */
+  skippedPathsListedCountMax: 100,
+  /** `file put -r` and `file get -r` batch the files up to this size, in requests of up to this size. */
+  batchedFileBytesMax: 256 * kib,
+  fileBatchBytesMax: 8 * mib,
+  /** Their requests in flight, each for a batch or for one larger file. */
+  folderTransfersConcurrencyMax: 4,
   /**
    * Attempts and backoff for an update of a file or tree name that conflicts with concurrent ones. The total is several
    * seconds, since other servers do not yield to a writer that keeps losing.

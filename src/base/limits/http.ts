@@ -9,8 +9,13 @@ export const httpLimits = {
   /** Size of a JSON request body after decompression, and the number of values in it. */
   jsonBodyBytesMax: mib,
   jsonBodyFieldsCountMax: 65_536,
-  /** Largest form with which the web UI starts a download: a path, a name and a token. */
-  saveFormBytesMax: 64 * kib,
+  /** Largest form with which the web UI starts a download: a path with its selection, a name and a token. */
+  saveFormBytesMax: 128 * kib,
+  /** Children of a folder or directory that a request can select for an archive. */
+  archiveSelectionCountMax: 1000,
+  /** When the client wants the keep-alives of a slow call to begin, and the latest time that the server accepts. */
+  keepAliveAfterSeconds: 2,
+  keepAliveAfterSecondsMax: 3600,
   /** Decompression bomb guard: a body may expand to this many bytes plus this ratio times its compressed size. */
   decodedBodyBytesFree: 64 * mib,
   decodedBodyRatioMax: 100,

@@ -3,6 +3,7 @@
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
@@ -22,12 +23,15 @@ import type {
   FileEntry,
   FilesPage,
   FolderEntries,
+  FolderSnapshot,
   NumberedPage,
+  OpenedTree,
   PageQuery,
   SessionState,
   UploadedFile,
 } from './file-shapes.js';
 import { type FileCalls, filePath, jsonBody, query } from './http-call.js';
+import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
 
@@ -63,6 +67,11 @@ export interface BasicFileClientDeps<Session> {
 
 type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
+interface Cancelable {
+  readonly signal?: AbortSignal | undefined;
+}
+
+const post = (path: string, request: object) => ({ method: 'POST', path, ...jsonBody(request) }) as const;
 const get = (path: string) => ({ method: 'GET', path, isIdempotent: true }) as const;
 
 export class BasicFileClient<Session extends UploadSession = UploadSession> {
@@ -191,7 +200,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   async *listPages({
     prefix,
     after = '',
-    pageSize = limits.filesPageCountMax,
+    pageSize = limits.filesCursorPageCountMax,
   }: CursorQuery = {}): AsyncGenerator<readonly FileEntry[], undefined> {
     let last = after;
     let page = await this.#listAfter({ prefix, after, pageSize });
@@ -223,6 +232,88 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     const { files } = await this.#listAfter({ prefix: name, pageSize: 1 });
     // An exact match sorts before every other name with this prefix.
     return files.find(({ file_name }) => file_name === name);
+  }
+
+  /** Returns the details of the file with exactly this name. Throws `not_found` if the file or version does not exist. */
+  async infoByName(name: string, options?: { readonly version?: number | undefined }): Promise<FileDetails> {
+    const found = await this.find(stringArgument(name, 'name'));
+    if (found === undefined) throw new CairnError('not_found', `there is no file ${JSON.stringify(name)}`);
+    return this.info(found.file_id, options);
+  }
+
+  /** Returns the BLAKE3 of a file's content as `blake3:HEX`. For the first call, the server may have to read the file. */
+  async digest(
+    fileId: string,
+    { version, signal }: Pick<DownloadFileOptions, 'version' | 'signal'> = {},
+  ): Promise<string> {
+    const call = { ...get(`${filePath(fileId)}/digest${query({ version })}`), signal };
+    return (await longCall<{ digest: string }>(this.#deps.calls, call)).digest;
+  }
+
+  /** Like `digest`, for up to 1,000 listed files. The result has `undefined` for one that is missing or unreadable. */
+  async digests(
+    files: readonly Pick<FileEntry, 'file_id' | 'version'>[],
+    { signal }: Cancelable = {},
+  ): Promise<(string | undefined)[]> {
+    if (!Array.isArray(files)) throw wrongType('files', 'an array', files);
+    if (files.length === 0) return [];
+    const request = { files: files.map((file) => ({ file_id: file?.file_id, version: file?.version })) };
+    const call = { ...post('/api/v1/files/batch/digests', request), isIdempotent: true, signal };
+    const { digests } = await longCall<{ digests: (string | null)[] }>(this.#deps.calls, call);
+    return digests.map((digest) => digest ?? undefined);
+  }
+
+  /** Renames a file, which keeps its id and its versions. Throws `already_exists` if another file has the name. */
+  async rename(fileId: string, newName: string, { signal }: Cancelable = {}): Promise<FileDetails> {
+    this.#deps.onChange?.(fileId);
+    const call = post(`${filePath(fileId)}/rename`, { file_name: stringArgument(newName, 'newName') });
+    return this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: false, signal }).catch(explainUnknownRoute);
+  }
+
+  /**
+   * Renames all files of a folder, such as `photos/`. Throws `already_exists`, before it moves any, if a new name is taken.
+   * It is not atomic: a later error states how many files have moved, and the same call then moves the rest.
+   */
+  async moveFolder(
+    fromPrefix: string,
+    toPrefix: string,
+    { signal }: Cancelable = {},
+  ): Promise<{ readonly count: number }> {
+    const request = { from: stringArgument(fromPrefix, 'fromPrefix'), to: stringArgument(toPrefix, 'toPrefix') };
+    try {
+      return await longCall(this.#deps.calls, {
+        ...post('/api/v1/folders/move', request),
+        isIdempotent: false,
+        signal,
+      });
+    } catch (cause) {
+      const code = errorCode(cause);
+      if (!['unavailable', 'timeout', 'canceled'].includes(code)) throw cause;
+      throw new CairnError(code, `${(cause as Error).message}; files may have moved, so check both folders`, { cause });
+    }
+  }
+
+  /** Stores a folder, such as `photos/`, as the next version of a named tree, unless the latest one is the same. */
+  async snapshot(prefix: string, treeName: string, { signal }: Cancelable = {}): Promise<FolderSnapshot> {
+    const request = { prefix: stringArgument(prefix, 'prefix'), tree_name: stringArgument(treeName, 'treeName') };
+    return longCall(this.#deps.calls, { ...post('/api/v1/folders/snapshot', request), isIdempotent: true, signal });
+  }
+
+  /**
+   * Creates the files of a tree (`site`, `site@3` or a digest) in a folder. If one exists with other content, it gets a new
+   * version with `overwrite`; otherwise the call throws `already_exists` before it writes any.
+   */
+  async openTree(
+    reference: string,
+    prefix: string,
+    { overwrite, signal }: Cancelable & { readonly overwrite?: boolean | undefined } = {},
+  ): Promise<OpenedTree> {
+    const request = {
+      tree: stringArgument(reference, 'reference'),
+      prefix: stringArgument(prefix, 'prefix'),
+      overwrite,
+    };
+    return longCall(this.#deps.calls, { ...post('/api/v1/folders/open', request), isIdempotent: true, signal });
   }
 
   async versions(

@@ -25,6 +25,26 @@ export interface FolderEntries {
   readonly more: boolean;
 }
 
+/** The version of a named tree that holds a folder. */
+export interface FolderSnapshot {
+  readonly name: string;
+  readonly version: number;
+  /** The tree's digest, as `blake3:HEX`. */
+  readonly tree: string;
+  /** The number of files, and their bytes. */
+  readonly count: number;
+  readonly size: number;
+}
+
+export interface OpenedTree {
+  /** The number of the tree's files. The folder already had `unchanged` of them. */
+  readonly count: number;
+  readonly unchanged: number;
+  /** The number of symbolic links and empty directories, which a folder cannot have, and the first 100 of them. */
+  readonly skipped: number;
+  readonly skipped_paths: readonly string[];
+}
+
 export interface StoredChunk {
   readonly chunk_id: string;
   readonly size: number;

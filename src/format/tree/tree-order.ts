@@ -9,7 +9,7 @@ export class TreeOrder {
   readonly #prefixes: string[] = [];
 
   /** Throws `invalid_argument` if the entry may not follow the previous ones. */
-  check({ path }: TreeItem): void {
+  check({ path }: Pick<TreeItem, 'path'>): void {
     const prefixes = this.#prefixes;
     const last = prefixes.at(-1);
     if (last !== undefined) {

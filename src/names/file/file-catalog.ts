@@ -20,6 +20,7 @@ import {
   type PageOf,
   type PageRequest,
 } from './file-info.js';
+import { FileMover } from './file-mover.js';
 import { FileRemover } from './file-remover.js';
 import { manifestsReferrer } from './file-roots.js';
 import {
@@ -37,7 +38,7 @@ import {
 } from './file-rows.js';
 import { ListCursors } from './list-cursors.js';
 import type { FoundVersion } from './open-file.js';
-import { readPage, resolvePage } from './page.js';
+import { cursorPageSize, readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';
 import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderDeps } from './version-adder.js';
 
@@ -47,6 +48,7 @@ export interface FileCatalogDeps extends VersionAdderDeps {
 }
 
 export class FileCatalog {
+  readonly mover: FileMover;
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
   readonly #rules: WriteRules;
@@ -55,6 +57,12 @@ export class FileCatalog {
   constructor(private readonly deps: FileCatalogDeps) {
     this.#rules = deps.rules ?? noWriteRules;
     this.#adder = new VersionAdder(deps);
+    this.mover = new FileMover({
+      kv: deps.kv,
+      adder: this.#adder,
+      rules: this.#rules,
+      read: (fileId) => this.#readById(fileId),
+    });
     this.#remover = new FileRemover({
       ...{ kv: deps.kv, adder: this.#adder },
       read: (fileId) => this.#readById(fileId),
@@ -135,7 +143,7 @@ export class FileCatalog {
   async listAfter({ prefix = '', after, pageSize, within }: CursorRequest & Within): Promise<CursorPage> {
     const { items, more } = await fileNamesWithin(this.deps.kv, within).range(prefixRange(fileKeys.byName(prefix)), {
       after: fileKeys.byName(after),
-      limit: resolvePage({ pageSize }).pageSize,
+      limit: cursorPageSize(pageSize),
     });
     return { items: items.map(infoOf), more };
   }
@@ -171,11 +179,12 @@ export class FileCatalog {
   async prune(
     fileId: string,
     rule: KeepRule,
-    { before, isDryRun = false }: PruneVersionsOptions = {},
+    { before, isDryRun = false, when }: PruneVersionsOptions & { readonly when?: Condition | undefined } = {},
   ): Promise<FileInfo[]> {
     checkKeepRule(rule);
     const pruned = await this.#adder.change(async () => {
       const found = await this.#readById(fileId);
+      when?.(fileInfo(found.row, found.row.latest));
       const versions = await versionsToPrune(this.#newestFirst(fileId, found.row.latest.version), rule, before);
       const isDone = isDryRun || versions.length === 0 || (await this.#remove(found, versions));
       return isDone ? versions.map((version) => fileInfo(found.row, version)) : undefined;

@@ -2,6 +2,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 
 /** One version of a file, by default the latest. */
@@ -22,6 +23,10 @@ export interface FileInfo {
   readonly createdAt: number;
   /** When this version was stored. */
   readonly modifiedAt: number;
+}
+
+export function manifestOfFile({ manifest, size, chunkCount }: FileInfo): Manifest {
+  return { root: manifest, bytes: size, chunkCount };
 }
 
 /** The result of an upload. */

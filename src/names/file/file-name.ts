@@ -5,13 +5,35 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 /** Throws `invalid_argument` if the name is empty or too long, or contains NUL or an unpaired surrogate. */
-export function checkFileName(name: string): void {
-  if (name === '') throw refusal('file_name', 'file_name must not be empty');
-  if (name.includes('\0')) throw refusal('file_name', 'file_name must not contain NUL');
-  if (/\p{Cs}/u.test(name)) throw refusal('file_name', 'file_name must not contain unpaired surrogates');
+export function checkFileName(name: string, parameter = 'file_name'): void {
+  if (name === '') throw refusal(parameter, `${parameter} must not be empty`);
+  if (name.includes('\0')) throw refusal(parameter, `${parameter} must not contain NUL`);
+  if (/\p{Cs}/u.test(name)) throw refusal(parameter, `${parameter} must not contain unpaired surrogates`);
   const bytes = Buffer.byteLength(name);
   if (bytes > limits.fileNameBytesMax) {
-    throw refusal('file_name', `file_name must be at most ${limits.fileNameBytesMax} bytes, got ${bytes}`);
+    throw refusal(parameter, `${parameter} must be at most ${limits.fileNameBytesMax} bytes, got ${bytes}`);
+  }
+}
+
+/** Throws `invalid_argument` unless the prefix is empty, or a valid name that ends in a slash. */
+export function checkFolder(parameter: string, prefix: string): void {
+  if (prefix === '') return;
+  checkFileName(prefix, parameter);
+  if (!prefix.endsWith('/')) throw refusal(parameter, `${parameter} must end in "/", or be empty for the top folder`);
+}
+
+/** Throws `invalid_argument`, quoting the name, if it is invalid. */
+export function nameInFolder(prefix: string, path: string): string {
+  const name = prefix + path;
+  try {
+    checkFileName(name);
+    return name;
+  } catch (cause) {
+    throw new CairnError(
+      'invalid_argument',
+      `cannot name a file ${JSON.stringify(name)}: ${(cause as Error).message}`,
+      { cause },
+    );
   }
 }
 

@@ -1,7 +1,7 @@
 // The metadata rows of files (docs/reference/formats.md, "Files in the metadata"). A file's row is stored twice, under
 // its id and under its name, and changes with every version. Each version also has its own row.
 
-import { formatHash, parseHash } from '../../base/digest.js';
+import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
@@ -15,6 +15,8 @@ export interface VersionRow {
   readonly contentType: string | undefined;
   /** Milliseconds since the Unix epoch. */
   readonly storedAt: number;
+  /** The hash of the whole content, once `FileDigests` has saved it. Only the version's own row has it. */
+  readonly hash?: BlobHash | undefined;
 }
 
 export interface FileRow {
@@ -80,6 +82,7 @@ interface VersionJson {
   readonly chunks: number;
   readonly type?: string | undefined;
   readonly stored: number;
+  readonly digest?: string | undefined;
 }
 
 interface FileJson {
@@ -93,14 +96,23 @@ interface FileJson {
   readonly bytes: number;
 }
 
-function versionJson({ version, manifest, contentType, storedAt }: VersionRow): VersionJson {
+function versionJson({ version, manifest, contentType, storedAt, hash }: VersionRow): VersionJson {
   const { root, bytes, chunkCount } = manifest;
-  return { version, manifest: formatHash(root), bytes, chunks: chunkCount, type: contentType, stored: storedAt };
+  return {
+    version,
+    manifest: formatHash(root),
+    bytes,
+    chunks: chunkCount,
+    type: contentType,
+    stored: storedAt,
+    digest: hash && formatHash(hash),
+  };
 }
 
-function versionOf({ version, manifest, bytes, chunks, type, stored }: VersionJson): VersionRow {
+function versionOf({ version, manifest, bytes, chunks, type, stored, digest }: VersionJson): VersionRow {
   const root = parseHash(manifest);
-  return { version, manifest: { root, bytes, chunkCount: chunks }, contentType: type, storedAt: stored };
+  const hash = digest === undefined ? undefined : parseHash(digest);
+  return { version, manifest: { root, bytes, chunkCount: chunks }, contentType: type, storedAt: stored, hash };
 }
 
 export function encodeVersionRow(row: VersionRow): Uint8Array {

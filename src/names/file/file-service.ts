@@ -23,15 +23,27 @@ import type { Retention } from '../../store/gc/retaining-store.js';
 import { StoreSpill } from './chunk-spill.js';
 import { ChunkWriter } from './chunk-writer.js';
 import { FileCatalog } from './file-catalog.js';
-import type { CursorPage, CursorRequest, FileCounts, FileInfo, PageOf, PageRequest, StoredFile } from './file-info.js';
+import { FileDigests } from './file-digests.js';
+import {
+  type CursorPage,
+  type CursorRequest,
+  type FileCounts,
+  type FileInfo,
+  manifestOfFile,
+  type PageOf,
+  type PageRequest,
+  type StoredFile,
+} from './file-info.js';
+import type { FileMover } from './file-mover.js';
 import { checkContentType, checkFileName } from './file-name.js';
 import { builderReferrer, manifestsReferrer } from './file-roots.js';
 import { fileNamesWithin } from './file-rows.js';
+import { type FolderScan, folderFiles } from './folder-files.js';
 import { chunksPage, firstChunksOfNew, listChunks } from './list-chunks.js';
 import { type FolderPage, type FolderRequest, listFolder } from './list-folder.js';
 import { MinReplicasStore } from './min-replicas-store.js';
 import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
-import { resolvePage } from './page.js';
+import { cursorPageSize } from './page.js';
 import { storedManifest } from './stored-manifest.js';
 import type { Condition } from './version-adder.js';
 
@@ -47,6 +59,8 @@ export interface FileServiceDeps {
   readonly budget: ByteBudget;
   /** The catalog shared by all writers in the process. Defaults to a private one. */
   readonly catalog?: FileCatalog | undefined;
+  /** Throws while a read must not save what it has computed. */
+  readonly refuseWrites?: (() => void) | undefined;
 }
 
 export interface UploadOptions {
@@ -71,12 +85,16 @@ export interface WhichVersion {
 }
 
 export class FileService {
+  readonly mover: FileMover;
+  readonly digests: FileDigests;
   readonly #catalog: FileCatalog;
   /** The largest file that is stored as a single chunk without running the chunker. */
   readonly #wholeBytesMax: number;
 
   constructor(private readonly deps: FileServiceDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
+    this.mover = this.#catalog.mover;
+    this.digests = new FileDigests({ ...deps, open: (info) => this.openVersion(info) });
     this.#wholeBytesMax = Math.min(uncutBytesMax(deps.chunking), limits.packedBlobBytesMax);
   }
 
@@ -170,8 +188,16 @@ export class FileService {
 
   /** Throws `not_found` if there is no such file or version. The result need not be closed. */
   async open(fileId: string, options: WhichVersion = {}): Promise<OpenFile> {
+    return this.openVersion((await this.find(fileId, options)).info);
+  }
+
+  /** Opens a version that a lookup or a listing has returned. */
+  openVersion(info: FileInfo): OpenFile {
     const { store, budget, clock } = this.deps;
-    return openFile(await this.find(fileId, options), { store, budget, clock, hold: (root) => this.hold(root) });
+    return openFile(
+      { info, manifest: manifestOfFile(info) },
+      { store, budget, clock, hold: (root) => this.hold(root) },
+    );
   }
 
   /** For callers that read the chunks themselves. Throws `not_found` if there is no such file or version. */
@@ -199,7 +225,7 @@ export class FileService {
     return this.#catalog.listAfter(request);
   }
 
-  /** Lists the files and folders directly under a prefix, with the same page sizes as `list`. */
+  /** Lists the files and folders directly under a prefix, with the same page sizes as `listAfter`. */
   folder({
     prefix,
     after,
@@ -209,8 +235,13 @@ export class FileService {
     return listFolder(fileNamesWithin(this.deps.kv, within), {
       prefix,
       after,
-      limit: resolvePage({ pageSize }).pageSize,
+      limit: cursorPageSize(pageSize),
     });
+  }
+
+  /** Yields all files below a folder, in pages. */
+  scan(request: FolderScan): AsyncGenerator<FileInfo[]> {
+    return folderFiles(this.deps.kv, request);
   }
 
   /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
@@ -227,7 +258,11 @@ export class FileService {
    * Removes and returns the versions that the rule does not keep, newest first. Always keeps the latest version. If the
    * result has `prunedPerTxnCountMax` items, call again for more. Throws `not_found` if there is no such file.
    */
-  prune(fileId: string, rule: KeepRule, options?: PruneVersionsOptions): Promise<FileInfo[]> {
+  prune(
+    fileId: string,
+    rule: KeepRule,
+    options?: PruneVersionsOptions & { readonly when?: Condition | undefined },
+  ): Promise<FileInfo[]> {
     return this.#catalog.prune(fileId, rule, options);
   }
 

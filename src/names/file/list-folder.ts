@@ -1,7 +1,9 @@
 // Lists file names as a folder hierarchy, with `/` as the delimiter. The scan seeks past a subfolder after finding its
-// first file, so the cost does not grow with the subfolder's size.
+// first file, so the cost does not grow with the subfolder's size. Each read is sized by the yield of the last one: short
+// among large subfolders, and long among files.
 
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import { compareKeys, nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { FileInfo } from './file-info.js';
@@ -36,9 +38,11 @@ export async function listFolder(
   const { end } = prefixRange(fileKeys.byName(prefix));
   let start = after === '' ? fileKeys.byName(prefix) : keyAfter(after, after.length > prefix.length);
   const entries: FolderEntry[] = [];
+  let rowsCount: number = limits.filesPageCountMax + 1;
   for (let isMore = true; isMore && entries.length <= limit; ) {
+    const before = entries.length;
     // Fetch one extra entry to detect a next page.
-    const page = await kv.range({ start, end }, { limit: limit + 1 - entries.length });
+    const page = await kv.range({ start, end }, { limit: Math.min(rowsCount, limit + 1 - before) });
     for (const { key, value } of page.items) {
       if (compareKeys(key, start) < 0) continue;
       const row = decodeFileRow(value);
@@ -49,6 +53,7 @@ export async function listFolder(
       start = keyAfter(name, isInFolder);
     }
     isMore = page.more;
+    rowsCount = Math.min(limits.kvPageCountMax, limits.folderRowsPerSeekCount * (entries.length - before));
   }
   return { entries: entries.slice(0, limit), more: entries.length > limit };
 }

@@ -28,6 +28,11 @@ export function resolvePage(
   return { page, pageSize: clamped, skip };
 }
 
+/** The page size of a listing that has a cursor. */
+export function cursorPageSize(pageSize: number | undefined): number {
+  return resolvePage({ pageSize }, { ...usual, pageSizeMax: limits.filesCursorPageCountMax }).pageSize;
+}
+
 function checkPositiveInteger(parameter: string, value: number): void {
   if (Number.isSafeInteger(value) && value >= 1) return;
   throw new CairnError('invalid_argument', `${parameter} must be a positive integer`, {

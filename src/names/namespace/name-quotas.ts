@@ -43,12 +43,12 @@ export class NameQuotas implements WriteRules {
     return this.deps.catalog.isWriteOnce(name);
   }
 
-  async checkQuota(name: string, bytes: number): Promise<void> {
-    (await this.#reserve(this.#quotasOf(name), bytes))(false);
+  async checkQuota(name: string, bytes: number, movedFrom?: string): Promise<void> {
+    (await this.#reserve(this.#quotasOf(name, movedFrom), bytes))(false);
   }
 
-  charge<T>(name: string, bytes: number, commit: () => Promise<T>): Promise<T> {
-    const quotas = this.#quotasOf(name);
+  charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T> {
+    const quotas = this.#quotasOf(name, movedFrom);
     if (quotas.length === 0) return commit();
     return this.#reserve(quotas, bytes).then(async (settle) => {
       let mayBeWritten = true;
@@ -77,8 +77,10 @@ export class NameQuotas implements WriteRules {
     return this.#tallies.get(namespace)?.bytes ?? 0;
   }
 
-  #quotasOf(name: string): NamespaceSettings[] {
-    return this.deps.catalog.all.filter(({ namespace, quotaBytes }) => quotaBytes && covers(namespace, name));
+  #quotasOf(name: string, movedFrom = ''): NamespaceSettings[] {
+    return this.deps.catalog.all.filter(
+      ({ namespace, quotaBytes }) => quotaBytes && covers(namespace, name) && !covers(namespace, movedFrom),
+    );
   }
 
   /** Returns a function that ends the reservation. */

@@ -173,7 +173,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
   const files = await composeNames({
-    ...{ ...base, budget, health, store, retention: retaining },
+    ...{ ...base, budget, health, store, retention: retaining, savings: retention.savings },
+    beginHold: () => retention.holds.begin(),
     connections: async () => connections() + connectionsIn(await workerSnapshots()),
   });
   const { cluster, streams } = files;

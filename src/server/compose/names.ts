@@ -2,12 +2,14 @@
 // routes, and this node's cluster membership.
 
 import { join } from 'node:path';
+import { namedFileRoute } from '../../api/http/named-file-route.js';
 import type { Route } from '../../api/http/router.js';
 import { startPageRoutes } from '../../api/http/start-page.js';
 import { streamRoutes } from '../../api/http/stream-routes.js';
 import { apiV1Routes } from '../../api/http/v1/api-v1.js';
 import { webUiRoutes } from '../../api/http/web-ui.js';
 import { streamEvent } from '../../api/rpc/events/event-source.js';
+import type { ConversionDeps } from '../../api/trees/conversion-deps.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
@@ -32,7 +34,7 @@ import { type ClusterComposition, composeCluster } from './cluster.js';
 import type { Foundation } from './foundation.js';
 import { nodeStats } from './node-stats.js';
 
-export interface NamesDeps extends Foundation {
+export interface NamesDeps extends Foundation, Pick<ConversionDeps, 'savings' | 'beginHold'> {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly budget: ByteBudget;
@@ -52,12 +54,13 @@ export interface NamesComposition {
 
 export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
-  const { nodeView, connections, health } = deps;
+  const { nodeView, connections, health, savings, beginHold, refuseWrites } = deps;
   const staging = await openStaging(config);
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
   const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
-  const files = new FileService(fileDeps);
+  const files = new FileService({ ...fileDeps, refuseWrites });
+  const treeNames = new TreeNames({ store, retention, kv, clock, random, rules });
   const streams = new LiveStreams({
     ...{ store, retention, kv, clock, random, rules, nodeId: config.nodeId },
     rows: await FollowedRows.open({
@@ -95,7 +98,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   return {
     cluster,
     files,
-    treeNames: new TreeNames({ store, retention, kv, clock, random, rules }),
+    treeNames,
     numberedFiles: new NumberedFiles({ store, retention, kv, clock, random }),
     streams,
     apiRoutes: [
@@ -103,7 +106,9 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
       ...(document === undefined ? [] : webUiRoutes({ document, readFile: readUiFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
+      namedFileRoute({ files, random }),
       ...apiV1Routes({
+        ...{ store, treeNames, rules, savings, beginHold },
         cluster: cluster.cluster,
         health,
         kv,

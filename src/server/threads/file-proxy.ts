@@ -7,7 +7,7 @@ import { type BlobHash, hashKey, hashOfKey, toDigest, toHash } from '../../base/
 import { assert } from '../../base/errors.js';
 import { TransientMap } from '../../base/transient-map.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
-import type { FileInfo } from '../../names/file/file-info.js';
+import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';
 import { type OpenFileDeps, openFile } from '../../names/file/open-file.js';
 import type { Remote } from './channel.js';
@@ -76,8 +76,7 @@ export function filesProxy(
   return {
     async open(fileId, { version } = {}) {
       const info = receivedInfo(await remote.find(fileId, version));
-      const manifest = { root: info.manifest, bytes: info.size, chunkCount: info.chunkCount };
-      return openFile({ info, manifest }, openDeps);
+      return openFile({ info, manifest: manifestOfFile(info) }, openDeps);
     },
     async upload(name, source, { ifExists, when, contentType, copiesMin } = {}) {
       assert(when === undefined, 'only the main thread checks preconditions');

@@ -34,6 +34,7 @@ const bazelMethods = /^(build\.bazel|google\.bytestream)\./;
 const refusedPaths: readonly (readonly [path: RegExp, feature: string])[] = [
   [/^\/lfs\//, 'git-lfs'],
   [/^\/streams\//, 'live streams'],
+  [/^\/files\//, 'files'],
   [/^\/links\//, 'links'],
   [/^\/api\/v1\/(?!openapi|health$|cluster\/status$|raft\/status$)|^\/save$/, 'files or cluster operations'],
 ];

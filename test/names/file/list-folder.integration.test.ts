@@ -53,6 +53,19 @@ describe('listFolder', () => {
       expect(rowsRead).toBeLessThan(6);
     }));
 
+  it('reads only a few rows of each subfolder for a large page', () =>
+    withFiles(async ({ files, deps }) => {
+      await Promise.all(Array.from({ length: 600 }, (_, i) => files.upload(`${i % 10}/${i}`, new Uint8Array(0))));
+      let rowsRead = 0;
+      const range: typeof deps.kv.range = async (...args) => {
+        const page = await deps.kv.range(...args);
+        rowsRead += page.items.length;
+        return page;
+      };
+      expect((await listFolder({ range }, { prefix: '', limit: 1000 })).entries).toHaveLength(10);
+      expect(rowsRead).toBeLessThan(200);
+    }));
+
   it('rejects a cursor outside the prefix', () =>
     withFiles(async ({ deps }) => {
       const asked = listFolder(deps.kv, { prefix: 'a/', after: 'b', limit: 1 });

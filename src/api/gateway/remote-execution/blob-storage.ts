@@ -1,6 +1,7 @@
 // The ContentAddressableStorage service of the Remote Execution API.
 
 import type { ServiceImpl } from '@connectrpc/connect';
+import { concurrently } from '../../../base/async/concurrently.js';
 import type { NamedBlob, Protection } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -23,7 +24,6 @@ import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
 import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import { principalKey, protectionOf } from '../../rpc/call/call-state.js';
-import { concurrently } from '../../rpc/call/concurrently.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { type BlobChunksDeps, spliceBlob, splitBlob } from './blob-chunks.js';
 import { decompressedWhole } from './compressed-blobs.js';

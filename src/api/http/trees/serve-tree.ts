@@ -1,4 +1,4 @@
-// GET and HEAD under /trees: a tree's files, its directory listings, and the whole tree as an archive. Responses
+// GET and HEAD under /trees: a tree's files, its directory listings, and its archives. Responses
 // addressed by digest are immutable. Those addressed by name must be revalidated, since the name can move.
 //
 // Browsers render these files on the API's origin, so every response carries a Content-Security-Policy that forbids
@@ -11,19 +11,24 @@ import { CairnError } from '../../../base/errors.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
 import type { FileItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
+import { hashBytes } from '../../../lib/blake3/hasher.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorizeName } from '../../auth/principal.js';
-import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
+import { selectedChildren } from '../archive-selection.js';
 import { respondToCondition } from '../content-response.js';
 import type { Exchange } from '../exchange.js';
+import { generatedResponse } from '../generated-response.js';
+import { htmlIndex } from '../html-index.js';
 import { passivePage } from '../passive-page.js';
 import { immutableHeaders, type ReadBlobDeps, serveBlob } from '../read-blob.js';
-import { type HttpResponse, jsonResponse, piecesOf, type ResponseHeaders } from '../response.js';
+import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
+import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
-import { archiveBytes, archiveItems, archiveVersion } from './tree-archive.js';
+import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from './tree-archive.js';
+import { indexEntries, isRclone, wantsHtml } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';
 import { parseTreePath } from './tree-path.js';
 
@@ -77,12 +82,25 @@ export async function serveTree(
     const location = `./${names.length === 0 ? tree.segment : encodeURIComponent(names.at(-1)!)}/`;
     return { status: 308, headers: { ...tree.headers, location } };
   }
-  const index = await resolvePath(reader, [...entry.names, 'index.html']);
-  if (index?.kind === 'file') return serveFile(deps, exchange, tree, index, 'index.html');
-  const tag = `"listing-${listingVersion}-${hashHex(root)}"`;
+  const negotiated = { ...tree, headers: { ...tree.headers, vary: 'accept, user-agent, origin' } };
+  const index = isRclone(exchange) ? undefined : await resolvePath(reader, [...entry.names, 'index.html']);
+  if (index?.kind === 'file') return serveFile(deps, exchange, negotiated, index, 'index.html');
+  return serveListing(exchange, negotiated, reader, entry.names.join('/'));
+}
+
+async function serveListing(
+  exchange: Exchange,
+  tree: ServedTree,
+  reader: TreeReader,
+  directory: string,
+): Promise<HttpResponse> {
+  const isHtml = wantsHtml(exchange);
+  const tag = `"${isHtml ? 'index' : 'listing'}-${listingVersion}-${hashHex(tree.root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
   const unmodified = respondToCondition(exchange, tag, headers);
-  return unmodified ?? jsonResponse(200, await listDirectory(reader, entry.names.join('/')), headers);
+  if (unmodified !== undefined) return unmodified;
+  if (!isHtml) return jsonResponse(200, await listDirectory(reader, directory), headers);
+  return htmlIndex(exchange, headers, directory && `${directory}/`, () => indexEntries(reader, directory));
 }
 
 /** Part of the ETag. Increment it when the listing format changes. */
@@ -121,21 +139,29 @@ export async function serveTreeArchive(
   const { signal } = exchange;
   const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment);
   const reader = await TreeReader.open(callNodes(store, signal), root);
-  const tag = `"tar-${archiveVersion}-${hashHex(root)}"`;
+  const only = selectedChildren(exchange.query.getAll('only'));
+  const names = (exchange.query.get('path') ?? '').split('/').filter((name) => name !== '');
+  const entry = names.includes('..') ? undefined : await resolvePath(reader, names);
+  if (entry === undefined) throw notInTree(names);
+  if (entry.kind === 'file')
+    throw new CairnError('invalid_argument', 'path must be a directory: select a file with only');
+  const directory = entry.names.join('/');
+  const isWhole = directory === '' && only === undefined;
+  const content = isWhole ? root : hashBytes(Buffer.from(JSON.stringify([hashHex(root), directory, only])));
+  const tag = `"tar-${archiveVersion}-${hashHex(content)}"`;
   const headers = {
     ...immutableHeaders(exchange, tag),
     ...treeHeaders,
     'content-type': 'application/x-tar',
-    'content-disposition': dispositionOf({ name: `${title}.tar` }),
+    'content-disposition': dispositionOf({ name: `${entry.names.at(-1) ?? title}.tar` }),
     'accept-ranges': 'none',
   };
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return unmodified;
-  for await (const { hash } of missingTreeBlobs(store, root, { signal })) {
-    throw new CairnError('not_found', `the tree is incomplete: blob ${hashHex(hash)} is missing`);
-  }
-  // Without chunked encoding, a client needs the length to detect truncation. Other clients skip this second walk.
-  const length = exchange.supportsChunked ? {} : { 'content-length': await archiveBytes(reader.items()) };
-  const body = piecesOf(archiveItems(store, reader.items(), signal, exchange.memory));
-  return { status: 200, headers: { ...headers, ...length }, body };
+  const items = () => selectItems(reader, directory, only);
+  await refuseMissingFiles(store, items());
+  return generatedResponse(exchange, headers, {
+    pieces: () => archiveItems(store, items(), signal, exchange.memory),
+    measure: () => archiveBytes(items()),
+  });
 }

@@ -1,215 +1,68 @@
-// Streams a tree as a reproducible tar archive. Times are the tree's, in whole seconds, or zero; the owner is root.
-// Modes reflect the executable and read-only flags. Only empty directories get an entry. Long and non-ASCII names use
-// pax headers. Upcoming files are prefetched, with bounded memory.
+// The content of a tree's tar archive: the whole tree, one directory, or some of a directory's children.
 
-import { once } from 'node:events';
-import { type Header, type Pack, pack } from 'tar-stream';
-import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
-import { concatBytes } from '../../../base/bytes.js';
-import { dateAt, epoch } from '../../../base/clock.js';
-import { type Digest, formatHash } from '../../../base/digest.js';
+import { inBatches } from '../../../base/async/in-batches.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import { type Digest, formatHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { FileItem, TreeItem } from '../../../format/tree/tree-item.js';
+import type { TreeReader } from '../../../format/tree/tree-reader.js';
 import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
+import type { BodyPieces } from '../response.js';
+import { tarArchive } from '../tar-archive.js';
 
 /** Part of the ETag. Increment it when the same tree produces different bytes. */
 export const archiveVersion = 1;
 
-/**
- * Yields the archive in pieces that the caller owns. Never ends early without an error: throws `not_found` if a blob is
- * missing, and `canceled` on abort. Stopping the iteration closes all open blobs.
- */
-export async function* archiveItems(
+/** See `tarArchive`. Throws `not_found` if a blob is missing. */
+export function archiveItems(
   store: BlobStore,
   items: AsyncIterable<TreeItem>,
   signal: AbortSignal,
   memory: ReadAheadDeps,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const archive = pack();
-  // The loop below throws the archive's errors. Without a listener, they would crash the process.
-  archive.on('error', () => {});
-  const packing = packItems(archive, openAhead(store, items, signal, memory), signal).catch((error: Error) => {
-    archive.destroy(error);
-  });
-  try {
-    let pieces: Uint8Array[] = [];
-    let bytes = 0;
-    for await (const piece of archive as AsyncIterable<Uint8Array>) {
-      pieces.push(piece);
-      bytes += piece.length;
-      if (bytes < limits.archivePieceBytes) continue;
-      yield concatBytes(pieces);
-      pieces = [];
-      bytes = 0;
+  return tarArchive<FileItem>(items, ({ digest }) => openBlob(store, digest, signal, memory), signal);
+}
+
+/** Yields entries with paths relative to the directory. Throws `not_found` if it lacks a child that `only` names. */
+export async function* selectItems(
+  reader: TreeReader,
+  directory: string,
+  only: readonly string[] | undefined,
+): AsyncGenerator<TreeItem> {
+  const prefix = directory === '' ? '' : `${directory}/`;
+  for (const path of only?.map((name) => prefix + name) ?? [directory]) {
+    let exists = path === '';
+    for await (const item of reader.items({ path })) {
+      exists = true;
+      if (item.path !== directory) yield { ...item, path: item.path.slice(prefix.length) };
     }
-    if (bytes > 0) yield concatBytes(pieces);
-  } finally {
-    // Leaving the loop destroys the archive, which ends the packing.
-    await packing;
+    if (!exists) throw new CairnError('not_found', `${JSON.stringify(path)} not found in the tree`);
   }
 }
 
-/** Computes the archive's size without reading any file. */
-export async function archiveBytes(items: AsyncIterable<TreeItem>): Promise<number> {
-  const heads = pack();
-  let bytes = 0;
-  heads.on('data', (piece) => {
-    bytes += (piece as Uint8Array).length;
-  });
-  for await (const item of items) {
-    await new Promise((resolve) => heads.entry({ ...headersOf(item), size: 0 }, '', resolve));
-    if (item.kind === 'file') bytes += Math.ceil(item.digest.size / blockBytes) * blockBytes;
-  }
-  heads.finalize();
-  await once(heads, 'end');
-  return bytes;
-}
-
-const blockBytes = 512;
-
-async function packItems(archive: Pack, entries: AsyncIterable<OpenEntry>, signal: AbortSignal): Promise<void> {
-  for await (const { item, pieces } of entries) await packItem(archive, item, pieces, signal);
-  archive.finalize();
-}
-
-async function packItem(
-  archive: Pack,
-  item: TreeItem,
-  pieces: ReadAhead | undefined,
-  signal: AbortSignal,
-): Promise<void> {
-  let onPacked: (error?: Error | null) => void = () => {};
-  const packed = new Promise<void>((resolve, reject) => {
-    onPacked = (error) => (error ? reject(error) : resolve());
-  });
-  packed.catch(() => {});
-  const entry = archive.entry(headersOf(item), onPacked);
-  entry.on('error', () => {});
-  for (let piece = await pieces?.next(); piece !== undefined; piece = await pieces?.next()) {
-    if (!entry.write(piece)) await drained(entry);
-    if (entry.destroyed) break;
-  }
-  if (signal.aborted) throw new CairnError('canceled', 'the call was canceled', { cause: signal.reason });
-  entry.end(null);
-  await packed;
-}
-
-/** Resolves when the stream drains or closes. */
-function drained(stream: ReturnType<Pack['entry']>): Promise<void> {
-  if (stream.destroyed) return Promise.resolve();
-  return new Promise((resolve) => {
-    function done(): void {
-      stream.off('drain', done);
-      stream.off('close', done);
-      resolve();
-    }
-    stream.on('drain', done);
-    stream.on('close', done);
-  });
-}
-
-function headersOf(item: TreeItem): Partial<Header> & Pick<Header, 'name'> {
-  const always = { mtime: epoch, uid: 0, gid: 0 };
-  switch (item.kind) {
-    case 'file':
-      return { ...always, ...timeOf(item), type: 'file', name: item.path, mode: modeOf(item), size: item.digest.size };
-    case 'directory':
-      return { ...always, type: 'directory', name: `${item.path}/`, mode: 0o755 };
-    case 'symlink': {
-      // The packer adds a pax header based on the name alone, so request one for a non-ASCII link target.
-      const pax = Buffer.byteLength(item.target) === item.target.length ? {} : { pax: {} };
-      return { ...always, type: 'symlink', name: item.path, mode: 0o777, linkname: item.target, ...pax };
-    }
+/** Throws `not_found` unless the store has the content of each file. */
+export async function refuseMissingFiles(store: BlobStore, items: AsyncIterable<TreeItem>): Promise<void> {
+  for await (const batch of inBatches(items, limits.lookupSliceCountMax)) {
+    const digests = batch.flatMap((item) => (item.kind === 'file' ? item.digest : []));
+    const found = await store.stat(digests.map(({ hash }) => hash));
+    const missing = digests.find(({ size }, index) => found[index]?.size !== size);
+    if (missing !== undefined)
+      throw new CairnError('not_found', `the tree is incomplete: blob ${hashHex(missing.hash)} is missing`);
   }
 }
 
-/** The packer supports times from 1970 to 2038. Others go into a pax header. */
-function timeOf({ modifiedAt }: FileItem): Partial<Header> {
-  if (modifiedAt === undefined) return {};
-  const seconds = Math.floor(modifiedAt / 1000);
-  return seconds >= 0 && seconds < 2 ** 31 ? { mtime: dateAt(modifiedAt) } : { pax: { mtime: String(seconds) } };
-}
-
-function modeOf({ executable, readonly }: FileItem): number {
-  return (readonly ? 0o444 : 0o644) | (executable ? 0o111 : 0);
-}
-
-/** `pieces` is undefined unless the entry is a non-empty file. */
-interface OpenEntry {
-  readonly item: TreeItem;
-  readonly pieces: ReadAhead | undefined;
-}
-
-interface OpenFile {
-  readonly handle: BlobHandle;
-  readonly pieces: ReadAhead;
-}
-
-interface Waiting {
-  readonly item: TreeItem;
-  readonly opening: Promise<OpenFile> | undefined;
-}
-
-/** Yields the entries in order while prefetching the next files. Closes each file when the next entry is requested. */
-async function* openAhead(
-  store: BlobStore,
-  items: AsyncIterable<TreeItem>,
-  signal: AbortSignal,
-  memory: ReadAheadDeps,
-): AsyncGenerator<OpenEntry, void, undefined> {
-  const source = items[Symbol.asyncIterator]();
-  const waiting: Waiting[] = [];
-  let ended = false;
-  try {
-    for (;;) {
-      while (!ended && waiting.length < limits.archiveFilesAheadCountMax) {
-        const { done, value: item } = await source.next();
-        if (done) ended = true;
-        else waiting.push({ item, opening: beginOpening(store, item, signal, memory) });
-      }
-      const [next] = waiting;
-      if (next === undefined) return;
-      const { item, opening } = next;
-      yield { item, pieces: (await opening)?.pieces };
-      await close(opening);
-      waiting.shift();
-    }
-  } finally {
-    await source.return?.();
-    await Promise.all(waiting.map(({ opening }) => close(opening)));
-  }
-}
-
-function beginOpening(
-  store: BlobStore,
-  item: TreeItem,
-  signal: AbortSignal,
-  memory: ReadAheadDeps,
-): Promise<OpenFile> | undefined {
-  if (item.kind !== 'file' || item.digest.size === 0) return undefined;
-  const opening = openFile(store, item.digest, signal, memory);
-  // The error surfaces when this file is reached.
-  opening.catch(() => {});
-  return opening;
-}
-
-async function openFile(
+async function openBlob(
   store: BlobStore,
   digest: Digest,
   signal: AbortSignal,
   { budget, clock }: ReadAheadDeps,
-): Promise<OpenFile> {
+): Promise<BodyPieces> {
   const handle = await store.open(digest.hash);
   if (handle?.digest.size !== digest.size) {
     await handle?.close();
     throw new CairnError('not_found', `blob ${formatHash(digest.hash)} of ${digest.size} bytes not found`);
   }
-  return { handle, pieces: new ReadAhead(handle, [{ start: 0, end: digest.size }], signal, { budget, clock }) };
-}
-
-async function close(opening: Promise<OpenFile> | undefined): Promise<void> {
-  const file = await opening?.catch(() => undefined);
-  await file?.pieces.settle();
-  await file?.handle.close();
+  const pieces = new ReadAhead(handle, [{ start: 0, end: digest.size }], signal, { budget, clock });
+  return { next: () => pieces.next(), close: () => pieces.settle().then(() => handle.close()) };
 }

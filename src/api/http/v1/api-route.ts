@@ -12,6 +12,7 @@ import { type HttpResponse, jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
 import { checkShape, invalidParameter } from './check-shape.js';
 import { readJson } from './json-body.js';
+import { keepAlive } from './keep-alive.js';
 
 export interface ApiCall<Query, Body> {
   readonly exchange: Exchange;
@@ -89,11 +90,16 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
 }
 
 async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<HttpResponse> {
-  const query = readQuery(exchange.query, route.query ?? noQuery);
+  const query: Record<string, unknown> = readQuery(exchange.query, route.query ?? noQuery);
   const body = route.body && (await readJson(exchange, route.body));
   const checkTag: CheckTag = (tag, modifiedAt) => requireConditions(exchange, tag, modifiedAt);
   const hasConditions = conditionOf(exchange) !== undefined;
-  const data = await route.handle({ exchange, path, query, body, checkTag: hasConditions ? checkTag : undefined });
+  const work = route.handle({ exchange, path, query, body, checkTag: hasConditions ? checkTag : undefined });
+  if (typeof query.keep_alive_after === 'number' && exchange.method !== 'HEAD') {
+    const early = await keepAlive(exchange, query.keep_alive_after, Promise.resolve(work).then(envelopeOf));
+    if (early !== undefined) return early;
+  }
+  const data = await work;
   return route.gives === undefined ? successResponse(exchange, data) : (data as HttpResponse);
 }
 
@@ -128,16 +134,17 @@ export function decodePart(part: string): string {
 }
 
 /**
- * Parses and validates a URL's query: integers and strings, each at most once. Unknown parameters are ignored. Throws
- * `invalid_argument` naming the invalid parameter.
+ * Parses and validates a URL's query: integers and strings, each at most once, and arrays of strings. Unknown parameters
+ * are ignored. Throws `invalid_argument` naming the invalid parameter.
  */
-function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: Shape): Static<Shape> {
-  const values: Record<string, string | number> = {};
+export function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: Shape): Static<Shape> {
+  const values: Record<string, string | number | string[]> = {};
   for (const [name, { type }] of Object.entries(shape.properties)) {
     const [value, ...more] = sent.getAll(name);
     if (value === undefined) continue;
-    if (more.length > 0) throw invalidParameter(name, 'must not be repeated');
-    values[name] = type === 'integer' ? wholeNumber(name, value) : value;
+    if (type === 'array') values[name] = [value, ...more];
+    else if (more.length > 0) throw invalidParameter(name, 'must not be repeated');
+    else values[name] = type === 'integer' ? wholeNumber(name, value) : value;
   }
   return checkShape(Value.Default(shape, values), shape);
 }

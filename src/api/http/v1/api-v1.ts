@@ -5,15 +5,19 @@ import type { Route } from '../router.js';
 import { apiRoute, routerRows } from './api-route.js';
 import { batchRoutes } from './batch-routes.js';
 import { type ClusterRoutesDeps, clusterRoutes } from './cluster-routes.js';
+import { digestRoutes } from './digest-routes.js';
 import { type FileRoutesDeps, fileRoutes } from './file-routes.js';
+import { type FolderRoutesDeps, folderRoutes } from './folder-routes.js';
 import { openApiDocument } from './openapi.js';
 import { tusRoutes } from './tus-routes.js';
 import { type UploadRoutesDeps, uploadRoutes } from './upload-routes.js';
 
-export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & UploadRoutesDeps;
+export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & FolderRoutesDeps & UploadRoutesDeps;
 
 export function apiV1Routes(deps: ApiV1Deps): Route[] {
-  const routes = [...batchRoutes(deps), ...fileRoutes(deps), ...uploadRoutes(deps), ...clusterRoutes(deps)];
+  const routes = [batchRoutes, fileRoutes, digestRoutes, folderRoutes, uploadRoutes, clusterRoutes].flatMap(
+    (routesOf) => routesOf(deps),
+  );
   routes.push(
     apiRoute({
       method: 'GET',

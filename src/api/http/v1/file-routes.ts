@@ -6,7 +6,8 @@ import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
-import { authorizeFile } from '../../auth/file-access.js';
+import type { Condition } from '../../../names/file/version-adder.js';
+import { authorizeFile, openFileAs } from '../../auth/file-access.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
 import { type ApiCall, type ApiRoute, apiRoute } from './api-route.js';
@@ -47,14 +48,19 @@ const cursor = Type.String({
 });
 const folder = Type.Object({ folder_name: Type.String() }, { $id: 'Folder' });
 
-/** The request's file id, if the caller may do this to the file. */
-async function fileIdOf(
+/** The request's file, if the caller may do this to it. `when` checks that again, and the preconditions of a change. */
+async function accessTo(
   files: FileService,
-  { exchange, path }: Pick<ApiCall<unknown, unknown>, 'exchange' | 'path'>,
+  { exchange, path, checkTag }: Pick<ApiCall<unknown, unknown>, 'exchange' | 'path' | 'checkTag'>,
   operation: DataOperation,
-): Promise<string> {
-  await authorizeFile(files, exchange.principal, operation, path('file_id'));
-  return path('file_id');
+): Promise<{ readonly fileId: string; readonly when: Condition }> {
+  const fileId = path('file_id');
+  const checkRights = await authorizeFile(files, exchange.principal, operation, fileId);
+  const when: Condition = (current) => {
+    checkRights?.(current);
+    if (operation !== 'read') whenFile(checkTag)?.(current);
+  };
+  return { fileId, when };
 }
 
 export function fileRoutes(deps: FileRoutesDeps): ApiRoute[] {
@@ -140,10 +146,33 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       need: 'delete:name',
       isConditional: true,
       summary: 'Delete a file and all its versions',
-      async handle({ checkTag, ...call }) {
-        const fileId = await fileIdOf(files, call, 'delete');
+      async handle(call) {
+        const { fileId, when } = await accessTo(files, call, 'delete');
         if (isAudited) call.exchange.subjectName = (await files.info(fileId)).name;
-        await files.delete(fileId, { when: whenFile(checkTag) });
+        await files.delete(fileId, { when });
+      },
+    }),
+    apiRoute({
+      method: 'POST',
+      path: '/api/v1/files/{file_id}/rename',
+      need: 'delete:name',
+      isConditional: true,
+      summary: 'Rename a file, keeping its id and versions; never replaces another file',
+      body: Type.Object({ file_name: Type.String() }),
+      data: fileDetails,
+      async handle({ body: { file_name: newName }, ...call }) {
+        const { exchange } = call;
+        exchange.newName = newName;
+        const { fileId, when } = await accessTo(files, call, 'delete');
+        authorizeName(exchange.principal, 'write', newName);
+        cluster.refuseWrites();
+        const renamed = await files.mover.rename(fileId, newName, (current) => {
+          when(current);
+          exchange.subjectName = current!.name;
+          // The caller may be able to read the file under its new name.
+          authorizeName(exchange.principal, 'read', current!.name);
+        });
+        return fileDetailsData(renamed, cluster.replicasMin());
       },
     }),
     apiRoute({
@@ -153,8 +182,11 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       summary: "Get a file's metadata",
       query: versionQuery,
       data: fileDetails,
-      handle: async ({ query, ...call }) =>
-        fileDetailsData(await files.info(await fileIdOf(files, call, 'read'), query), cluster.replicasMin()),
+      handle: async ({ exchange, path, query }) =>
+        fileDetailsData(
+          (await openFileAs(files, exchange.principal, path('file_id'), query)).info,
+          cluster.replicasMin(),
+        ),
     }),
     apiRoute({
       method: 'GET',
@@ -164,7 +196,8 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       query: Type.Object({ ...chunksQuery, version: Type.Optional(version) }),
       data: Type.Object({ ...pageData, chunks: Type.Array(listedChunk) }),
       async handle({ query: { page, page_size: pageSize, version }, ...call }) {
-        const found = await files.chunks(await fileIdOf(files, call, 'read'), { page, pageSize, version });
+        const { info } = await openFileAs(files, call.exchange.principal, call.path('file_id'), { version });
+        const found = await files.chunks(info.fileId, { page, pageSize, version: info.version });
         return { ...pageOf(found), chunks: found.items.map(chunkData) };
       },
     }),
@@ -181,7 +214,9 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       query: Type.Object(pageQuery),
       data: Type.Object({ ...pageData, versions: Type.Array(fileDetails) }),
       async handle({ query: { page, page_size: pageSize }, ...call }) {
-        const found = await files.versions(await fileIdOf(files, call, 'read'), { page, pageSize });
+        const { fileId, when } = await accessTo(files, call, 'read');
+        const found = await files.versions(fileId, { page, pageSize });
+        when(found.items[0]);
         return { ...pageOf(found), versions: found.items.map((info) => fileDetailsData(info, cluster.replicasMin())) };
       },
     }),
@@ -193,11 +228,10 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       summary: 'Restore an earlier version by adding it as a new version',
       data: fileDetails,
       async handle({ exchange, path, checkTag }) {
-        const fileId = await fileIdOf(files, { exchange, path }, 'write');
+        const { fileId, when } = await accessTo(files, { exchange, path, checkTag }, 'write');
         cluster.refuseWrites();
         const number = /^\d{1,15}$/.test(path('version')) ? Number(path('version')) : 0;
         if (number === 0) throw invalidParameter('version', 'must be a positive integer');
-        const when = whenFile(checkTag);
         return fileDetailsData(await files.restore(fileId, number, { when }), cluster.replicasMin());
       },
     }),
@@ -209,10 +243,10 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       body: Type.Object({ ...keepRule, dry_run: Type.Optional(Type.Boolean()), before: Type.Optional(version) }),
       data: Type.Object({ versions: Type.Array(fileDetails), more: Type.Boolean() }),
       async handle({ body, ...call }) {
-        const fileId = await fileIdOf(files, call, 'delete');
+        const { fileId, when } = await accessTo(files, call, 'delete');
         const { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly } = body;
         const rule = { last, daily, weekly, monthly };
-        const pruned = await files.prune(fileId, rule, { before: body.before, isDryRun: body.dry_run });
+        const pruned = await files.prune(fileId, rule, { before: body.before, isDryRun: body.dry_run, when });
         call.exchange.subjectName = pruned[0]?.name;
         const more = pruned.length === limits.prunedPerTxnCountMax;
         return { versions: pruned.map((info) => fileDetailsData(info, cluster.replicasMin())), more };

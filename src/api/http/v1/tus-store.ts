@@ -12,9 +12,15 @@ import type { UploadInfo, UploadSessions } from '../../../names/file/session/upl
 /** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */
 export const replicasMetadataKey = 'cairn-copies';
 
-/** Without a name from the client, it is the id that `@tus/server` generated. */
+/**
+ * Without a name from the client, it is the id that `@tus/server` generated. For a file of a dropped folder, Uppy adds
+ * `relativePath`, which ends in the file's original name. For other files that is the text `null`.
+ */
 export function fileNameOf({ id, metadata }: Upload): string {
-  return metadata?.filename ?? metadata?.name ?? id;
+  const name = metadata?.filename ?? metadata?.name;
+  const path = metadata?.relativePath?.replace(/^(\.?\/)+/, '') ?? '';
+  if (name === undefined || name === null) return path.includes('/') ? path : id;
+  return name.includes('/') ? name : path.slice(0, path.lastIndexOf('/') + 1) + name;
 }
 
 export class TusStore extends DataStore {

@@ -1,6 +1,7 @@
 // BlobService.BatchRead: returns many small blobs in one response of bounded size. It first looks up the sizes and
 // selects the blobs that fit, in request order, and then reads them with bounded concurrency.
 
+import { concurrently } from '../../../base/async/concurrently.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -8,7 +9,6 @@ import { limits } from '../../../base/limits.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { BatchReadRequest, ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
-import { concurrently } from '../call/concurrently.js';
 import { readInto } from '../call/read-into.js';
 import type { BatchCall } from './batch-call.js';
 import { fromDigestMessage } from './digest-message.js';

@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { concurrently } from '../../../base/async/concurrently.js';
 import type { Protection } from '../../../base/blob-store.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
@@ -16,7 +17,6 @@ import {
 import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
 import { forReading } from '../../auth/blob-protection.js';
 import { protectionOf } from '../call/call-state.js';
-import { concurrently } from '../call/concurrently.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { isLocalPeer } from '../call/peer.js';

@@ -1,13 +1,13 @@
 // Finds the missing blobs in a list, which is the first step of every sync. The list is looked up in slices and other
 // calls run in between, so a long list never blocks the event loop.
 
+import { concurrently } from '../../../base/async/concurrently.js';
 import type { BlobStore, Protection, StatOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
-import { concurrently } from '../call/concurrently.js';
 import { fromDigestMessage } from './digest-message.js';
 
 export interface MissingDigestsDeps extends LookupDeps {

@@ -1,6 +1,7 @@
 // DeltaService.Promote: makes collectable blobs standalone by writing them again from the store's own copies, which
 // works on every backend. A blob is rewritten at most once, since it is standalone afterwards.
 
+import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore, NamedBlob } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
@@ -12,7 +13,6 @@ import { blobBlocks } from '../blobs/blob-blocks.js';
 import { fromDigestMessage } from '../blobs/digest-message.js';
 import { openRange } from '../blobs/download.js';
 import { type MissingDigestsDeps, missingDigests, refuseTooMany } from '../blobs/missing-digests.js';
-import { concurrently } from '../call/concurrently.js';
 import type { ContentDeps } from './stored-content.js';
 
 export type PromoteDeps = ContentDeps & MissingDigestsDeps;

@@ -1,6 +1,7 @@
 // cairn.v1.EventService: streams of cluster events, and batch lookups of nodes and files.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -12,7 +13,6 @@ import type { FileService } from '../../../names/file/file-service.js';
 import { allows, namespacesOf } from '../../auth/grants.js';
 import type { ServingState } from '../../common/serving-state.js';
 import { principalOf } from '../call/call-state.js';
-import { concurrently } from '../call/concurrently.js';
 import { toStatusMessage } from '../call/node-messages.js';
 import { firstAborted, untilAborted } from '../call/until-aborted.js';
 import { untilDraining } from '../call/until-draining.js';

@@ -1,6 +1,7 @@
 // cairn.v1.AgentService: the calls that nodes make to each other.
 
 import type { ServiceImpl } from '@connectrpc/connect';
+import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
@@ -14,7 +15,6 @@ import type { NodeKeyRecords } from '../../../store/replicated/key-records/node-
 import type { DeleteParticipant } from '../../../store/replicated/replica/delete-participant.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
-import { concurrently } from '../call/concurrently.js';
 import { untilDone } from '../call/until-done.js';
 import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
 

@@ -2,6 +2,7 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
@@ -20,7 +21,6 @@ import type {
 import type { BlockRef } from '../../../names/block/block-node.js';
 import type { BlockVersion } from '../../../names/block/block-rows.js';
 import type { BlockSlot, NumberedFiles } from '../../../names/block/numbered-files.js';
-import { concurrently } from '../call/concurrently.js';
 
 export interface StorageServiceDeps {
   readonly store: BlobStore;

@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto';
 import type { ServiceImpl } from '@connectrpc/connect';
+import { concurrently } from '../../../base/async/concurrently.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { Durability, NamedBlobs } from '../../../base/blob-store.js';
 import { hashesEqual, hashHex, toHash } from '../../../base/digest.js';
@@ -21,7 +22,6 @@ import { authorizeKey } from '../../auth/key-access.js';
 import { needsName, operations, type Principal } from '../../auth/principal.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { callerKey, principalKey } from '../call/call-state.js';
-import { concurrently } from '../call/concurrently.js';
 import { toSettingsMessage } from './access-service.js';
 import { toWireGrants } from './account-messages.js';
 

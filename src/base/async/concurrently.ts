@@ -1,6 +1,6 @@
 // A concurrent map with a fixed number of workers.
 
-import { CairnError } from '../../../base/errors.js';
+import { CairnError } from '../errors.js';
 
 /**
  * Returns the results in the order of the items. Stops at the first failure or on abort (`canceled`), after waiting for

@@ -1,0 +1,73 @@
+// GET and HEAD under /files: a file by its name, or the HTML index of a folder. The path is decoded as a whole, so a name
+// that clients would normalize, such as `a/../b`, is reachable with its slashes encoded.
+
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import { checkFileName } from '../../names/file/file-name.js';
+import type { FileService } from '../../names/file/file-service.js';
+import { openFileAs } from '../auth/file-access.js';
+import { allows, namespacesOf } from '../auth/grants.js';
+import { authorizeName } from '../auth/principal.js';
+import type { Exchange } from './exchange.js';
+import { htmlIndex, type IndexEntry } from './html-index.js';
+import type { HttpResponse } from './response.js';
+import type { Route } from './router.js';
+import { decodePart, readQuery } from './v1/api-route.js';
+import { downloadFile } from './v1/download-file.js';
+import { versionQuery } from './v1/schemas.js';
+
+export interface NamedFileDeps {
+  readonly files: FileService;
+  /** Generates multipart boundaries. */
+  readonly random: Random;
+}
+
+export function namedFileRoute(deps: NamedFileDeps): Route {
+  return {
+    path: '/files/{name...}',
+    methods: { GET: { need: 'read:name', handle: (exchange, path) => serveName(deps, exchange, path) } },
+  };
+}
+
+async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, path: string): Promise<HttpResponse> {
+  const { principal } = exchange;
+  const name = decodePart(path);
+  if (name !== '') checkFileName(name);
+  const { version } = readQuery(exchange.query, versionQuery);
+  const isFolder = path === '' || path.endsWith('/');
+  const found = !isFolder && allows(principal, 'read', name) ? await files.findByName(name) : undefined;
+  if (found !== undefined) {
+    const file =
+      version === undefined ? files.openVersion(found) : await openFileAs(files, principal, found.fileId, { version });
+    return downloadFile(exchange, random, file);
+  }
+  const prefix = isFolder ? name : `${name}/`;
+  const within = namespacesOf(principal, 'read');
+  if (prefix !== '' && (await files.listAfter({ prefix, after: '', pageSize: 1, within })).items.length === 0) {
+    authorizeName(principal, 'read', name);
+    throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(name)}`);
+  }
+  const headers = { 'cache-control': 'private, no-cache' };
+  if (isFolder) return htmlIndex(exchange, headers, prefix, () => entriesOf(files, prefix, within));
+  // The redirect is temporary, since a file may get this name.
+  const segment = encodeURIComponent(decodePart(path.split('/').at(-1)!));
+  return { status: 307, headers: { ...headers, location: `./${segment}/` } };
+}
+
+async function* entriesOf(
+  files: FileService,
+  prefix: string,
+  within: string[] | undefined,
+): AsyncGenerator<IndexEntry> {
+  for (let after = '', more = true; more; ) {
+    const page = await files.folder({ prefix, after, within, pageSize: limits.filesCursorPageCountMax });
+    for (const entry of page.entries) {
+      after = 'file' in entry ? entry.file.name : entry.folder;
+      const name = after.slice(prefix.length);
+      if ('file' in entry) yield { name, kind: 'file', size: entry.file.size, modifiedAt: entry.file.modifiedAt };
+      else yield { name: name.slice(0, -1), kind: 'directory' };
+    }
+    more = page.more;
+  }
+}

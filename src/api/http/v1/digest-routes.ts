@@ -1,0 +1,52 @@
+// Routes that report the BLAKE3 digest of a file's whole content.
+
+import { type Static, Type } from '@sinclair/typebox';
+import { concurrently } from '../../../base/async/concurrently.js';
+import { formatHash } from '../../../base/digest.js';
+import { errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { openFileAs } from '../../auth/file-access.js';
+import type { Exchange } from '../exchange.js';
+import { type ApiRoute, apiRoute } from './api-route.js';
+import type { FileRoutesDeps } from './file-routes.js';
+import { digest } from './file-shapes.js';
+import { keepAliveQuery } from './keep-alive.js';
+import { count, version, versionQuery } from './schemas.js';
+
+const fileVersion = Type.Object({ file_id: Type.String(), ...versionQuery.properties });
+
+export function digestRoutes({ files }: Pick<FileRoutesDeps, 'files'>): ApiRoute[] {
+  async function digestOf({ principal, signal }: Exchange, wanted: Static<typeof fileVersion>) {
+    const { info } = await openFileAs(files, principal, wanted.file_id, wanted);
+    const { hash } = await files.digests.of(info, signal);
+    return { digest: formatHash(hash), file_size: info.size, version: info.version };
+  }
+  return [
+    apiRoute({
+      method: 'GET',
+      path: '/api/v1/files/{file_id}/digest',
+      need: 'read:name',
+      summary: "Get the BLAKE3 digest of a file's content; the first request for a version may read all of it",
+      query: Type.Object({ ...versionQuery.properties, ...keepAliveQuery }),
+      data: Type.Object({ digest, file_size: count, version }),
+      handle: ({ exchange, path, query }) => digestOf(exchange, { ...query, file_id: path('file_id') }),
+    }),
+    apiRoute({
+      method: 'POST',
+      path: '/api/v1/files/batch/digests',
+      need: 'read:name',
+      summary: 'Get the digests of several files, in request order; null stands for one that is missing or unreadable',
+      query: Type.Object(keepAliveQuery),
+      body: Type.Object({ files: Type.Array(fileVersion, { maxItems: limits.batchFilesCountMax }) }),
+      data: Type.Object({ digests: Type.Array(Type.Union([digest, Type.Null()])) }),
+      handle: async ({ exchange, body }) => ({
+        digests: await concurrently(body.files, limits.fileDigestsConcurrencyMax, exchange.signal, (wanted) =>
+          digestOf(exchange, wanted).then(
+            (found) => found.digest,
+            (error) => (['not_found', 'corrupt'].includes(errorCode(error)) ? null : Promise.reject(error)),
+          ),
+        ),
+      }),
+    }),
+  ];
+}

@@ -1,0 +1,142 @@
+// Routes for all files below a folder: download, move, and the conversions to and from a tree.
+
+import { Type } from '@sinclair/typebox';
+import { type BlobHash, formatHash, isHashText, parseHash } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { count as countOf } from '../../../base/quantities.js';
+import { parseTreeReference } from '../../../names/tree/tree-reference.js';
+import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
+import { publicMessage } from '../../common/error-map.js';
+import type { ConversionDeps } from '../../trees/conversion-deps.js';
+import { openTree } from '../../trees/open-tree.js';
+import { snapshotFolder } from '../../trees/snapshot-folder.js';
+import { selectedChildren } from '../archive-selection.js';
+import { type ApiRoute, apiRoute } from './api-route.js';
+import type { FileRoutesDeps } from './file-routes.js';
+import { digest } from './file-shapes.js';
+import { folderArchive } from './folder-archive.js';
+import { keepAliveQuery } from './keep-alive.js';
+import { count, version } from './schemas.js';
+
+export type FolderRoutesDeps = ConversionDeps & Pick<FileRoutesDeps, 'cluster'>;
+
+const folder = Type.String({ description: 'A prefix of file names that ends in "/", or empty for the top folder' });
+
+export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
+  const { files, cluster } = deps;
+  return [
+    apiRoute({
+      method: 'GET',
+      path: '/api/v1/folders/archive',
+      need: 'read:name',
+      summary: 'Download a folder, or only some of its direct children, as a tar archive',
+      query: Type.Object({ prefix: Type.Optional(folder), only: Type.Optional(Type.Array(Type.String())) }),
+      gives: 'application/x-tar',
+      handle: ({ exchange, query: { prefix = '', only } }) =>
+        folderArchive(files, exchange, { prefix, only: selectedChildren(only) }),
+    }),
+    apiRoute({
+      method: 'POST',
+      path: '/api/v1/folders/move',
+      need: 'delete:name',
+      summary: 'Move all files of a folder to another, with their ids and versions; never replaces a file',
+      query: Type.Object(keepAliveQuery),
+      body: Type.Object({ from: folder, to: folder }),
+      data: Type.Object({ count }),
+      async handle({ exchange, body: { from, to } }) {
+        const { principal, signal } = exchange;
+        exchange.subjectName = from;
+        exchange.newName = to;
+        authorizeName(principal, 'read', from);
+        authorizeName(principal, 'delete', from);
+        authorizeName(principal, 'write', to);
+        cluster.refuseWrites();
+        // A namespace below the folder may be write-once.
+        const check = (name: string) => authorizeName(principal, 'delete', name);
+        let moved = 0;
+        try {
+          await files.mover.moveFolder({ from, to, check, signal, onMoved: (more) => (moved += more) });
+        } catch (error) {
+          throw partialFailure(error, 'moving', moved);
+        }
+        return { count: moved };
+      },
+    }),
+    ...conversionRoutes(deps),
+  ];
+}
+
+function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
+  let runningCount = 0;
+  async function convert<T>(work: () => Promise<T>): Promise<T> {
+    deps.cluster.refuseWrites();
+    if (runningCount === limits.folderConversionsCountMax) {
+      throw new CairnError(
+        'overloaded',
+        `${runningCount} folders and trees are being converted already: try again later`,
+      );
+    }
+    runningCount++;
+    return work().finally(() => runningCount--);
+  }
+  return [
+    apiRoute({
+      method: 'POST',
+      path: '/api/v1/folders/snapshot',
+      need: 'write:name',
+      summary: 'Store a folder as the next version of a named tree',
+      query: Type.Object(keepAliveQuery),
+      body: Type.Object({ prefix: folder, tree_name: Type.String() }),
+      data: Type.Object({ name: Type.String(), version, tree: digest, count, size: count }),
+      async handle({ exchange: { principal, signal }, body: { prefix, tree_name: name } }) {
+        authorizeName(principal, 'read', prefix);
+        authorizeName(principal, 'write', name);
+        const stored = await convert(() => snapshotFolder(deps, { prefix, name, signal }));
+        return {
+          name,
+          version: stored.version,
+          tree: formatHash(stored.tree),
+          count: stored.itemCount,
+          size: stored.fileBytes,
+        };
+      },
+    }),
+    apiRoute({
+      method: 'POST',
+      path: '/api/v1/folders/open',
+      need: 'write:name',
+      summary: 'Create the files of a tree, given by name or digest, in a folder',
+      query: Type.Object(keepAliveQuery),
+      body: Type.Object({ tree: Type.String(), prefix: folder, overwrite: Type.Optional(Type.Boolean()) }),
+      data: Type.Object({ count, unchanged: count, skipped: count, skipped_paths: Type.Array(Type.String()) }),
+      async handle({ exchange: { principal, signal }, body: { tree: reference, prefix, overwrite = false } }) {
+        authorizeName(principal, 'write', prefix);
+        const tree = await findTree(deps, principal, reference);
+        let written = 0;
+        try {
+          const { skippedPaths, ...counts } = await convert(() =>
+            openTree(deps, { tree, prefix, overwrite, signal, onWritten: () => written++ }),
+          );
+          return { ...counts, unchanged: counts.count - written, skipped_paths: skippedPaths };
+        } catch (error) {
+          throw partialFailure(error, 'writing', written);
+        }
+      },
+    }),
+  ];
+}
+
+async function findTree({ treeNames }: ConversionDeps, principal: Principal, reference: string): Promise<BlobHash> {
+  authorize(principal, 'read:blob');
+  if (isHashText(reference)) return parseHash(reference);
+  authorizeName(principal, 'read', parseTreeReference(reference).name);
+  return (await treeNames.find(reference)).tree;
+}
+
+/** Adds to an error how far the work had come. */
+function partialFailure(cause: unknown, activity: string, doneCount: number): unknown {
+  if (doneCount === 0) return cause;
+  const message = `stopped after ${activity} ${countOf(doneCount, 'file', 'files')} (repeat it for the rest): ${publicMessage(cause)}`;
+  return Object.assign(new CairnError(errorCode(cause), message, { cause }), { publicMessage: message });
+}

@@ -1,0 +1,157 @@
+// Stores a folder of files as the next version of a named tree. A tree references each content as one blob. A file of
+// one chunk is that blob already; for a longer one the server creates a blob that shares the file's chunks.
+//
+// The folder is scanned three times: to refuse it before any work, to create the missing blobs, and to build the tree.
+// Only the last scan reads one revision of the metadata, because the second may outlast its history.
+
+import { concurrently } from '../../base/async/concurrently.js';
+import { TaskGroup } from '../../base/async/task-group.js';
+import { type Digest, hashKey } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { buildTree, type TreeRoot } from '../../format/tree/build-tree.js';
+import { FolderPaths } from '../../format/tree/folder-paths.js';
+import type { FileItem } from '../../format/tree/tree-item.js';
+import type { FileInfo } from '../../names/file/file-info.js';
+import { checkFolder } from '../../names/file/file-name.js';
+import { folderNotFound } from '../../names/file/folder-files.js';
+import type { NamedTree } from '../../names/tree/tree-name-rows.js';
+import { checkTreeName } from '../../names/tree/tree-reference.js';
+import { type ConversionDeps, chunkLengths } from './conversion-deps.js';
+import { refuseIncomplete } from './refuse-incomplete.js';
+
+export interface FolderSnapshot {
+  readonly prefix: string;
+  readonly name: string;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Adds no version if the latest one is the same tree. Throws `not_found` for an empty folder, `invalid_argument` for a
+ * name that is no path, and `conflict` if a file is deleted before it has been read.
+ */
+export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapshot): Promise<NamedTree> {
+  const { prefix, name, signal } = request;
+  await checkSnapshot(deps, request);
+  const endHold = deps.beginHold();
+  try {
+    for await (const page of deps.files.scan({ prefix, signal })) {
+      await storeContents(
+        deps,
+        page.filter(({ chunkCount }) => chunkCount > 1),
+        signal,
+      );
+    }
+    const { digest, itemCount, fileBytes } = await storeTree(deps, request);
+    if (itemCount === 0) throw folderNotFound(prefix);
+    const tree = digest.hash;
+    return await deps.treeNames.set({ name, tree, host: '', itemCount, fileBytes }, () =>
+      refuseIncomplete(deps, tree, signal),
+    );
+  } finally {
+    endHold();
+  }
+}
+
+async function checkSnapshot(
+  { files, treeNames, rules }: ConversionDeps,
+  { prefix, name, signal }: FolderSnapshot,
+): Promise<void> {
+  checkFolder('prefix', prefix);
+  checkTreeName(name);
+  const paths = new FolderPaths(prefix);
+  let bytes = 0;
+  for await (const page of files.scan({ prefix, signal })) {
+    for (const file of page) {
+      paths.pathOf(file.name);
+      if (file.size > limits.blobBytesMax) {
+        throw new CairnError(
+          'too_large',
+          `the file ${JSON.stringify(file.name)} exceeds the ${limits.blobBytesMax} bytes that a tree allows`,
+        );
+      }
+      bytes += file.size;
+    }
+  }
+  // An unchanged tree needs no quota. The commit decides that case.
+  if ((await unlessMissing(treeNames.find(name)))?.fileBytes !== bytes) await rules.checkQuota(name, bytes);
+}
+
+async function storeTree(deps: ConversionDeps, request: FolderSnapshot): Promise<TreeRoot> {
+  const writes = new TaskGroup(limits.batchConcurrencyMax);
+  const write = async (digest: Digest, bytes: Uint8Array) => {
+    const [result] = await deps.store.writeMany([{ digest, bytes }], { collectable: true, areVerified: true });
+    if (result instanceof CairnError) throw result;
+  };
+  try {
+    return await buildTree(itemsOf(deps, request), (digest, bytes) => writes.start(() => write(digest, bytes)));
+  } finally {
+    await writes.drain();
+  }
+}
+
+async function* itemsOf(deps: ConversionDeps, { prefix, signal }: FolderSnapshot): AsyncGenerator<FileItem> {
+  for await (const page of deps.files.scan({ prefix, signal, isAtomic: true })) {
+    const digests = await storeContents(deps, page, signal);
+    for (const [index, { name }] of page.entries()) {
+      yield {
+        kind: 'file',
+        path: name.slice(prefix.length),
+        digest: digests[index]!,
+        executable: false,
+        readonly: false,
+      };
+    }
+  }
+}
+
+/** Returns the digest of each file, once its blob exists and is held. */
+async function storeContents(deps: ConversionDeps, page: readonly FileInfo[], signal: AbortSignal): Promise<Digest[]> {
+  const { files, store } = deps;
+  const digests = await concurrently(page, limits.fileDigestsConcurrencyMax, signal, (file) =>
+    files.digests.of(file, signal).catch((error) => explainFailure(deps, file, error)),
+  );
+  const found = await store.stat(
+    digests.map(({ hash }) => hash),
+    { intent: 'hold' },
+  );
+  const missing = new Map<string, number>();
+  for (const [index, { hash }] of digests.entries()) if (found[index] === undefined) missing.set(hashKey(hash), index);
+  await concurrently([...missing.values()], limits.convertedFilesConcurrencyMax, signal, (index) =>
+    storeContent(deps, page[index]!, digests[index]!, signal).catch((error) =>
+      explainFailure(deps, page[index]!, error),
+    ),
+  );
+  return digests;
+}
+
+async function storeContent(
+  { files, store, savings }: ConversionDeps,
+  file: FileInfo,
+  expect: Digest,
+  signal: AbortSignal,
+): Promise<void> {
+  const options = { expect, signal, collectable: true } as const;
+  const pieces = files.openVersion(file).bytes(undefined, { signal });
+  try {
+    if (savings === undefined) await store.write(pieces, options);
+    else await savings.splice(pieces, await chunkLengths(store, file), options);
+  } finally {
+    await pieces.return(undefined);
+  }
+}
+
+/** A file that was deleted after the scan looks like a damaged one. */
+async function explainFailure({ files }: ConversionDeps, file: FileInfo, cause: unknown): Promise<never> {
+  if (!['corrupt', 'not_found'].includes(errorCode(cause))) throw cause;
+  const name = JSON.stringify(file.name);
+  if (await unlessMissing(files.info(file.fileId, file))) {
+    const publicMessage = `the file ${name} is damaged`;
+    throw Object.assign(new CairnError('corrupt', publicMessage, { cause }), { publicMessage });
+  }
+  throw new CairnError('conflict', `the file ${name} was deleted during the snapshot: try again`, { cause });
+}
+
+function unlessMissing<T>(lookup: Promise<T>): Promise<T | undefined> {
+  return lookup.catch((error) => (errorCode(error) === 'not_found' ? undefined : Promise.reject(error)));
+}

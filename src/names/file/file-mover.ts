@@ -1,0 +1,153 @@
+// Renames files. One transaction moves a file's row by name and rewrites its row by id. Every other change, also that of
+// an older release, is conditional on one of these two rows, and so retries. The version rows, which are the GC roots,
+// are keyed by id and stay as they are. A move never replaces a file.
+
+import { inBatches } from '../../base/async/in-batches.js';
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { WriteRules } from '../../base/namespace.js';
+import { absent, prefixRange, unchanged } from '../../meta/keys.js';
+import type { KvStore, Operation } from '../../meta/kv.js';
+import { rowsIn } from '../../meta/within-ranges.js';
+import { readCounts } from './file-counts.js';
+import type { FileInfo } from './file-info.js';
+import { checkFileName, checkFolder, nameInFolder } from './file-name.js';
+import { encodeCounts, encodeFileRow, fileInfo, fileKeys } from './file-rows.js';
+import { folderNotFound } from './folder-files.js';
+import { type FoundFile, foundFile } from './put-versions.js';
+import type { Condition, VersionAdder } from './version-adder.js';
+
+export interface FileMoverDeps {
+  readonly kv: KvStore;
+  readonly adder: Pick<VersionAdder, 'change'>;
+  readonly rules: WriteRules;
+  /** Throws `not_found` if there is no such file. */
+  readonly read: (fileId: string) => Promise<FoundFile>;
+}
+
+export interface FolderMove {
+  readonly from: string;
+  readonly to: string;
+  /** Called with the old name of each file. Throws if the file must not move. */
+  readonly check?: ((name: string) => void) | undefined;
+  /** Called after each transaction, with the number of its files. */
+  readonly onMoved: (count: number) => void;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface Move extends FoundFile {
+  readonly newName: string;
+}
+
+export class FileMover {
+  constructor(private readonly deps: FileMoverDeps) {}
+
+  /** Throws `not_found` if there is no such file, and `already_exists` if another file has the name. */
+  async rename(fileId: string, newName: string, when?: Condition): Promise<FileInfo> {
+    checkFileName(newName);
+    return this.deps.adder.change(async () => {
+      const { item, row } = await this.deps.read(fileId);
+      const info = fileInfo(row, row.latest);
+      when?.(info);
+      const isDone = row.name === newName || (await this.#commit([{ item, row, newName }]));
+      return isDone ? { ...info, name: newName } : undefined;
+    });
+  }
+
+  /**
+   * Checks all files first, and then moves them in name order, several per transaction. After a failure each file is in
+   * exactly one of the folders, and the same call moves the rest.
+   */
+  async moveFolder(move: FolderMove): Promise<void> {
+    const { kv, adder } = this.deps;
+    await this.#checkFolderMove(move);
+    const range = prefixRange(fileKeys.byName(move.from));
+    for (let after: Uint8Array | undefined, more = true; more; ) {
+      await yieldTurn(move.signal);
+      const options = { after, limit: limits.filesMovedPerTxnCountMax };
+      const moved = await adder.change(async () => {
+        const page = await kv.range(range, options);
+        const moves = page.items.map((item) => moveOf(foundFile(item)!, move));
+        return moves.length === 0 || (await this.#commit(moves)) ? page : undefined;
+      });
+      move.onMoved(moved.items.length);
+      after = moved.items.at(-1)?.key;
+      more = moved.more;
+    }
+  }
+
+  async #checkFolderMove(move: FolderMove): Promise<void> {
+    const { kv, rules } = this.deps;
+    const { from, to, signal } = move;
+    checkFolder('from', from);
+    checkFolder('to', to);
+    const isMerge = (await kv.range(prefixRange(fileKeys.byName(to)), { limit: 1, keysOnly: true })).items.length > 0;
+    let [count, bytes] = [0, 0];
+    for await (const items of inBatches(
+      rowsIn(kv, prefixRange(fileKeys.byName(from))),
+      limits.filesMovedPerTxnCountMax,
+    )) {
+      await yieldTurn(signal);
+      const moves = items.map((item) => moveOf(foundFile(item)!, move));
+      if (isMerge) await this.#refuseTaken(moves);
+      count += moves.length;
+      for (const { row } of moves) bytes += row.bytes;
+    }
+    if (count === 0) throw folderNotFound(from);
+    await rules.checkQuota(to, bytes, from);
+  }
+
+  /** Returns false if a file or the counters changed since they were read. */
+  async #commit(moves: readonly Move[]): Promise<boolean> {
+    const { kv, rules } = this.deps;
+    // The totals stay the same, but every server validates its list cursors by the revision of the counters.
+    const { key, item, counts } = await readCounts(kv, moves[0]!.row.fileId);
+    const compares = moves.flatMap((move) => [
+      unchanged(move.item.key, move.item),
+      absent(fileKeys.byName(move.newName)),
+    ]);
+    const commit = async () => {
+      const { succeeded } = await kv.txn({
+        compares: [...compares, unchanged(key, item)],
+        success: [...moves.flatMap(operationsOf), { kind: 'put', key, value: encodeCounts(counts) }],
+      });
+      if (!succeeded) await this.#refuseTaken(moves);
+      return succeeded;
+    };
+    // Each file may enter other namespaces.
+    const chargeFrom = (index: number): Promise<boolean> => {
+      const move = moves[index];
+      return move ? rules.charge(move.newName, move.row.bytes, () => chargeFrom(index + 1), move.row.name) : commit();
+    };
+    return chargeFrom(0);
+  }
+
+  async #refuseTaken(moves: readonly Move[]): Promise<void> {
+    const found = await Promise.all(moves.map(({ newName }) => this.deps.kv.get(fileKeys.byName(newName))));
+    const taken = found.map(foundFile).find((file, index) => file && file.row.fileId !== moves[index]!.row.fileId);
+    if (taken !== undefined)
+      throw new CairnError('already_exists', `the file ${JSON.stringify(taken.row.name)} exists`);
+  }
+}
+
+function moveOf(found: FoundFile, { from, to, check }: FolderMove): Move {
+  const { name } = found.row;
+  check?.(name);
+  const newName = nameInFolder(to, name.slice(from.length));
+  // The scan would meet such a file again.
+  if (newName.startsWith(from)) {
+    const example = `${JSON.stringify(name)} would become ${JSON.stringify(newName)}`;
+    throw new CairnError('invalid_argument', `cannot move the folder ${JSON.stringify(from)} into itself: ${example}`);
+  }
+  return { ...found, newName };
+}
+
+function operationsOf({ row, newName }: Move): Operation[] {
+  const value = encodeFileRow({ ...row, name: newName });
+  return [
+    { kind: 'put', key: fileKeys.byId(row.fileId), value },
+    { kind: 'put', key: fileKeys.byName(newName), value },
+    { kind: 'delete', range: { start: fileKeys.byName(row.name) } },
+  ];
+}
