@@ -1,19 +1,22 @@
 // cairn file: stores and reads named, versioned files.
 
 import { stat } from 'node:fs/promises';
-import type { Command } from 'commander';
-import { parseHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { posix } from 'node:path';
+import { type Command, Option } from 'commander';
+import { hashHex, parseHash } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
+import { resolveRange } from '../base/range.js';
 import { orFallBack } from '../client/delta/fall-back.js';
 import type { FileClient } from '../client/files/file-client.js';
 import type { FileDetails, FileEntry } from '../client/files/file-shapes.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
-import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
+import { parseRange, rangeHelp } from './command/range-argument.js';
+import { addReplicasOption, minReplicasOf } from './command/replicas-option.js';
 import { withFileClient } from './command/with-service.js';
 import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { canBeBase, rememberBase, rememberedBase } from './delta/remembered-bases.js';
@@ -21,15 +24,15 @@ import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
+import { folderHelp, folderPrefix } from './folder/folder-argument.js';
+import { getRecursively, putRecursively, type RecursiveFlags } from './folder/recursive-commands.js';
 import { nameFiles } from './terminal/file-names.js';
-import { formatPath, parseCount } from './terminal/format.js';
+import { count, formatPath, parseCount } from './terminal/format.js';
 
-interface FileFlags extends ReplicasFlags {
-  readonly name?: string;
+interface FileFlags extends RecursiveFlags {
+  readonly recursive?: boolean;
   readonly like?: string;
-  readonly keepPaths?: boolean;
-  readonly failIfExists?: boolean;
-  readonly output?: string;
+  readonly range?: string;
   readonly fileVersion?: string;
 }
 
@@ -47,33 +50,93 @@ export function addFileCommand(program: Command): void {
         summary: 'upload files, or new versions of them',
         details: [
           'Sends only the chunks that the latest version lacks, if they are similar. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
+          'With -r, stores each directory as a folder of its name. Unchanged files get no new version. Symbolic links, special files and empty directories are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
         ],
-        examples: ['cairn file put report.pdf', 'tar c src | cairn file put - --name src.tar'],
+        examples: [
+          'cairn file put report.pdf',
+          'cairn file put -r photos --name trips/2026',
+          'tar c src | cairn file put - --name src.tar',
+        ],
       }),
     ),
   )
     .argument('<path...>', 'local files, or - for standard input (requires --name)')
-    .option('--name <name>', 'store a single file under this name (default: its base name)')
+    .addOption(new Option('-r, --recursive', 'upload directories with all their files').conflicts('like'))
+    .option('--name <name>', 'store a single file or directory under this name (default: its base name)')
     .option('--keep-paths', 'name each file by its path instead of its base name (./a/b becomes a/b)')
     .option('--like <file>', 'send only the chunks that this stored file lacks')
     .option('--fail-if-exists', 'fail if the name exists, instead of adding a version')
     .action((paths: string[], flags: FileFlags, command: Command) =>
-      run(command, (client, context) => put(client, context, paths, flags)),
+      run(command, (client, context) => (flags.recursive ? putRecursively : put)(client, context, paths, flags)),
     );
   addDeltaOption(
     add('get', {
-      summary: 'download a file',
+      summary: 'download a file or a folder',
       details: [
         'Resumes after a broken connection. If -o replaces a similar file, fetches only the chunks that it lacks.',
+        'With -r, writes the files of a folder into the directory that -o names, by default one named after the folder, and prints their paths. It deletes nothing, and follows no symbolic link inside the directory.',
       ],
-      examples: ['cairn file get report.pdf --file-version 2 -o old.pdf'],
+      examples: ['cairn file get report.pdf --file-version 2 -o old.pdf', 'cairn file get -r trips/2026 -o photos'],
     }),
   )
     .argument('<file>', fileHelp)
     .option('-o, --output <path>', 'write to this file instead of standard output')
     .option('--file-version <number>', 'download this version (default: latest)')
+    .option('--range <start:length>', rangeHelp)
+    .addOption(
+      new Option('-r, --recursive', 'download a folder with all its files').conflicts(['fileVersion', 'range']),
+    )
+    .option('--overwrite', 'with -r, replace local files that have other content')
     .action((id: string, flags: FileFlags, command: Command) =>
-      run(command, (client, context) => get(client, context, id, flags)),
+      run(command, (client, context) => (flags.recursive ? getRecursively : get)(client, context, id, flags)),
+    );
+  add('mv', {
+    summary: 'rename or move a file or a folder',
+    details: [
+      'Files keep their IDs and versions, and no file is ever replaced. If the move of a folder is interrupted, run it again.',
+    ],
+    examples: [
+      'cairn file mv draft.pdf report.pdf',
+      'cairn file mv report.pdf reports/',
+      'cairn file mv reports/ archive/2026/',
+    ],
+  })
+    .argument('<from>', 'file name or ID, or folder')
+    .argument('<to>', 'its new name; a file moves into a folder that ends in /')
+    .action((from: string, to: string, _: object, command: Command) =>
+      run(command, (client, context) => move(client, context, from, to)),
+    );
+  add('snapshot', {
+    summary: 'store a folder as the next version of a named tree',
+    details: [
+      'The server does this without a transfer. Prints "name@version<tab>digest". "cairn trees open" does the reverse.',
+    ],
+    examples: ['cairn file snapshot drafts/site site'],
+  })
+    .argument('<folder>', folderHelp)
+    .argument('<name>', 'tree name')
+    .action((folder: string, name: string, _: object, command: Command) =>
+      run(command, async (client, context) => {
+        const stored = await client.snapshot(folderPrefix(folder), name, context);
+        show(context, stored, `${formatPath(`${name}@${stored.version}`)}\t${stored.tree}`);
+      }),
+    );
+  add('hash', {
+    summary: 'print the BLAKE3 hashes of stored files',
+    details: ['Prints the format of b3sum. The server reads a large file once, and saves the result.'],
+    examples: ['cairn file hash report.pdf | b3sum --check'],
+  })
+    .argument('<file...>', 'file names or IDs')
+    .option('--file-version <number>', 'hash this version (default: latest)')
+    .action((ids: string[], flags: FileFlags, command: Command) =>
+      run(command, async (client, context) => {
+        for (const id of ids) {
+          const info = await infoOf(client, id, flags);
+          const digest = await client.digest(info.file_id, { version: info.version, signal: context.signal });
+          show(context, { ...info, digest }, checksumLine(digest, info.file_name));
+          await context.output.flush();
+        }
+      }),
     );
   add('ls', {
     summary: 'list files by name',
@@ -91,7 +154,11 @@ export function addFileCommand(program: Command): void {
         }
       }),
     );
-  add('info', { summary: 'show the metadata of a file', examples: ['cairn file info report.pdf'] })
+  add('info', {
+    summary: 'show the metadata of a file',
+    details: ['The manifest is the digest of its chunk list. "cairn file hash" prints that of its content.'],
+    examples: ['cairn file info report.pdf'],
+  })
     .argument('<file>', fileHelp)
     .action((id: string, _: object, command: Command) =>
       run(command, async (client, context) => {
@@ -169,9 +236,10 @@ function run(command: Command, work: (client: FileClient, context: CommandContex
 }
 
 async function get(client: FileClient, context: CommandContext, id: string, flags: FileFlags): Promise<void> {
-  const { output: path, fileVersion } = flags;
-  const version = fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
-  const info = await client.info(await idOf(client, id), { version });
+  const { output: path } = flags;
+  if (flags.overwrite) throw new CairnError('invalid_argument', '--overwrite requires -r');
+  if (flags.range !== undefined) return getRange(client, context, id, flags);
+  const info = await infoOf(client, id, flags);
   const { file_name: name, file_size: size } = info;
   const meter = new TransferMeter(client, 'received');
   const isFile = await writePieces(context, {
@@ -185,6 +253,48 @@ async function get(client: FileClient, context: CommandContext, id: string, flag
   } else if (meter.hasSaved(size)) {
     context.log(`wrote ${formatPath(path!)} (${meter.describe(size)})`);
   }
+}
+
+async function getRange(client: FileClient, context: CommandContext, id: string, flags: FileFlags): Promise<void> {
+  const wanted = parseRange(flags.range!);
+  const info = await infoOf(client, id, flags);
+  const { start, end } = resolveRange(info.file_size, wanted.start, wanted.length);
+  const length = end - start;
+  const options = { start, length, version: info.version, signal: context.signal };
+  // Only the blob client verifies a range. Release 0.1.0 reports no manifest to verify it against.
+  const pieces =
+    info.manifest === undefined
+      ? await client.downloadStream(info.file_id, options)
+      : context.client.getFile(info.manifest, options);
+  const isFile = await writePieces(context, {
+    path: flags.output,
+    label: formatPath(info.file_name),
+    bytes: length,
+    pieces,
+  });
+  if (isFile && context.json) context.output.line(JSON.stringify({ ...info, start, length }));
+}
+
+async function move(client: FileClient, context: CommandContext, from: string, to: string): Promise<void> {
+  // An unset shell variable must not stand for the top folder.
+  if (from === '' || to === '')
+    throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
+  const file = from.endsWith('/') ? undefined : await (isFileId(from) ? client.info(from) : client.find(from));
+  if (file !== undefined) {
+    const name = to.endsWith('/') ? folderPrefix(to) + posix.basename(file.file_name) : to;
+    return show(context, await client.rename(file.file_id, name, context), `${file.file_id}\t${formatPath(name)}`);
+  }
+  const moved = await client.moveFolder(folderPrefix(from), folderPrefix(to), context).catch((cause: unknown) => {
+    if (errorCode(cause) !== 'not_found') throw cause;
+    throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(from)}`, { cause });
+  });
+  show(context, moved, `moved ${count(moved.count, 'file', 'files')}`);
+}
+
+/** As in b3sum, a line whose name has escapes starts with a backslash. */
+function checksumLine(digest: string, name: string): string {
+  const escaped = name.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
+  return `${escaped === name ? '' : '\\'}${hashHex(parseHash(digest))}  ${escaped}`;
 }
 
 async function put(client: FileClient, context: CommandContext, paths: string[], flags: FileFlags): Promise<void> {
@@ -226,7 +336,10 @@ async function putFiles(
   for (const { path, name: ownName } of nameFiles(paths, flags.keepPaths === true)) {
     const name = flags.name ?? ownName;
     if ((await stat(path).catch(() => undefined))?.isDirectory()) {
-      throw new CairnError('invalid_argument', `${path} is a directory: use \`${commandName()} sync\` to store it`);
+      throw new CairnError(
+        'invalid_argument',
+        `${path} is a directory: use \`${commandName()} sync\` to store it as a tree, or add -r to store its files`,
+      );
     }
     const { size, mtimeMs } = await ordinaryFile(path);
     const progress = context.startProgress(formatPath(name));
@@ -261,8 +374,15 @@ function remember(path: string, { manifest, file_size: size }: FileDetails): voi
   if (manifest !== undefined && canBeBase(size)) rememberBase(path, { kind: 'manifest', hash: parseHash(manifest) });
 }
 
+async function infoOf(client: FileClient, file: string, { fileVersion }: FileFlags): Promise<FileDetails> {
+  const version = fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
+  return isFileId(file) ? client.info(file, { version }) : client.infoByName(file, { version });
+}
+
+const isFileId = (text: string) => /^f_[0-9a-f]{12,}$/.test(text);
+
 async function idOf(client: FileClient, file: string): Promise<string> {
-  if (/^f_[0-9a-f]{12,}$/.test(file)) return file;
+  if (isFileId(file)) return file;
   const found = await client.find(file);
   if (found === undefined) throw new CairnError('not_found', `there is no file ${JSON.stringify(file)}`);
   return found.file_id;

@@ -3,14 +3,16 @@
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
-import { addClientCommand, type CommandContext } from './command/command-context.js';
+import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
-import { withService } from './command/with-service.js';
-import { formatPath, parseCount } from './terminal/format.js';
+import { withFileClient, withService } from './command/with-service.js';
+import { folderHelp, folderPrefix } from './folder/folder-argument.js';
+import { count, formatPath, parseCount } from './terminal/format.js';
 
 const withNames = withService(({ client }) => client.namedTrees());
 
@@ -60,6 +62,17 @@ export function addTreesCommand(program: Command): void {
         show(context, await names.set(name, await treeOf(context, tree), options));
       }),
     );
+  addClientCommand(trees, 'open', {
+    summary: 'create the files of a tree in a stored folder',
+    details: [
+      'The server does this without a transfer, and deletes nothing. It skips symbolic links and empty directories. "cairn file snapshot" does the reverse.',
+    ],
+    examples: ['cairn trees open site@3 drafts/site'],
+  })
+    .argument('<tree>', treeHelp)
+    .argument('<folder>', folderHelp)
+    .option('--overwrite', 'add a version to files that have other content, instead of failing')
+    .action(withContext(open));
   addClientCommand(trees, 'rm', {
     summary: 'delete names, or single versions',
     details: ['Data that nothing else references is then garbage-collected.'],
@@ -86,6 +99,27 @@ export function addTreesCommand(program: Command): void {
           await prune(names, context, text, rule, flags).catch((error) => context.fail(error, { name: text }));
       }),
     );
+}
+
+async function open(
+  context: CommandContext,
+  text: string,
+  folder: string,
+  { overwrite }: { readonly overwrite?: boolean },
+): Promise<void> {
+  const { output, json, log, signal } = context;
+  const tree = formatHash(await treeOf(context, text));
+  const opening = withFileClient(context, (client) =>
+    client.openTree(tree, folderPrefix(folder), { overwrite, signal }),
+  );
+  const opened = await opening.catch((cause: unknown) => {
+    if (!(cause instanceof CairnError) || !cause.message.endsWith('other content')) throw cause;
+    throw new CairnError(cause.code, `${cause.message}: use --overwrite to add a version`, { cause });
+  });
+  if (json) return output.line(JSON.stringify(opened));
+  const { unchanged, skipped, skipped_paths: paths } = opened;
+  for (const path of paths) log(`skipped ${formatPath(path)}: a symbolic link or an empty directory`);
+  output.line(`wrote ${count(opened.count - unchanged, 'file', 'files')}, ${unchanged} unchanged, ${skipped} skipped`);
 }
 
 async function prune(

@@ -10,6 +10,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ObjectStore, StoredObject } from '../../src/lib/object-store/object-store.js';
 import { bundledCairn, runCairn } from '../support/cairn-process.js';
 import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
+import { convertBothWays, sharedConversions } from '../support/folder-conversions.js';
 import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
@@ -85,6 +86,11 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
         await Promise.all([objects.close(), ...servers.map((server) => server.kill())]);
       }
     });
+
+  it('share chunks between folders and trees', () =>
+    deploy('folders', async (start) =>
+      expect(await convertBothWays((await start('one')).url)).toEqual(sharedConversions),
+    ));
 
   it('read what another has converted, mark a blob whose chunk is damaged, and free the chunks of deleted blobs', () =>
     deploy('two', async (start, objects) => {

@@ -188,6 +188,9 @@ describeWith('the examples of the manual', 'curl', curl, () => {
 
   it('use files on the command line', async () => {
     expect(await bash('cairn file versions', 'docs/guides/files.md')).toMatch(/\thello\.txt\n.*Hello, Cairn!\n1\t/s);
+    expect(await bash('cairn file snapshot', 'docs/guides/files.md')).toMatch(
+      /moved 1 file\n.*trip@1\t.*wrote 1 file/s,
+    );
     expect(await bash('cairn block write', 'docs/guides/files.md')).toMatch(/^0\n1\n1\nBBBBaaaabbbb2\t/);
   });
 

@@ -8,6 +8,7 @@ import { formatHash } from '../../src/base/digest.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { convertBothWays } from '../support/folder-conversions.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
@@ -199,6 +200,9 @@ describe('a cluster', () => {
         await ok(url, 'rm', nameOf(first), nameOf(second));
         await gc(url);
         for (const name of group.names) await expect.poll(() => largeFiles(join(directory, name))).toEqual([]);
+
+        // The sizes on one node depend on which replicas form each quorum.
+        expect((await convertBothWays(url)).areIntact).toEqual([true, true]);
       } finally {
         await group.stop();
       }
@@ -246,6 +250,19 @@ describeWith('next to release 0.2.0', 'the history of releases', findRelease('0.
       await expect(startOld(data)).rejects.toThrow('was written by a newer Cairn');
     }));
 
+  /** An old server reads, changes and deletes a file that a new one has hashed and renamed. */
+  async function expectRenameOn(old: string, url: string): Promise<void> {
+    const input = first.subarray(0, 600_000);
+    await runCairn(['file', 'put', '-', '--name', 'a/x'], { server: old, input });
+    expect((await runCairn(['file', 'mv', 'a/x', 'b'], { server: old })).stderr).toContain('upgrade');
+    expect(`blake3:${await ok(url, 'file', 'hash', 'a/x')}`).toBe(`${nameOf(input)}  a/x\n`);
+    await ok(url, 'file', 'mv', 'a', 'b');
+    expect(await ok(old, 'file', 'ls')).toMatch(/^\w+\t600000\tb\/x\n$/);
+    expect(await ok(old, 'file', 'restore', 'b/x', '1')).toBe('2\n');
+    expect(await ok(old, 'file', 'get', 'b/x', '--file-version', '1')).toBe(`${input}`);
+    await ok(old, 'file', 'rm', 'b/x');
+  }
+
   it('converts nothing in a cluster until all its servers are upgraded', () =>
     withDirectory(async (directory) => {
       const group = await RaftProcesses.start(directory, 3, { program, flags: chunking });
@@ -261,6 +278,7 @@ describeWith('next to release 0.2.0', 'the history of releases', findRelease('0.
         const mixed = await gc(url);
         expect(mixed.obstacles).toEqual([expect.stringContaining(`upgrade ${group.names[2]}`)]);
         expect(mixed.storedBytes).toBe(mixed.logicalBytes);
+        await expectRenameOn(group.urlOf(group.names[2]!)!, url);
         await upgrade(group.names[2]!);
         await expect
           .poll(async () => (await gc(url, '--forget-paths')).storedBytes)

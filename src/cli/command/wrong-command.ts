@@ -14,18 +14,19 @@ import type { Connection } from './connection.js';
 import { blobOf } from './digest-argument.js';
 import { commandPath } from './help.js';
 
-type Kind = 'file' | 'tree' | 'blob';
+type Kind = 'file' | 'folder' | 'tree' | 'blob';
 
 /** For each command, its equivalent for other kinds. `%` stands for the argument. */
 const equivalents: Readonly<Record<string, Partial<Record<Kind, string>>>> = {
-  'cairn get': { file: 'file get %', tree: 'checkout % DIRECTORY' },
+  'cairn get': { folder: 'file get -r %', file: 'file get %', tree: 'checkout % DIRECTORY' },
   'cairn stat': { file: 'file info %', tree: 'trees ls %' },
   'cairn rm': { file: 'file rm %', tree: 'trees rm %' },
-  'cairn ls': { file: 'file info %', blob: 'stat %' },
+  'cairn ls': { folder: 'file ls %', file: 'file info %', blob: 'stat %' },
   'cairn cat': { file: 'file get %', blob: 'get %' },
-  'cairn checkout': { file: 'file get % -o FILE', blob: 'get % -o FILE' },
-  'cairn file get': { tree: 'checkout % DIRECTORY', blob: 'get %' },
-  'cairn file info': { tree: 'trees ls %', blob: 'stat %' },
+  'cairn checkout': { folder: 'file get -r % -o DIRECTORY', file: 'file get % -o FILE', blob: 'get % -o FILE' },
+  'cairn file get -r': { file: 'file get %', tree: 'checkout % DIRECTORY' },
+  'cairn file get': { folder: 'file get -r %', tree: 'checkout % DIRECTORY', blob: 'get %' },
+  'cairn file info': { folder: 'file ls %', tree: 'trees ls %', blob: 'stat %' },
   'cairn file versions': { tree: 'trees ls %' },
   'cairn file prune': { tree: 'trees prune %' },
   'cairn file rm': { tree: 'trees rm %', blob: 'rm %' },
@@ -34,7 +35,12 @@ const equivalents: Readonly<Record<string, Partial<Record<Kind, string>>>> = {
   'cairn trees rm': { file: 'file rm %' },
 };
 
-const nouns: Readonly<Record<Kind, string>> = { file: 'a named file', tree: 'a named tree', blob: 'a blob' };
+const nouns: Readonly<Record<Kind, string>> = {
+  file: 'a named file',
+  folder: 'a folder of files',
+  tree: 'a named tree',
+  blob: 'a blob',
+};
 
 /** Best effort: lookups are not retried, and one that fails or times out yields no suggestion. */
 export async function suggestCommands(
@@ -43,7 +49,8 @@ export async function suggestCommands(
   { urls, options }: Connection,
   canceled: AbortSignal,
 ): Promise<string[]> {
-  const candidates = Object.entries(equivalents[commandPath(command)] ?? {}) as [Kind, string][];
+  const path = commandPath(command) + (command.opts().recursive && command.name() === 'get' ? ' -r' : '');
+  const candidates = Object.entries(equivalents[path] ?? {}) as [Kind, string][];
   const given: string[] = [command.processedArgs[0] ?? []].flat();
   const isRejected = (text: string) =>
     given.length > 1
@@ -59,6 +66,7 @@ export async function suggestCommands(
   const signal = AbortSignal.any([canceled, timeout.signal]);
   const find: Record<Kind, () => Promise<unknown>> = {
     file: () => files.find(argument),
+    folder: async () => (await files.folder({ prefix: argument.replace(/\/?$/, '/'), pageSize: 1 })).entries[0],
     tree: async () => (await client.namedTrees()).find(argument, { signal }),
     async blob() {
       const hash = await blobOf({ client, signal }, argument);

@@ -1,0 +1,137 @@
+// What `file put -r` and `file get -r` share: finding unchanged files, batching small ones, and the report.
+
+import { TaskGroup } from '../../base/async/task-group.js';
+import { formatHash, toHash } from '../../base/digest.js';
+import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { FileClient } from '../../client/files/file-client.js';
+import type { FileEntry } from '../../client/files/file-shapes.js';
+import type { CommandContext } from '../command/command-context.js';
+import { hashPaths } from '../files/hash-worker.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
+import type { Progress } from '../terminal/progress.js';
+
+export interface FilePair {
+  readonly path: string;
+  /** Each is undefined if that side has no such file. */
+  readonly localSize: number | undefined;
+  readonly stored: FileEntry | undefined;
+}
+
+export interface TransferMethods<File> {
+  sizeOf(file: File): number;
+  mayBatch?(file: File): boolean;
+  batch(files: readonly File[]): Promise<void>;
+  single(file: File): Promise<void>;
+}
+
+/** These would hit all further files too. */
+const fatalCodes: readonly ErrorCode[] = [
+  'canceled',
+  'unavailable',
+  'timeout',
+  'unauthenticated',
+  'permission_denied',
+  'no_space',
+  'no_node',
+  'too_few_replicas',
+];
+
+export class FolderTransfer {
+  readonly #counts = { files: 0, bytes: 0, unchanged: 0, skipped: 0, failed: 0 };
+  readonly #requests = new TaskGroup(limits.folderTransfersConcurrencyMax);
+
+  private constructor(
+    readonly client: FileClient,
+    readonly context: CommandContext,
+    readonly progress: Progress,
+  ) {}
+
+  /** Runs `work`, waits for its requests, and prints the totals. After a failure it prints them if there are any. */
+  static async run(
+    client: FileClient,
+    context: CommandContext,
+    verb: 'put' | 'got',
+    work: (transfer: FolderTransfer) => Promise<void>,
+  ): Promise<void> {
+    const transfer = new FolderTransfer(client, context, context.startProgress(verb));
+    try {
+      await work(transfer).finally(() => transfer.#requests.drain());
+    } finally {
+      transfer.progress.stop();
+      const { files, bytes, ...others } = transfer.#counts;
+      const rest = Object.entries(others).flatMap(([what, number]) => (number > 0 ? `, ${number} ${what}` : []));
+      const message = `${verb} ${count(files, 'file', 'files')} (${formatBytes(bytes)})${rest.join('')}`;
+      if (!context.signal.aborted) await context.output.flush();
+      if (files > 0 || rest.length > 0) context.log(message, transfer.#counts);
+    }
+  }
+
+  /** Compares up to 1,000 files by size and digest. A file that cannot be compared counts as changed. */
+  async findUnchanged<Pair extends FilePair>(pairs: readonly Pair[]): Promise<Set<Pair>> {
+    const alike = pairs.filter(({ localSize, stored }) => stored !== undefined && stored.file_size === localSize);
+    const [digests, hashed] = await Promise.all([
+      this.client.digests(
+        alike.map(({ stored }) => stored!),
+        this.context,
+      ),
+      hashPaths(alike.map(({ path }) => path)),
+    ]);
+    const isEqual = hashed.map(
+      (local, index) => 'hash' in local && !local.hasChanged && formatHash(toHash(local.hash)) === digests[index],
+    );
+    const unchanged = new Set(alike.filter((_, index) => isEqual[index]));
+    this.#counts.unchanged += unchanged.size;
+    return unchanged;
+  }
+
+  /** Resolves when the requests for up to 1,000 files have started. */
+  async start<File extends FilePair>(
+    files: readonly File[],
+    { sizeOf, mayBatch, batch, single }: TransferMethods<File>,
+  ): Promise<void> {
+    const batches: File[][] = [];
+    const singles: File[] = [];
+    let freeBytes = -1;
+    for (const file of files) {
+      const size = sizeOf(file);
+      this.progress.expect(size);
+      if (size > limits.batchedFileBytesMax || mayBatch?.(file) === false) {
+        singles.push(file);
+        continue;
+      }
+      if (size > freeBytes) {
+        batches.push([]);
+        freeBytes = limits.fileBatchBytesMax;
+      }
+      batches.at(-1)!.push(file);
+      freeBytes -= size;
+    }
+    for (const each of batches) await this.#requests.start(() => batch(each));
+    for (const file of singles)
+      await this.#requests.start(() => single(file).catch((error) => this.fail(file.path, error)));
+    await this.context.output.ready();
+  }
+
+  done(file: FileEntry, line: string): void {
+    this.#counts.files += 1;
+    this.#counts.bytes += file.file_size;
+    this.context.output.line(this.context.json ? JSON.stringify(file) : line);
+  }
+
+  skip(path: string, kind: string): void {
+    this.#counts.skipped += 1;
+    this.context.log(`skipped ${formatPath(path)}: ${kind}`, { path });
+  }
+
+  /** Reports the failure of one file, or throws it if the whole transfer must stop. */
+  fail(path: string, error: unknown): void {
+    const code = errorCode(error);
+    if (fatalCodes.includes(code)) throw error;
+    this.#counts.failed += 1;
+    const { message } = error as Error;
+    this.context.fail(message.includes(path) ? error : new CairnError(code, `${formatPath(path)}: ${message}`), {
+      path,
+    });
+  }
+}

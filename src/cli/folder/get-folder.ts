@@ -1,0 +1,101 @@
+// cairn file get -r: downloads the files of a folder that a directory lacks. A file that cannot be written is reported,
+// and the others continue.
+
+import type { Stats } from 'node:fs';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { FileEntry } from '../../client/files/file-shapes.js';
+import { FolderPaths } from '../../format/tree/folder-paths.js';
+import { formatPath } from '../terminal/format.js';
+import { Destination } from './destination.js';
+import type { FilePair, FolderTransfer } from './folder-transfer.js';
+
+interface Download extends FilePair {
+  readonly stored: FileEntry;
+  readonly old: Stats | undefined;
+  readonly destination: Destination;
+}
+
+/** Throws `not_found`, without creating the directory, if the folder has no files. */
+export async function getFolder(
+  transfer: FolderTransfer,
+  prefix: string,
+  directory: string,
+  overwrite: boolean,
+): Promise<void> {
+  const paths = new FolderPaths(prefix);
+  let destination: Destination | undefined;
+  for await (const page of transfer.client.listPages({ prefix })) {
+    destination ??= Destination.create(directory);
+    const downloads: Download[] = [];
+    for (const stored of page) {
+      try {
+        const { path, old } = destination.prepare(paths.pathOf(stored.file_name));
+        downloads.push({ path, old, localSize: old?.size, stored, destination });
+      } catch (error) {
+        transfer.fail(stored.file_name, error);
+      }
+    }
+    await transfer.start(await neededOf(transfer, downloads, overwrite), {
+      sizeOf: ({ stored }) => stored.file_size,
+      batch: (files) => getBatch(transfer, files),
+      single: (file) => getSingle(transfer, file),
+    });
+  }
+  if (destination === undefined)
+    throw new CairnError('not_found', `there are no files in the folder ${JSON.stringify(prefix)}`);
+}
+
+async function neededOf(
+  transfer: FolderTransfer,
+  downloads: readonly Download[],
+  overwrite: boolean,
+): Promise<Download[]> {
+  const unchanged = await transfer.findUnchanged(downloads);
+  const needed: Download[] = [];
+  for (const download of downloads) {
+    const { path, old, destination } = download;
+    if (unchanged.has(download)) destination.claim(old!);
+    else if (old === undefined || overwrite) needed.push(download);
+    else
+      transfer.fail(path, new CairnError('already_exists', `${path} has other content: use --overwrite to replace it`));
+  }
+  return needed;
+}
+
+/** A batch cannot be resumed, so the files after an interruption are fetched one by one. */
+async function getBatch(transfer: FolderTransfer, files: readonly Download[]): Promise<void> {
+  const ids = files.map(({ stored }) => stored.file_id);
+  let doneCount = 0;
+  try {
+    for await (const { content, error } of transfer.client.downloadBatch(ids, transfer.context)) {
+      const file = files[doneCount]!;
+      if (error !== undefined) transfer.fail(file.path, error);
+      else await write(transfer, file, content).catch((failure) => transfer.fail(file.path, failure));
+      doneCount++;
+    }
+  } catch (error) {
+    if (errorCode(error) !== 'unavailable') throw error;
+    for (const file of files.slice(doneCount))
+      await getSingle(transfer, file).catch((failure) => transfer.fail(file.path, failure));
+  }
+}
+
+function getSingle(transfer: FolderTransfer, file: Download): Promise<void> {
+  const options = { like: file.old && file.path, signal: transfer.context.signal };
+  return write(transfer, file, transfer.client.downloadAll(file.stored, options));
+}
+
+async function write(
+  transfer: FolderTransfer,
+  { path, old, stored, destination }: Download,
+  pieces: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  async function* counted(): AsyncGenerator<Uint8Array> {
+    for await (const piece of pieces) {
+      yield piece;
+      transfer.progress.advance(piece.length);
+    }
+  }
+  await destination.write(path, old, counted());
+  transfer.done(stored, formatPath(path));
+}

@@ -1,0 +1,127 @@
+// cairn file put -r: stores each regular file below a directory, unless its latest version has the same content. It
+// follows no symbolic link inside the directory, and deletes nothing.
+
+import { isUtf8 } from 'node:buffer';
+import { lstatSync, readdirSync, type Stats } from 'node:fs';
+import { inBatches } from '../../base/async/in-batches.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { UploadFileOptions } from '../../client/files/basic-file-client.js';
+import type { FileEntry } from '../../client/files/file-shapes.js';
+import { warnChanged } from '../files/changed-file.js';
+import { readSmallFile } from '../files/small-file.js';
+import { unreadable } from '../terminal/file-chunks.js';
+import { formatPath } from '../terminal/format.js';
+import type { FilePair, FolderTransfer } from './folder-transfer.js';
+
+type PutOptions = Pick<UploadFileOptions, 'ifExists' | 'copiesMin'>;
+
+interface LocalFile {
+  readonly path: string;
+  readonly name: string;
+  readonly stats: Stats;
+}
+
+export async function putFolder(
+  transfer: FolderTransfer,
+  directory: string,
+  prefix: string,
+  options: PutOptions,
+): Promise<void> {
+  const stored = await storedFiles(transfer, prefix);
+  for await (const found of inBatches(walk(transfer, directory, prefix), limits.batchFilesCountMax)) {
+    const pairs = found.map((file): LocalFile & FilePair => ({
+      ...file,
+      localSize: file.stats.size,
+      stored: stored.get(file.name),
+    }));
+    const unchanged = await transfer.findUnchanged(pairs);
+    await transfer.start(
+      pairs.filter((pair) => !unchanged.has(pair)),
+      {
+        sizeOf: ({ stats }) => stats.size,
+        // A batch can carry neither a number of replicas nor a name with a line break.
+        mayBatch: ({ name }) => options.copiesMin === undefined && !/[\r\n]/.test(name),
+        batch: (files) => putBatch(transfer, files, options),
+        single: (file) => putSingle(transfer, file, options),
+      },
+    );
+  }
+}
+
+async function storedFiles({ client, context }: FolderTransfer, prefix: string): Promise<Map<string, FileEntry>> {
+  const stored = new Map<string, FileEntry>();
+  try {
+    for await (const page of client.listPages({ prefix })) for (const file of page) stored.set(file.file_name, file);
+  } catch (error) {
+    if (errorCode(error) !== 'permission_denied') throw error;
+    context.log('warning: without the "read" permission, unchanged files are stored again');
+  }
+  return stored;
+}
+
+function* walk(transfer: FolderTransfer, directory: string, prefix: string): Generator<LocalFile> {
+  const entries = tryReading(transfer, directory, () => readdirSync(directory, 'buffer'));
+  if (entries?.length === 0) transfer.skip(directory, 'an empty directory');
+  for (const entry of entries ?? []) {
+    // `join` would resolve a `..` that follows a symbolic link differently than the system does.
+    const [path, name] = [`${directory.replace(/\/$/, '')}/${entry}`, `${prefix}${entry}`];
+    if (!isUtf8(entry)) {
+      transfer.fail(path, new CairnError('invalid_argument', 'its name is not UTF-8'));
+      continue;
+    }
+    const stats = tryReading(transfer, path, () => lstatSync(path));
+    if (stats?.isFile()) yield { path, name, stats };
+    else if (stats?.isDirectory()) yield* walk(transfer, path, `${name}/`);
+    else if (stats) transfer.skip(path, stats.isSymbolicLink() ? 'a symbolic link' : 'not a regular file');
+  }
+}
+
+function tryReading<T>(transfer: FolderTransfer, path: string, read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    transfer.fail(path, unreadable(path, error));
+    return undefined;
+  }
+}
+
+async function putBatch(
+  transfer: FolderTransfer,
+  files: readonly LocalFile[],
+  { ifExists }: PutOptions,
+): Promise<void> {
+  const read = files.flatMap((file) => {
+    const content = tryReading(transfer, file.path, () => readSmallFile(file.path, file.stats.size));
+    if (content === undefined) return [];
+    warnIfChanged(transfer, file);
+    return { ...file, content };
+  });
+  const results = await transfer.client.uploadBatch(read, { ifExists, signal: transfer.context.signal });
+  for (const { stored } of results) if (stored !== undefined) report(transfer, stored);
+  for (const [index, { path, content }] of read.entries()) {
+    transfer.progress.advance(content.length);
+    const { error } = results[index]!;
+    if (error !== undefined) transfer.fail(path, error);
+  }
+}
+
+async function putSingle(transfer: FolderTransfer, file: LocalFile, options: PutOptions): Promise<void> {
+  let before = 0;
+  const onProgress = (bytes: number) => {
+    transfer.progress.advance(bytes - before);
+    before = bytes;
+  };
+  const { signal } = transfer.context;
+  report(transfer, await transfer.client.uploadFile(file.name, file.path, { ...options, onProgress, signal }));
+  warnIfChanged(transfer, file);
+}
+
+function report(transfer: FolderTransfer, stored: FileEntry): void {
+  transfer.done(stored, `${stored.file_id}\t${formatPath(stored.file_name)}`);
+}
+
+function warnIfChanged({ context }: FolderTransfer, { path, stats }: LocalFile): void {
+  const after = lstatSync(path, { throwIfNoEntry: false }) ?? stats;
+  if (after.size !== stats.size || after.mtimeMs !== stats.mtimeMs) warnChanged(context, path);
+}

@@ -1,0 +1,45 @@
+// Real rclone mirrors trees, links and folders through their HTML index, and real b3sum checks the result.
+
+import { execFile, execFileSync } from 'node:child_process';
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, it, onTestFinished } from 'vitest';
+import { runCairn } from '../../support/cairn-process.js';
+import { FileServer } from '../../support/file-server.js';
+import { snapshot } from '../../support/file-tree.js';
+import { findProgram } from '../../support/find-program.js';
+import { withDirectory } from '../../support/local-store.js';
+import { seededRandom } from '../../support/random.js';
+import { describeWith } from '../../support/shared.js';
+
+describeWith('the HTML index', 'rclone and b3sum', findProgram('b3sum') && findProgram('rclone'), (rclone) => {
+  it('lets rclone copy a tree, a signed link and a folder, whose hashes b3sum confirms', () =>
+    withDirectory(async (directory) => {
+      const server = await FileServer.start();
+      onTestFinished(() => server.close());
+      const cairn = async (...args: string[]) => (await runCairn(args, { server: server.url })).stdout;
+      const source = join(directory, 'site');
+      const paths = ['index.html', 'a b/c:d#e%20&.txt', 'a b/文/<f>', 'large'];
+      for (const path of paths) {
+        await mkdir(dirname(join(source, path)), { recursive: true });
+        await writeFile(join(source, path), path === 'large' ? seededRandom(1).bytes(2_200_000) : path);
+      }
+      await symlink('..', join(source, 'a b/up'));
+      await cairn('sync', source, '--name', 'site');
+      await cairn('file', 'put', '-r', source);
+      await rm(join(source, 'a b/up'));
+      const link = (await cairn('link', 'site')).trim();
+      for (const [index, url] of [`${server.url}/trees/@site/`, link, `${server.url}/files/site/`].entries()) {
+        const copy = join(directory, `copy-${index}`);
+        await promisify(execFile)(rclone, ['copy', '--http-url', url, ':http:', copy], {
+          env: { HOME: directory, PATH: process.env.PATH },
+        });
+        expect(await snapshot(copy), url).toEqual(await snapshot(source));
+      }
+      const names = paths.map((path) => `site/${path}`);
+      expect(await cairn('file', 'hash', ...names)).toBe(
+        execFileSync('b3sum', names, { cwd: directory, encoding: 'utf8' }),
+      );
+    }));
+});

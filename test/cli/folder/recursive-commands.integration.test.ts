@@ -1,0 +1,127 @@
+import { chmod, link, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Destination } from '../../../src/cli/folder/destination.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { FileServer } from '../../support/file-server.js';
+import { streamOf } from '../../support/file-service.js';
+import { snapshot, touches } from '../../support/file-tree.js';
+import { seededRandom } from '../../support/random.js';
+
+let directory: string;
+let server: FileServer;
+let files: FileClient;
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cairn-folder-'));
+  server = await FileServer.start();
+  files = new FileClient({ addresses: [server.url] });
+});
+
+afterAll(async () => {
+  files.close();
+  await server.close();
+  await rm(directory, { recursive: true });
+});
+
+const cairn = (...args: string[]) => runCairn(args, { server: server.url });
+const path = (name: string) => join(directory, name);
+const read = (name: string) => readFile(path(name), 'utf8');
+const store = (...names: string[]) => files.uploadBatch(names.map((name) => ({ name, content: 'stored' })));
+
+async function write(name: string, content: string | Uint8Array = name): Promise<void> {
+  await mkdir(dirname(path(name)), { recursive: true });
+  await writeFile(path(name), content);
+}
+
+it('copies a directory there and back, and then only what has changed', async () => {
+  for (const name of ['a', 'a.b/c', 'line\nbreak', 'q"%22\\', ' 文 ', '\uFEFFmark']) await write(`trip/${name}`);
+  await write('trip/empty', '');
+  await write('trip/large', seededRandom(1).bytes(1_500_000));
+  expect(await cairn('file', 'put', '-r', `${path('trip')}/.`)).toMatchObject({
+    code: 0,
+    stderr: 'put 8 files (1.4 MiB)\n',
+  });
+  await write('trip/a', 'trip/A');
+  expect((await cairn('file', 'put', '-r', path('trip'))).stdout).toMatch(/^f_\w+\ttrip\/a\n$/);
+  expect((await cairn('file', 'get', '-r', 'trip', '-o', path('copy'))).code).toBe(0);
+  expect(await snapshot(path('copy'))).toEqual(await snapshot(path('trip')));
+  const before = await touches(path('copy'));
+  expect(await cairn('file', 'get', '-r', 'trip/', '-o', path('copy'))).toMatchObject({ code: 0, stdout: '' });
+  expect(await touches(path('copy'))).toEqual(before);
+  const [tree] = /blake3:\w+/.exec((await cairn('sync', path('trip'))).stdout)!;
+  expect((await cairn('file', 'snapshot', 'trip', 'album')).stdout).toBe(`album@1\t${tree}\n`);
+  expect((await cairn('trees', 'open', 'album', 'again')).stdout).toBe('wrote 8 files, 0 unchanged, 0 skipped\n');
+});
+
+it('reports what it does not put', async () => {
+  await write('mixed/a');
+  await mkdir(path('mixed/empty'));
+  await symlink('a', path('mixed/link'));
+  await writeFile(Buffer.from(path('mixed/caf\xe9'), 'latin1'), '');
+  const { code, stdout, stderr } = await cairn('file', 'put', '-r', path('mixed'), '--name', 'm');
+  expect([code, stdout.split('\t')[1]]).toEqual([exitCodes.usage, 'm/a\n']);
+  expect(stderr).toMatch(/not UTF-8\n.*empty: an empty directory\n.*link: a symbolic link\n.*2 skipped, 1 failed\n$/);
+  expect((await cairn('file', 'put', '-r', path('mixed'), path('mixed/empty'), '--name', 'm')).code).toBe(
+    exitCodes.usage,
+  );
+});
+
+it('writes nothing outside the destination, and names each file that it refuses', async () => {
+  const refused = ['../x', '/x', 'b//c', 'a/b', 'into/x', 'link', 'directory'].map((name) => `odd/${name}`);
+  await store('odd/a', 'odd/hard', ...refused);
+  await write('box/outside', 'mine');
+  await write('box/out/directory/kept');
+  await symlink('..', path('box/out/into'));
+  await symlink('../outside', path('box/out/link'));
+  await link(path('box/outside'), path('box/out/hard'));
+  const before = await snapshot(path('box'));
+  const { code, stderr } = await cairn('file', 'get', '-r', 'odd', '-o', path('box/out'), '--overwrite');
+  expect(code).not.toBe(0);
+  for (const name of refused) expect(stderr).toContain(name);
+  const written = expect.stringMatching(/ stored$/);
+  expect(await snapshot(path('box'))).toEqual({ ...before, 'out/a': written, 'out/hard': written });
+});
+
+it('replaces a local file only with --overwrite, and keeps its mode', async () => {
+  await store('work/a', 'work/b');
+  await write('work/a', 'edited');
+  await chmod(path('work/a'), 0o700);
+  const get = (...flags: string[]) => cairn('file', 'get', '-r', 'work', '-o', path('work'), ...flags);
+  expect([(await get()).code, await read('work/a'), await read('work/b')]).toEqual([
+    exitCodes.failed,
+    'edited',
+    'stored',
+  ]);
+  expect([(await get('--overwrite')).code, await read('work/a'), (await stat(path('work/a'))).mode & 0o777]).toEqual([
+    0,
+    'stored',
+    0o700,
+  ]);
+});
+
+it('does not replace one downloaded file with another, as a file system that ignores case would', async () => {
+  const destination = Destination.create(path('folded'));
+  const place = ({ path, old }: ReturnType<Destination['prepare']>, text: string) =>
+    destination.write(path, old, streamOf([Buffer.from(text)]));
+  const early = destination.prepare('a');
+  await place(early, 'first');
+  for (const second of [early, destination.prepare('a')]) {
+    await expect(place(second, 'second')).rejects.toMatchObject({ code: 'failed_precondition' });
+  }
+  expect([await readdir(path('folded')), await read('folded/a')]).toEqual([['a'], 'first']);
+});
+
+it('moves files and folders, reads ranges, and suggests -r for a folder', async () => {
+  await store('mv/a', 'mv/b');
+  expect((await cairn('file', 'mv', 'mv/a', 'mv/b')).code).toBe(exitCodes.failed);
+  expect((await cairn('file', 'mv', 'mv/a', 'mv/sub/')).stdout).toMatch(/\tmv\/sub\/a\n$/);
+  expect((await cairn('file', 'mv', 'mv', 'moved')).stdout).toBe('moved 2 files\n');
+  expect((await cairn('file', 'mv', 'mv', 'moved')).code).toBe(exitCodes.notFound);
+  expect((await cairn('file', 'get', 'moved/sub/a', '--range', '1:3')).stdout).toBe('tor');
+  expect((await cairn('file', 'get', 'moved/sub/a', '--range', '7')).code).toBe(exitCodes.usage);
+  expect((await cairn('file', 'get', 'moved')).stderr).toContain('file get -r moved');
+});
