@@ -40,7 +40,9 @@ async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, p
   if (found !== undefined) {
     const file =
       version === undefined ? files.openVersion(found) : await openFileAs(files, principal, found.fileId, { version });
-    return downloadFile(exchange, random, file);
+    const response = await downloadFile(exchange, random, file);
+    // The URL has the name. rclone would take one in this header for the whole path, and skip the files of subfolders.
+    return { ...response, headers: { ...response.headers, 'content-disposition': 'attachment' } };
   }
   const prefix = isFolder ? name : `${name}/`;
   const within = namespacesOf(principal, 'read');
