@@ -111,7 +111,7 @@ export async function countKeysAt(reader: RowReader, range: KeyRange, revision: 
 
 export async function presentKeys(reader: RowReader, span: KeySpan, countMax: number): Promise<PresentKey[]> {
   const found: PresentKey[] = [];
-  for await (const rows of rowsIn(reader, headBounds(span), false)) {
+  for await (const rows of rowsIn(reader, headBounds(span), false, Math.min(countMax, limits.indexStepRowsMax))) {
     for (const [rowKey, row] of rows) found.push({ key: keyOfHead(rowKey), head: decodeHead(rowKey, row) });
     if (found.length >= countMax) break;
   }
@@ -119,12 +119,17 @@ export async function presentKeys(reader: RowReader, span: KeySpan, countMax: nu
 }
 
 /** Yields the rows in batches, as the cursor returns them. */
-export async function* rowsIn(reader: RowReader, bounds: RowBounds, keysOnly: boolean): AsyncGenerator<Row[]> {
+export async function* rowsIn(
+  reader: RowReader,
+  bounds: RowBounds,
+  keysOnly: boolean,
+  stepCount: number = limits.indexStepRowsMax,
+): AsyncGenerator<Row[]> {
   if (compareKeys(bounds.gte, bounds.lt) >= 0) return;
   const cursor = reader.cursor(bounds, { keysOnly });
   try {
     for (;;) {
-      const rows = await cursor.next(limits.indexStepRowsMax);
+      const rows = await cursor.next(stepCount);
       if (rows.length === 0) return;
       yield rows;
     }
