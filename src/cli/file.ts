@@ -285,6 +285,7 @@ async function move(client: FileClient, context: CommandContext, from: string, t
     return show(context, await client.rename(file.file_id, name, context), `${file.file_id}\t${formatPath(name)}`);
   }
   const moved = await client.moveFolder(folderPrefix(from), folderPrefix(to), context).catch((cause: unknown) => {
+    if (context.signal.aborted) context.log('some files may have moved: run the command again to move the rest');
     if (errorCode(cause) !== 'not_found') throw cause;
     throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(from)}`, { cause });
   });

@@ -39,15 +39,22 @@ interface Change extends CallOptions {
 const changes: readonly Change[] = [
   { name: 'deleting a file', method: 'DELETE', path: () => file, about: () => file },
   { name: 'restoring a version', method: 'POST', path: () => `${file}/versions/1/restore`, about: () => file },
+  {
+    name: 'renaming a file',
+    method: 'POST',
+    path: () => `${file}/rename`,
+    about: () => file,
+    json: { file_name: 'other' },
+  },
   { name: 'storing a version', method: 'POST', path: () => '/api/v1/files', about: () => file, ...form },
   { name: 'completing an upload', method: 'POST', path: () => `${session}/complete`, about: () => file },
   { name: 'sending a part', method: 'PUT', path: () => `${session}?offset=3`, about: () => session },
   { name: 'aborting an upload', method: 'DELETE', path: () => session, about: () => session },
 ];
 
-describe.each(changes)('$name', ({ method, path, about, headers, body }) => {
+describe.each(changes)('$name', ({ method, path, about, headers, body, json }) => {
   const change = async (conditions: Record<string, string>) => {
-    const { status } = await server.ask(method, path(), { headers: { ...headers, ...conditions }, body });
+    const { status } = await server.ask(method, path(), { headers: { ...headers, ...conditions }, body, json });
     return status;
   };
   const state = async () => [await head(file), await head(session)].map(({ etag }) => etag);
@@ -108,7 +115,9 @@ it('all other write routes refuse conditions', async () => {
       .filter((method) => method !== 'get')
       .map((method) => ({ method: method.toUpperCase(), path: path.replaceAll(/\{\w+\}/g, '1') })),
   );
-  const others = all.filter(({ path }) => !/\/(files|files\/1|files\/stored|uploads\/1|restore|complete)$/.test(path));
+  const others = all.filter(
+    ({ path }) => !/\/(files|files\/1|files\/stored|uploads\/1|restore|rename|complete)$/.test(path),
+  );
   expect(others.length).toBeGreaterThan(5);
   for (const { method, path } of [
     ...others,

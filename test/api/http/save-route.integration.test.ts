@@ -31,7 +31,7 @@ it('responds to a form with the named content as an attachment', async () => {
 it.each([
   ['without a valid token', () => ({ path, token: 'none', name: 'a' }), 401],
   ['for an unknown path', () => ({ path: '/none', token, name: 'a' }), 404],
-  ['that is too long', () => ({ path, token, name: 'a'.repeat(100_000) }), 413],
+  ['that is too long', () => ({ path, token, name: 'a'.repeat(140_000) }), 413],
 ])('refuses a form %s', async (_, fields, status) => {
   const response = await save(fields());
   expect([response.status, response.headers.get('content-disposition')]).toEqual([status, null]);

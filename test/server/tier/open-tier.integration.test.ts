@@ -179,6 +179,7 @@ describe('while the upstream is reachable', () => {
     const { tier } = await startTiers();
     for (const [method, path, feature] of [
       ['GET', '/api/v1/files', 'files'],
+      ['GET', '/files/a', 'files'],
       ['POST', '/api/v1/uploads', 'files'],
       ['GET', '/trees/docs/a', 'named trees'],
       ['GET', '/streams/log', 'live streams'],

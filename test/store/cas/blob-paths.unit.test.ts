@@ -89,6 +89,19 @@ it.each<[string, (store: LocalStore) => Promise<unknown>]>([
   expect(await store.paths.keep(hash)).toBe(path);
 });
 
+it('keeps a standalone blob standalone after a collectable splice, also one that repairs it', async () => {
+  const store = await openStoreOn(emptyDisk(1));
+  const { encodings } = store;
+  const manifest = await writeChunks(store, cut(bytes, 60_000));
+  const splice = (collectable?: true) =>
+    encodings.storeChunked(digest, manifest, { writer: encodings.writer, creates: true, collectable });
+  const isStandalone = async () => (await store.stat([hash], { intent: 'keep' }))[0] !== undefined;
+  expect([await splice(true), await isStandalone()]).toEqual([true, false]);
+  expect([await splice(), await splice(true), await isStandalone()]).toEqual([true, false, true]);
+  await encodings.markDamaged(hash);
+  expect([await splice(true), await isStandalone()]).toEqual([true, true]);
+});
+
 it('has no path for a small or missing blob', async () => {
   const store = await openStoreOn(emptyDisk(1));
   const small = await store.write(bytes.subarray(0, 65_536));
