@@ -21,7 +21,7 @@ import type { RootKind } from '../../store/gc/root.js';
 import { readFrames, writeFrames } from './frame-file.js';
 
 /** Increment this when the frames change, or how a kind of root is grouped or marked. */
-const format = 1;
+const format = 2;
 const stampsPrefix = 'retain/marks/';
 /** A stamp is written twice. An import writes each row once, so it cannot reproduce one even at the same revision. */
 const stampVersion = 2;

@@ -1,4 +1,4 @@
-// A compact multimap from hashes to root groups: about 18 or 30 bytes per entry, where a `Set` per group takes 100.
+// A compact multimap from hashes to root groups: about 16 or 26 bytes per entry, where a `Set` per group takes 100.
 // Groups are numbered from 1. Retiring a group's number removes all its entries, and their slots are reclaimed when a
 // shard fills up. The table has many shards so that each rehash is short.
 //
@@ -12,8 +12,8 @@ import { allocateWords, freeWords } from './mapped-words.js';
 
 const shardsCount = 256;
 const slotsCountMin = 16;
-const loadMax = 0.8;
-const loadAfterGrowth = 0.6;
+const loadMax = 0.85;
+const loadAfterGrowth = 0.72;
 const groupsPerKeyMax = 8;
 const digitBits = 2;
 /** The group number of a branch entry. Such entries are never removed. */

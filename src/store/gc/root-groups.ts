@@ -1,5 +1,5 @@
 // The table of root groups: roots whose keys share a prefix. A store with a million files has 650,000 groups, and V8
-// lets its heap grow to four times the live objects, so groups are rows in blocks of columns rather than objects.
+// lets its heap grow to four times the live objects, so groups are rows in blocks of columns outside the heap.
 // A group is identified by its number, which starts at 1 and is never reused.
 
 import { hash } from 'node:crypto';
@@ -18,9 +18,10 @@ const states = { dropped: 0, exact: 1, hasLostRoot: 2 } as const;
 /** Groups with consecutive numbers. It is freed when all of them are dropped. */
 interface Block {
   readonly states: Uint8Array;
-  readonly kinds: RootKind[];
-  /** The concatenated prefixes, and the offset at which each ends. */
-  prefixes: string;
+  /** Indexes into the table's kinds. */
+  readonly kinds: Uint16Array;
+  /** The concatenated prefixes in UTF-8, and the offset at which each ends. */
+  prefixes: Buffer;
   readonly ends: Uint32Array;
   /** How many times a root was marked in each group: at least once for each of its roots. */
   readonly rootCounts: Uint32Array;
@@ -40,6 +41,7 @@ export interface Census {
 export class RootGroups {
   readonly #blocks = new Map<number, Block>();
   readonly #byPrefix = new HashGroups({ keptWords: 2, isInUse: (group) => this.has(group) });
+  readonly #kinds: RootKind[] = [];
   #lastNumber = 0;
   #hasDropped = false;
   /** Scans visit the roots of a group one after the other. */
@@ -52,10 +54,9 @@ export class RootGroups {
     this.#blocks.set(blockIndex(group), block);
     const row = group % groupsPerBlock;
     block.states[row] = states.exact;
-    block.kinds[row] = kind;
-    // `join` copies, whereas `+` would keep each prefix alive as an object.
-    block.prefixes = [block.prefixes, prefix].join('');
-    block.ends[row] = block.prefixes.length;
+    if (!this.#kinds.includes(kind)) this.#kinds.push(kind);
+    block.kinds[row] = this.#kinds.indexOf(kind);
+    appendPrefix(block, row, prefix);
     return group;
   }
 
@@ -81,13 +82,13 @@ export class RootGroups {
   }
 
   kindOf(group: number): RootKind {
-    return this.#blockOf(group)!.kinds[group % groupsPerBlock]!;
+    return this.#kinds[this.#blockOf(group)!.kinds[group % groupsPerBlock]!]!;
   }
 
   prefixOf(group: number): string {
     const { prefixes, ends } = this.#blockOf(group)!;
     const row = group % groupsPerBlock;
-    return prefixes.slice(row === 0 ? 0 : ends[row - 1], ends[row]);
+    return prefixes.toString('utf8', row === 0 ? 0 : ends[row - 1], ends[row]);
   }
 
   /** Whether a root was deleted or changed since the group was marked, so that some marks may be stale. */
@@ -133,8 +134,9 @@ export class RootGroups {
     yield encodeJsonRow({ lastGroup: this.#lastNumber, blocksCount: all.length });
     for (let at = 0; at < all.length; at += blocksPerFrame) {
       const blocks = all.slice(at, at + blocksPerFrame).map(([index, block]): BlockJson => {
-        const kindIndexes = Array.from(block.kinds, (kind) => kinds.indexOf(kind));
-        return [index, [...block.states], kindIndexes, block.prefixes, [...block.ends], [...block.rootCounts]];
+        const kindIndexes = Array.from(block.kinds, (kind) => kinds.indexOf(this.#kinds[kind]!));
+        const prefixes = block.prefixes.toString('utf8', 0, Math.max(...block.ends));
+        return [index, [...block.states], kindIndexes, prefixes, [...block.ends], [...block.rootCounts]];
       });
       yield encodeJsonRow({ blocks });
     }
@@ -145,6 +147,7 @@ export class RootGroups {
   async decode(next: NextFrame, kinds: readonly RootKind[]): Promise<void> {
     const { lastGroup, blocksCount } = decodeJsonRow(await next()) as { lastGroup: number; blocksCount: number };
     if (lastGroup > decodedNumberMax) throw new CairnError('out_of_range', 'the root groups must be renumbered');
+    this.#kinds.push(...kinds);
     this.#lastNumber = lastGroup;
     this.#hasDropped = true;
     while (this.#blocks.size < blocksCount) {
@@ -152,8 +155,8 @@ export class RootGroups {
       for (const [index, blockStates, kindIndexes, prefixes, ends, counts] of blocks) {
         this.#blocks.set(index, {
           states: new Uint8Array(blockStates),
-          kinds: kindIndexes.map((kind) => kinds[kind]!),
-          prefixes,
+          kinds: new Uint16Array(kindIndexes),
+          prefixes: Buffer.from(prefixes),
           ends: new Uint32Array(ends),
           rootCounts: new Uint32Array(counts),
         });
@@ -186,11 +189,23 @@ function groupsIn(index: number): number[] {
   return Array.from({ length: groupsPerBlock }, (_, row) => index * groupsPerBlock + row);
 }
 
+function appendPrefix(block: Block, row: number, prefix: string): void {
+  const start = row === 0 ? 0 : block.ends[row - 1]!;
+  const bytes = Buffer.byteLength(prefix);
+  if (start + bytes > block.prefixes.length) {
+    // Most prefixes of a kind have the same length.
+    const grown = Buffer.alloc(start + bytes * (groupsPerBlock - row));
+    block.prefixes.copy(grown, 0, 0, start);
+    block.prefixes = grown;
+  }
+  block.ends[row] = start + block.prefixes.write(prefix, start);
+}
+
 function emptyBlock(): Block {
   return {
     states: new Uint8Array(groupsPerBlock),
-    kinds: [],
-    prefixes: '',
+    kinds: new Uint16Array(groupsPerBlock),
+    prefixes: Buffer.alloc(0),
     ends: new Uint32Array(groupsPerBlock),
     rootCounts: new Uint32Array(groupsPerBlock),
   };
