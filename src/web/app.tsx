@@ -11,8 +11,11 @@ import { Failure } from './components/failure.js';
 import { NoticeLine } from './components/notice-line.js';
 import { Sidebar } from './components/sidebar.js';
 import { savingFrame } from './content/content-url.js';
+import { DocsView } from './docs/docs-view.js';
+import { FileDiffView } from './files/file-diff-view.js';
 import { FileView } from './files/file-view.js';
 import { FolderView } from './files/folder-view.js';
+import { NamedView } from './files/named-view.js';
 import { useCell } from './state/cell.js';
 import { useTexts } from './state/preferences.js';
 import { type Route, route } from './state/route.js';
@@ -20,6 +23,7 @@ import type { Section } from './state/sections.js';
 import { openSession, sessionState } from './state/session.js';
 import { StoreView } from './store/store-view.js';
 import { ChangesView } from './trees/changes-view.js';
+import { TreeDiffView } from './trees/tree-diff-view.js';
 import { TreeView } from './trees/tree-view.js';
 import { TreesView } from './trees/trees-view.js';
 import { UploadPanel } from './uploads/upload-panel.js';
@@ -36,6 +40,12 @@ export function App() {
       </main>
     );
   }
+  if (state.kind === 'closed' && current[0] === 'docs')
+    return (
+      <main class="public">
+        <DocsView place={current.slice(1)} />
+      </main>
+    );
   if (state.kind === 'closed') return <LoginView hasEnded={state.hasEnded} />;
   return (
     <>
@@ -65,10 +75,20 @@ function viewOf([name, first, second, ...rest]: Route): ComponentChildren {
   if (name === 'file' && first !== undefined) {
     return <FileView key={first} fileId={first} version={second === undefined ? undefined : Number(second)} />;
   }
+  if (name === 'file-changes' && first !== undefined && second !== undefined && rest[0] !== undefined) {
+    return <FileDiffView fileId={first} from={second} to={rest[0]} />;
+  }
+  if (name === 'named') return <NamedView name={first ?? ''} />;
+  if (name === 'docs') return <DocsView place={[first, second, ...rest].filter((each) => each !== undefined)} />;
   if (name === 'trees') return <TreesView />;
   if (name === 'tree' && first !== undefined) return <TreeView name={first} version={second} path={rest.join('/')} />;
   if (name === 'changes' && first !== undefined && second !== undefined && rest[0] !== undefined) {
-    return <ChangesView name={first} from={second} to={rest[0]} />;
+    const versions = { name: first, from: second, to: rest[0] };
+    return rest.length === 1 ? (
+      <ChangesView {...versions} />
+    ) : (
+      <TreeDiffView {...versions} path={rest.slice(1).join('/')} />
+    );
   }
   if (name === 'blobs') return <BlobsView />;
   if (name === 'blob' && first !== undefined) return <BlobView text={first} />;

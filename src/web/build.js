@@ -1,13 +1,21 @@
 // The second step of `npm run build`: bundles the web UI into dist/web, unless no source has changed.
 
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join, parse } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 
 const root = dirname(fileURLToPath(import.meta.url));
 const project = join(root, '../..');
 const made = join(project, 'dist/web');
+
+/** The dynamic imports that are loaded on demand, by their specifiers. Only previews need these large libraries. */
+const lazyModules = {
+  marked: 'marked',
+  diff: 'diff',
+  chardet: 'chardet',
+  './open-pdf.js': join(root, 'content/open-pdf.ts'),
+};
 
 /** Returns the latest modification time of all files that the bundle can depend on. */
 function changedAt() {
@@ -35,19 +43,35 @@ async function build() {
     entryFileNames: 'ui/[name]-[hash].js',
     assetFileNames: 'ui/[name]-[hash][extname]',
   };
-  const how = { outDir: made, assetsInlineLimit: 0, target: 'es2022', modulePreload: { polyfill: false } };
+  const how = {
+    outDir: made,
+    emptyOutDir: false,
+    chunkSizeWarningLimit: 1000,
+    assetsInlineLimit: 0,
+    target: 'es2022',
+    modulePreload: { polyfill: false },
+  };
+  rmSync(made, { recursive: true, force: true });
+  const lazyUrls = new Map();
+  for (const [specifier, input] of Object.entries(lazyModules)) {
+    const rolldownOptions = { input: { [parse(specifier).name]: input }, output, preserveEntrySignatures: 'strict' };
+    const built = await bundle({ ...common, build: { ...how, rolldownOptions } });
+    lazyUrls.set(specifier, `../${built.output[0].fileName}`);
+  }
+  const resolveDynamicImport = (specifier) =>
+    lazyUrls.has(specifier) ? { id: lazyUrls.get(specifier), external: true } : null;
   await bundle({
     ...common,
+    plugins: [{ name: 'lazy-modules', resolveDynamicImport }],
     oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
     worker: { format: 'es', rolldownOptions: { output } },
-    build: { ...how, emptyOutDir: true, rolldownOptions: { output } },
+    build: { ...how, rolldownOptions: { output } },
   });
   // The service worker needs a stable name without a hash. The browser checks it for updates.
   await bundle({
     ...common,
     build: {
       ...how,
-      emptyOutDir: false,
       rolldownOptions: {
         input: join(root, 'content/credentials-worker.ts'),
         output: { ...output, entryFileNames: 'ui/[name].js' },
@@ -55,6 +79,7 @@ async function build() {
     },
   });
   for (const name of readdirSync(join(made, 'ui'))) {
+    if (!/\.(m?js|css|svg|wasm)$/.test(name)) continue;
     const path = join(made, 'ui', name);
     writeFileSync(`${path}.gz`, gzipSync(readFileSync(path), { level: 9 }));
   }

@@ -152,7 +152,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
         await page.getByRole('link', { name: 'a.txt' }).click();
         await page.getByText('<b>bold</b>').waitFor();
         // The service worker adds credentials to the browser's own requests.
-        await page.waitForFunction('navigator.serviceWorker.controller !== null');
+        await expect.poll(() => page.evaluate('navigator.serviceWorker.controller !== null')).toBe(true);
         const rangeResponse = page.waitForResponse(
           (response) => response.url().includes('/blobs/') && response.status() === 206,
         );

@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import axe from 'axe-core';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
 import { browserFlags, browserProgram } from './browser.js';
 import { projectRoot } from './project-root.js';
@@ -24,6 +25,13 @@ export function buildPage(): void {
 
 export function startBrowser(path: string): Promise<Browser> {
   return chromium.launch({ executablePath: path, args: browserFlags });
+}
+
+/** Returns the accessibility violations that axe finds. */
+export async function accessibilityViolations(page: Page): Promise<string[]> {
+  await page.evaluate(axe.source);
+  const { violations } = (await page.evaluate('axe.run()')) as axe.AxeResults;
+  return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
 }
 
 export interface WatchedPage {

@@ -1,28 +1,36 @@
-// A table for a paginated list, with an empty state and infinite scrolling. The arrow keys move the focus between rows.
+// Virtualized tables: `Table` for items in memory, and `Listing`, which adds an empty state and infinite scrolling.
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { List } from '../state/list.js';
 import { useTexts } from '../state/preferences.js';
 import { Failure } from './failure.js';
+import { useVirtualRows } from './virtual-rows.js';
 
-export interface ListingProps<T> {
-  readonly list: List<T>;
+export interface TableProps<T> {
+  readonly items: readonly T[];
   /** The table's accessible name. */
   readonly label: string;
   readonly columns: readonly Column[];
-  readonly empty: ComponentChildren;
   readonly keyOf: (item: T) => string;
   readonly row: (item: T) => ComponentChildren;
+}
+
+export interface ListingProps<T> extends Omit<TableProps<T>, 'items'> {
+  readonly list: List<T>;
+  readonly empty: ComponentChildren;
 }
 
 export interface Column {
   readonly name: string;
   /** `number` columns are right-aligned. `minor` columns are hidden on narrow screens. */
   readonly kind?: 'number' | 'minor' | 'minor number' | 'actions' | undefined;
+  readonly sorted?: 'ascending' | 'descending' | undefined;
+  /** Makes the heading a button. */
+  readonly onSort?: () => void;
 }
 
-export function Listing<T>({ list, label, columns, empty, keyOf, row }: ListingProps<T>) {
+export function Listing<T>({ list, empty, ...table }: ListingProps<T>) {
   const texts = useTexts();
   const { items, isLoading, error } = list;
   if (items.length === 0 && error === undefined) {
@@ -30,27 +38,46 @@ export function Listing<T>({ list, label, columns, empty, keyOf, row }: ListingP
   }
   return (
     <>
-      {items.length > 0 && (
-        <table class="listing" aria-label={label} onKeyDown={moveFocus}>
-          <thead>
-            <tr>
-              {columns.map(({ name, kind }) => (
-                <th key={name} scope="col" class={kind}>
-                  {kind === 'actions' ? <span class="hidden">{name}</span> : name}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {items.map((item) => (
-              <tr key={keyOf(item)}>{row(item)}</tr>
-            ))}
-          </tbody>
-        </table>
-      )}
+      {items.length > 0 && <Table items={items} {...table} />}
       {error && <Failure error={error} onRetry={list.reload} />}
       {list.hasMore && <More list={list} />}
     </>
+  );
+}
+
+export function Table<T>({ items, label, columns, keyOf, row }: TableProps<T>) {
+  const { container, isVirtual, start, end, pixelsBefore, pixelsAfter, onKeyDown } =
+    useVirtualRows<HTMLTableSectionElement>(items.length);
+  return (
+    <table
+      class={isVirtual ? 'listing virtual' : 'listing'}
+      aria-label={label}
+      aria-rowcount={items.length + 1}
+      onKeyDown={onKeyDown}
+    >
+      <thead>
+        <tr aria-rowindex={1}>
+          {columns.map(({ name, kind, sorted, onSort }) => (
+            <th key={name} scope="col" class={kind} aria-sort={sorted}>
+              {onSort ? (
+                <button type="button" class="link" onClick={onSort}>
+                  {name}
+                </button>
+              ) : (
+                <span class={kind === 'actions' ? 'hidden' : undefined}>{name}</span>
+              )}
+            </th>
+          ))}
+        </tr>
+      </thead>
+      <tbody ref={container} style={{ '--before': `${pixelsBefore}px`, '--after': `${pixelsAfter}px` }}>
+        {items.slice(start, end).map((item, offset) => (
+          <tr key={keyOf(item)} data-index={start + offset} aria-rowindex={start + offset + 2}>
+            {row(item)}
+          </tr>
+        ))}
+      </tbody>
+    </table>
   );
 }
 
@@ -71,16 +98,4 @@ function More<T>({ list: { more, isLoading } }: { readonly list: List<T> }) {
       {isLoading ? texts.loading : texts.more}
     </button>
   );
-}
-
-function moveFocus(event: KeyboardEvent & { readonly currentTarget: HTMLElement }): void {
-  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-  if (step === undefined) return;
-  const links = [...event.currentTarget.querySelectorAll<HTMLElement>('tbody tr :is(a, button):first-of-type')];
-  const rows = [...event.currentTarget.querySelectorAll('tbody tr')];
-  const here = rows.findIndex((row) => row.contains(document.activeElement));
-  const next = links.find((link) => rows[here + step]?.contains(link));
-  if (here < 0 || next === undefined) return;
-  event.preventDefault();
-  next.focus();
 }

@@ -12,7 +12,7 @@ import { Time } from './time.js';
 
 const hours = [1, 4, 12];
 
-export function ShareLink({ target }: { readonly target: LinkTarget }) {
+export function ShareLink({ target }: { readonly target: LinkTarget | (() => Promise<LinkTarget>) }) {
   const texts = useTexts();
   const { blobs, account } = useSession();
   const dialog = useRef<HTMLDialogElement>(null);
@@ -25,7 +25,8 @@ export function ShareLink({ target }: { readonly target: LinkTarget }) {
     setLink(undefined);
     setError(undefined);
     try {
-      setLink(await (await blobs.access()).createLink(target, 3600 * lifetime));
+      const found = typeof target === 'function' ? await target() : target;
+      setLink(await (await blobs.access()).createLink(found, 3600 * lifetime));
     } catch (failure) {
       setError(toFailure(failure));
     }

@@ -39,7 +39,7 @@ export function useContentUrl({ path }: Content): string | undefined {
 export const savingFrame = 'saving';
 
 /** Starts a streaming browser download, named after the last path segment of the content's name. */
-export async function saveContent(session: Session, { path, name }: Content): Promise<void> {
+export async function saveContent(session: Session, { path, name }: Pick<Content, 'path' | 'name'>): Promise<void> {
   // Check first, or the browser would save an error response as the file.
   await fetchFromServer(session, path, { method: 'HEAD' });
   const fileName = name.slice(name.lastIndexOf('/') + 1) || name;

@@ -1,4 +1,4 @@
-// A file's version history, with actions to view, download and restore each version.
+// A file's version history, with actions to view, compare, download and restore each version.
 
 import { parseTime } from '../../base/clock.js';
 import type { FileDetails } from '../../client/browser.js';
@@ -41,13 +41,19 @@ export function FileVersions({ shown, onRestored }: FileVersionsProps) {
         href: hrefTo('file', id, `${version}`),
         isShown: version === shown.version,
       })}
-      details={(info) => (
+      details={(info, index) => (
         <>
           <span class="quiet">
             {format.bytes(info.file_size)}
             {info.version === newest && ` · ${texts.files.newest}`}
           </span>
           <span class="actions">
+            {index + 1 < list.items.length && (
+              <a href={hrefTo('file-changes', id, `${list.items[index + 1]!.version}`, `${info.version}`)}>
+                {texts.trees.changes}
+                <span class="hidden"> {texts.files.versionNumber(info.version)}</span>
+              </a>
+            )}
             <button
               type="button"
               class="link"

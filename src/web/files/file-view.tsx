@@ -1,7 +1,9 @@
 // Details of one file: preview, properties and versions.
 
+import { useState } from 'preact/hooks';
 import { parseTime } from '../../base/clock.js';
 import type { FileDetails } from '../../client/browser.js';
+import { Neighbours } from '../browser/neighbours.js';
 import { DigestText } from '../components/digest.js';
 import { Fact, Facts } from '../components/facts.js';
 import { Failure } from '../components/failure.js';
@@ -15,11 +17,15 @@ import { confirmAction } from '../state/confirmations.js';
 import { useLoaded } from '../state/loaded.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
-import { goTo } from '../state/route.js';
+import { goTo, hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
 import { FileVersions } from './file-versions.js';
 import { folderOf, foldersAbove, lastName } from './folders.js';
+import { Rename } from './rename.js';
+
+/** The server may have to read a file to compute its digest. For a larger file, the user has to request that. */
+const hashedBytesMax = 64 * 2 ** 20;
 
 export interface FileViewProps {
   readonly fileId: string;
@@ -50,6 +56,10 @@ export function FileView({ fileId, version }: FileViewProps) {
   return (
     <>
       <PageHead title={lastName(name)} above={foldersAbove(name, texts.files.root)}>
+        <Neighbours id={fileId} href={hrefTo('file', fileId)} />
+        {session.may('delete', name) && session.may('write', name) && (
+          <Rename name={name} fileId={fileId} onRenamed={reload} />
+        )}
         {session.may('delete', name) && (
           <button type="button" class="danger" onClick={() => attempt(remove)}>
             {texts.delete}
@@ -65,7 +75,7 @@ export function FileView({ fileId, version }: FileViewProps) {
           <Viewer content={content} />
           <FileFacts info={info} />
         </div>
-        <FileVersions shown={info} onRestored={showNewest} />
+        <FileVersions key={name} shown={info} onRestored={showNewest} />
       </div>
     </>
   );
@@ -85,7 +95,27 @@ function FileFacts({ info }: { readonly info: FileDetails }) {
         <Time at={parseTime(info.created_at)} />
       </Fact>
       <Fact name={texts.files.type}>{info.content_type ?? undefined}</Fact>
+      <Fact name="BLAKE3">
+        <ContentDigest key={info.version} info={info} />
+      </Fact>
       <Fact name={texts.files.manifest}>{info.manifest && <DigestText digest={info.manifest} />}</Fact>
     </Facts>
+  );
+}
+
+function ContentDigest({ info: { file_id: id, version, file_size: size } }: { readonly info: FileDetails }) {
+  const texts = useTexts();
+  const { files } = useSession();
+  const [isWanted, setWanted] = useState(size <= hashedBytesMax);
+  const { value, error } = useLoaded(
+    async (signal) => (isWanted ? files.digest(id, { version, signal }) : undefined),
+    [isWanted],
+  );
+  if (value !== undefined) return <DigestText digest={value} />;
+  if (isWanted) return <span class="quiet">{error?.message ?? texts.loading}</span>;
+  return (
+    <button type="button" class="link" onClick={() => setWanted(true)}>
+      {texts.files.calculate}
+    </button>
   );
 }

@@ -1,64 +1,52 @@
-// Lists a folder. The server's namespace is flat; folders are name prefixes that end in a slash.
+// A folder of files, with uploads and the actions that change it.
 
-import { useState } from 'preact/hooks';
-import { parseTime } from '../../base/clock.js';
-import type { FileEntry } from '../../client/browser.js';
-import { Icon } from '../components/icon.js';
-import { type Column, Listing } from '../components/listing.js';
+import { useMemo } from 'preact/hooks';
+import type { Entry } from '../browser/folder.js';
+import { FolderBrowser } from '../browser/folder-browser.js';
+import { NameDialog } from '../components/name-dialog.js';
 import { PageHead } from '../components/page-head.js';
-import { SearchField } from '../components/search-field.js';
-import { Time } from '../components/time.js';
 import { useCell } from '../state/cell.js';
-import { useList } from '../state/list.js';
 import { useTexts } from '../state/preferences.js';
-import { hrefTo } from '../state/route.js';
-import { type Session, useSession } from '../state/session.js';
-import { useFormat } from '../state/use-format.js';
+import { goTo } from '../state/route.js';
+import { useSession } from '../state/session.js';
 import { ChooseFiles } from '../uploads/choose-files.js';
 import { DropTarget } from '../uploads/drop-target.js';
 import { filesRevision, forgetInterrupted, interrupted } from '../uploads/uploads.js';
-import { DeleteFolder } from './delete-folder.js';
-import { foldersAbove, lastName } from './folders.js';
-
-type Entry = FileEntry | { readonly folder_name: string };
+import { DeleteEntries } from './delete-entries.js';
+import { fileFolder } from './file-folder.js';
+import { folderOf, foldersAbove, lastName } from './folders.js';
+import { Rename } from './rename.js';
 
 /** `folder` is empty or ends in a slash. */
 export function FolderView({ folder }: { readonly folder: string }) {
   const texts = useTexts();
   const session = useSession();
-  const [start, setStart] = useState('');
+  const source = useMemo(() => fileFolder(session, folder), [session, folder]);
   const revision = useCell(filesRevision);
-  const list = useList(() => entriesBelow(session, folder + start), [session, folder, start, revision]);
-  const above = foldersAbove(folder, texts.files.root);
-  const columns: readonly Column[] = [
-    { name: texts.name },
-    { name: texts.size, kind: 'number' },
-    { name: texts.version, kind: 'minor number' },
-    { name: texts.modified, kind: 'minor' },
-  ];
   const mayWrite = session.may('write', folder);
   return (
     <>
-      <PageHead title={folder === '' ? texts.files.root : lastName(folder)} above={above}>
+      <PageHead
+        title={folder === '' ? texts.files.root : lastName(folder)}
+        above={foldersAbove(folder, texts.files.root)}
+      >
         {mayWrite && <ChooseFiles folder={folder} />}
       </PageHead>
       <InterruptedUpload />
-      {(list.isLoading || list.items.length > 0 || start !== '') && (
-        <div class="tools">
-          <SearchField label={texts.files.find} onSearch={setStart} />
-          {folder !== '' && list.items.length > 0 && session.may('delete', folder) && <DeleteFolder folder={folder} />}
-        </div>
-      )}
-      <Listing
-        list={list}
-        label={folder || texts.files.root}
-        columns={columns}
-        keyOf={nameOf}
-        row={(entry) => <Row entry={entry} folder={folder} />}
+      <FolderBrowser
+        folder={source}
+        revision={revision}
+        actions={(selected) =>
+          selected.length > 0 ? (
+            <SelectionActions {...{ folder, selected }} />
+          ) : (
+            folder !== '' && <FolderActions folder={folder} />
+          )
+        }
         empty={
           <>
-            <h2>{start === '' ? texts.files.empty : texts.files.nothingFound}</h2>
-            <p>{start === '' ? texts.files.emptyAdvice : texts.files.nothingFoundAdvice}</p>
+            <h2>{texts.files.empty}</h2>
+            {mayWrite && <p>{texts.files.emptyAdvice}</p>}
           </>
         }
       />
@@ -67,59 +55,49 @@ export function FolderView({ folder }: { readonly folder: string }) {
   );
 }
 
-function Row({ entry, folder }: { readonly entry: Entry; readonly folder: string }) {
-  const format = useFormat();
-  const name = nameOf(entry).slice(folder.length) || nameOf(entry);
-  if ('folder_name' in entry) {
-    return (
-      <td colSpan={4}>
-        <a class="entry" href={hrefTo('files', entry.folder_name)}>
-          <Icon name="folder" />
-          {name.replace(/(.)\/$/, '$1')}
-        </a>
-      </td>
-    );
-  }
+function FolderActions({ folder }: { readonly folder: string }) {
+  const texts = useTexts();
+  const { files, may } = useSession();
+  const name = folder.slice(0, -1);
+  const snapshot = async (treeName: string) => {
+    const tree = await files.snapshot(folder, treeName);
+    goTo('tree', tree.name, `${tree.version}`);
+  };
   return (
     <>
-      <td>
-        <a class="entry" href={hrefTo('file', entry.file_id)}>
-          <Icon name="file" />
-          {name}
-        </a>
-      </td>
-      <td class="number">{format.bytes(entry.file_size)}</td>
-      <td class="minor number">{entry.version}</td>
-      <td class="minor">
-        <Time at={parseTime(entry.modified_at)} />
-      </td>
+      {may('write', folder) && (
+        <NameDialog
+          action={texts.files.snapshot}
+          text={texts.files.snapshotText}
+          label={texts.files.treeName}
+          suggested={name}
+          onSubmit={snapshot}
+        />
+      )}
+      {may('delete', folder) && (
+        <DeleteEntries
+          label={texts.files.deleteFolder}
+          entries={[{ kind: 'folder', id: folder, name }]}
+          onDeleted={() => goTo('files', folderOf(name))}
+        />
+      )}
     </>
   );
 }
 
-async function* entriesBelow({ files, namespaces }: Session, prefix: string): AsyncGenerator<Entry> {
-  const leading = new Set(foldersTowards(namespaces, prefix));
-  let after: string | undefined;
-  for (let isMore = true; isMore; ) {
-    const { entries, more } = await files.folder({ prefix, after, pageSize: 100 });
-    for (const entry of entries) leading.delete(nameOf(entry));
-    yield* entries;
-    after = entries.length > 0 ? nameOf(entries.at(-1)!) : undefined;
-    isMore = more;
-  }
-  for (const name of leading) yield { folder_name: name };
-}
-
-/** The folders that lead to the account's namespaces. They are shown even while empty, or the account could not upload. */
-function foldersTowards(namespaces: readonly string[], prefix: string): string[] {
-  const below = namespaces
-    .map((namespace) => `${namespace}/`)
-    .filter((path) => path.startsWith(prefix) && path !== prefix);
-  return below.map((path) => path.slice(0, path.indexOf('/', prefix.length) + 1));
-}
-
-function nameOf(entry: Entry): string {
-  return 'folder_name' in entry ? entry.folder_name : entry.file_name;
+function SelectionActions({ folder, selected }: { readonly folder: string; readonly selected: readonly Entry[] }) {
+  const texts = useTexts();
+  const { may } = useSession();
+  const { kind, id, name } = selected[0]!;
+  if (!selected.every((entry) => may('delete', folder + entry.name))) return null;
+  return (
+    <>
+      {selected.length === 1 && may('write', folder + name) && (
+        <Rename name={folder + name} fileId={kind === 'file' ? id : undefined} />
+      )}
+      <DeleteEntries label={texts.delete} entries={selected} />
+    </>
+  );
 }
 
 /** Reports an upload that closing the tab interrupted. The browser cannot reopen files, so the user must reselect them. */

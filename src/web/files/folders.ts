@@ -23,3 +23,8 @@ export function lastName(name: string): string {
 export function folderOf(name: string): string {
   return name.slice(0, name.lastIndexOf('/') + 1);
 }
+
+/** Turns a typed path into a prefix, which is empty or ends in a slash. */
+export function asFolder(path: string): string {
+  return (path.endsWith('/') ? path : `${path}/`).replace(/^\/+/, '');
+}

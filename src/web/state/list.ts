@@ -1,19 +1,14 @@
-// A hook for long lists, which are loaded page by page on demand.
+// A hook for long lists, which are loaded step by step on demand.
 
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
+import { systemClock } from '../../base/clock.js';
 import type { CairnError } from '../../client/browser.js';
 import { toFailure } from './loaded.js';
 
-const stepCount = 100;
-
-export interface List<T> {
-  readonly items: readonly T[];
-  readonly isLoading: boolean;
-  readonly hasMore: boolean;
-  readonly error: CairnError | undefined;
-  /** Loads the next page, unless a load is in progress. */
+export interface List<T> extends State<T> {
+  /** Loads the next step, unless a load is in progress. */
   more(): void;
-  /** Reloads from the start. The current items stay visible until the first page arrives. */
+  /** Reloads from the start. The current items stay visible until the first step is complete. */
   reload(): void;
 }
 
@@ -26,8 +21,15 @@ interface State<T> {
 
 const nothing = { items: [], isLoading: true, hasMore: false, error: undefined } as const;
 
+/** How long new items wait to be shown while a step loads. Each update may sort all items, so long lists wait longer. */
+const updateMilliseconds = (count: number) => 250 + count / 20;
+
 /** `open` starts the listing. It is called again whenever one of the keys changes. */
-export function useList<T>(open: (signal: AbortSignal) => AsyncIterable<T>, keys: readonly unknown[]): List<T> {
+export function useList<T>(
+  open: (signal: AbortSignal) => AsyncIterable<T>,
+  keys: readonly unknown[],
+  stepCount = 100,
+): List<T> {
   const [state, setState] = useState<State<T>>(nothing);
   const [revision, setRevision] = useState(0);
   const fetchMore = useRef(() => {});
@@ -35,26 +37,37 @@ export function useList<T>(open: (signal: AbortSignal) => AsyncIterable<T>, keys
   const isSame = shownKeys.current.every((key, index) => Object.is(key, keys[index]));
   useEffect(() => {
     const controller = new AbortController();
-    const source = open(controller.signal)[Symbol.asyncIterator]();
-    let items: readonly T[] = [];
+    const { signal } = controller;
+    const source = open(signal)[Symbol.asyncIterator]();
+    const isReload = isSame && state.items.length > 0;
+    const items: T[] = [];
     let isBusy = false;
+    let cancelUpdate: (() => void) | undefined;
+    const show = (status: Partial<State<T>>) => {
+      cancelUpdate?.();
+      cancelUpdate = undefined;
+      if (signal.aborted) return;
+      shownKeys.current = keys;
+      setState({ ...nothing, items: [...items], ...status });
+    };
     const fetchStep = async () => {
       if (isBusy) return;
       isBusy = true;
-      if (items.length > 0) setState((last) => ({ ...last, isLoading: true }));
-      const next: State<T> = await takeStep(source, items).catch((error: unknown) => {
-        return {
-          items,
-          isLoading: false,
-          hasMore: false,
-          error: controller.signal.aborted ? undefined : toFailure(error),
-        };
-      });
-      isBusy = false;
-      if (controller.signal.aborted) return;
-      items = next.items;
-      shownKeys.current = keys;
-      setState(next);
+      const loading = { hasMore: items.length > 0 };
+      if (loading.hasMore) show(loading);
+      try {
+        for (let count = 0; count < stepCount; count++) {
+          const next = await source.next();
+          if (next.done) return show({ isLoading: false });
+          items.push(next.value);
+          if (!isReload) cancelUpdate ??= systemClock.after(updateMilliseconds(items.length), () => show(loading));
+        }
+        show({ isLoading: false, hasMore: true });
+      } catch (error) {
+        if (!signal.aborted) show({ isLoading: false, error: toFailure(error) });
+      } finally {
+        isBusy = false;
+      }
     };
     fetchMore.current = () => void fetchStep();
     void fetchStep();
@@ -66,14 +79,4 @@ export function useList<T>(open: (signal: AbortSignal) => AsyncIterable<T>, keys
   const more = useCallback(() => fetchMore.current(), []);
   const reload = useCallback(() => setRevision((last) => last + 1), []);
   return { ...(isSame ? state : nothing), more, reload };
-}
-
-async function takeStep<T>(source: AsyncIterator<T>, before: readonly T[]): Promise<State<T>> {
-  const items = [...before];
-  for (let count = 0; count < stepCount; count++) {
-    const next = await source.next();
-    if (next.done) return { items, isLoading: false, hasMore: false, error: undefined };
-    items.push(next.value);
-  }
-  return { items, isLoading: false, hasMore: true, error: undefined };
 }

@@ -1,5 +1,7 @@
 // Typed access to `localStorage`. If storage is unavailable, as in some private windows, nothing is persisted.
 
+import { useState } from 'preact/hooks';
+
 export interface Remembered<T> {
   read(): T | undefined;
   /** Writing undefined removes the value. */
@@ -26,4 +28,14 @@ export function remembered<T>(name: string): Remembered<T> {
       }
     },
   };
+}
+
+/** Like `useState`, but starts with the value that was last set under this name. */
+export function useRemembered<T>(name: string, initial: T): readonly [T, (value: T) => void] {
+  const [value, setValue] = useState(() => remembered<T>(name).read() ?? initial);
+  const set = (next: T) => {
+    remembered<T>(name).write(next);
+    setValue(next);
+  };
+  return [value, set];
 }

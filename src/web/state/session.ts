@@ -121,7 +121,11 @@ const codes: Readonly<Record<number, ErrorCode>> = {
 };
 
 /** Sends an authenticated request to an endpoint that the API clients do not cover. */
-export async function fetchFromServer({ token }: Session, path: string, request: RequestInit): Promise<Response> {
+export async function fetchFromServer(
+  { token }: Pick<Session, 'token'>,
+  path: string,
+  request: RequestInit,
+): Promise<Response> {
   const headers = { ...ownLoginHeaders, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
   const response = await fetch(path, { headers, ...request }).catch((cause: unknown) => {
     throw new CairnError('unavailable', 'the server cannot be reached', { cause });

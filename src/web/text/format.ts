@@ -5,6 +5,19 @@ import { parseTime, systemClock } from '../../base/clock.js';
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] as const;
 const dayMilliseconds = 24 * 3600 * 1000;
 
+const formatters = new Map<string, unknown>();
+
+/** Constructing a formatter takes far longer than using it, which shows when a long list scrolls. */
+function cached<Options, T>(
+  Kind: new (language: string, options: Options) => T,
+  language: string,
+  options: NoInfer<Options>,
+): T {
+  const key = JSON.stringify([Kind.name, language, options]);
+  if (!formatters.has(key)) formatters.set(key, new Kind(language, options));
+  return formatters.get(key) as T;
+}
+
 /** `17 B`, `1.5 MiB`. */
 export function formatBytes(bytes: number, language: string): string {
   let unit = 0;
@@ -18,21 +31,22 @@ export function formatBytes(bytes: number, language: string): string {
 }
 
 export function formatNumber(value: number, language: string, digits = 0): string {
-  return new Intl.NumberFormat(language, { maximumFractionDigits: digits }).format(value);
+  return cached(Intl.NumberFormat, language, { maximumFractionDigits: digits }).format(value);
 }
 
 /** `10:12`. */
 export function formatClock(time: number, language: string): string {
-  return new Intl.DateTimeFormat(language, { hour: '2-digit', minute: '2-digit' }).format(time);
+  return cached(Intl.DateTimeFormat, language, { hour: '2-digit', minute: '2-digit' }).format(time);
 }
 
 /** `today`, `yesterday`, or a date, in the local time zone. */
 export function formatDay(time: number, language: string, now: number = systemClock.now()): string {
   const days = daysBetween(time, now);
-  if (days === 0 || days === 1) return new Intl.RelativeTimeFormat(language, { numeric: 'auto' }).format(-days, 'day');
+  if (days === 0 || days === 1)
+    return cached(Intl.RelativeTimeFormat, language, { numeric: 'auto' }).format(-days, 'day');
   const isThisYear = yearOf(time) === yearOf(now);
   const date = { weekday: 'short', day: 'numeric', month: 'short' } as const;
-  return new Intl.DateTimeFormat(language, isThisYear ? date : { dateStyle: 'medium' }).format(time);
+  return cached(Intl.DateTimeFormat, language, isThisYear ? date : { dateStyle: 'medium' }).format(time);
 }
 
 /** `yesterday, 10:12`. */
@@ -43,11 +57,11 @@ export function formatTime(time: number, language: string, now?: number): string
 
 /** The full date and time, with the time zone. */
 export function formatExactly(time: number, language: string): string {
-  return new Intl.DateTimeFormat(language, { dateStyle: 'full', timeStyle: 'long' }).format(time);
+  return cached(Intl.DateTimeFormat, language, { dateStyle: 'full', timeStyle: 'long' }).format(time);
 }
 
 function yearOf(time: number): string {
-  return new Intl.DateTimeFormat('en', { year: 'numeric' }).format(time);
+  return cached(Intl.DateTimeFormat, 'en', { year: 'numeric' }).format(time);
 }
 
 /** Counts the local midnights between two times. */
@@ -57,6 +71,8 @@ function daysBetween(earlier: number, later: number): number {
 
 /** Returns noon UTC of the local date, so that daylight saving time does not affect the distance between days. */
 function noonOf(time: number): number {
-  const parts = new Intl.DateTimeFormat('en-CA', { year: 'numeric', month: '2-digit', day: '2-digit' }).format(time);
+  const parts = cached(Intl.DateTimeFormat, 'en-CA', { year: 'numeric', month: '2-digit', day: '2-digit' }).format(
+    time,
+  );
   return parseTime(`${parts}T12:00:00Z`);
 }

@@ -53,11 +53,15 @@ function Row({ change: { before, after }, name, from, to }: ChangesViewProps & {
   const format = useFormat();
   const how = before === undefined ? 'added' : after === undefined ? 'deleted' : 'modified';
   const item = (after ?? before)!;
+  const view =
+    before?.kind === 'file' && after?.kind === 'file'
+      ? ['changes', name, from, to]
+      : ['tree', name, after === undefined ? from : to];
   const sizes = [before, after].map((each) => (each?.kind === 'file' ? format.bytes(each.digest.size) : undefined));
   return (
     <>
       <td>
-        <a class="entry" href={hrefTo('tree', name, after === undefined ? from : to, ...item.path.split('/'))}>
+        <a class="entry" href={hrefTo(...view, ...item.path.split('/'))}>
           {item.path}
         </a>
       </td>

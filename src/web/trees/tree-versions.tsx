@@ -1,4 +1,4 @@
-// A named tree's version history. For a selected file, each version shows whether it is identical, and a download.
+// A named tree's version history. For a selected file, each version shows whether it differs, and a download.
 
 import { useEffect, useState } from 'preact/hooks';
 import { hashesEqual } from '../../base/digest.js';
@@ -42,7 +42,8 @@ export function TreeVersions({ named, path, file }: TreeVersionsProps) {
         isShown: version === named.version,
       })}
       details={(tree, index) => {
-        if (file !== undefined) return <FileInVersion tree={tree} path={path} shown={file} />;
+        if (file !== undefined)
+          return <FileInVersion tree={tree} path={path} shown={file} shownVersion={named.version} />;
         const older = list.items[index + 1];
         return (
           older && (
@@ -61,10 +62,11 @@ interface FileInVersionProps {
   readonly tree: NamedTree;
   readonly path: string;
   readonly shown: FileItem;
+  readonly shownVersion: number;
 }
 
 /** Shows the selected file as of another version. */
-function FileInVersion({ tree, path, shown }: FileInVersionProps) {
+function FileInVersion({ tree, path, shown, shownVersion }: FileInVersionProps) {
   const texts = useTexts();
   const format = useFormat();
   const session = useSession();
@@ -83,18 +85,27 @@ function FileInVersion({ tree, path, shown }: FileInVersionProps) {
   }, [tree, path]);
   if (found === undefined) return null;
   if (found === 'none') return <span class="quiet">–</span>;
+  const versions = [tree.version, shownVersion].sort((a, b) => a - b).map(String);
   const isSame = hashesEqual(found.digest.hash, shown.digest.hash);
   return (
     <>
       <span class="quiet">{isSame ? texts.trees.same : format.bytes(found.digest.size)}</span>
-      <button
-        type="button"
-        class="link"
-        onClick={() => attempt(() => saveContent(session, blobContent(session, found.digest, path)))}
-      >
-        {texts.download}
-        <span class="hidden"> {texts.files.versionNumber(tree.version)}</span>
-      </button>
+      <span class="actions">
+        {!isSame && (
+          <a href={hrefTo('changes', tree.name, ...versions, ...path.split('/'))}>
+            {texts.diff.compare}
+            <span class="hidden"> {texts.files.versionNumber(tree.version)}</span>
+          </a>
+        )}
+        <button
+          type="button"
+          class="link"
+          onClick={() => attempt(() => saveContent(session, blobContent(session, found.digest, path)))}
+        >
+          {texts.download}
+          <span class="hidden"> {texts.files.versionNumber(tree.version)}</span>
+        </button>
+      </span>
     </>
   );
 }

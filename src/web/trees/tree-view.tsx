@@ -1,17 +1,23 @@
 // A directory or file in one version of a named tree.
 
 import type { NamedTree } from '../../client/services/named-tree-client.js';
+import { FolderBrowser } from '../browser/folder-browser.js';
+import { Neighbours } from '../browser/neighbours.js';
 import { Failure } from '../components/failure.js';
+import { NameDialog } from '../components/name-dialog.js';
 import { type Crumb, PageHead } from '../components/page-head.js';
 import { ShareLink } from '../components/share-link.js';
+import { saveContent } from '../content/content-url.js';
+import { Viewer } from '../content/viewer.js';
+import { asFolder } from '../files/folders.js';
 import { confirmAction } from '../state/confirmations.js';
 import { useLoaded } from '../state/loaded.js';
-import { attempt } from '../state/notice.js';
+import { attempt, notice } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { goTo, hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
-import { DirectoryList } from './directory-list.js';
-import { TreeFile } from './tree-file.js';
+import { FileFacts, TreeFacts } from './tree-facts.js';
+import { hrefInTree, openVersion, treeContent, treeFolder } from './tree-folder.js';
 import { TreeVersions } from './tree-versions.js';
 
 export interface TreeViewProps {
@@ -28,22 +34,28 @@ export function TreeView({ name, version, path }: TreeViewProps) {
   const { blobs } = session;
   const { value, error, reload } = useLoaded(
     async (signal) => {
-      const named = await (await blobs.namedTrees()).find(version === undefined ? name : `${name}@${version}`, {
-        signal,
-      });
-      const tree = await blobs.tree(named.tree, { signal });
-      return { named, tree, place: await tree.find(path) };
+      const opened = await openVersion(session, version === undefined ? name : `${name}@${version}`, signal);
+      const place = await opened.tree.find(path);
+      return {
+        named: opened.named,
+        folder: place?.kind === 'directory' ? treeFolder(session, opened, place.names.join('/')) : undefined,
+        file: place?.kind === 'file' ? { item: place, content: treeContent(session, opened, path, place) } : undefined,
+      };
     },
     [blobs, name, version, path],
   );
   if (error) return <Failure error={error} onRetry={reload} />;
   if (value === undefined) return <p class="quiet waiting">{texts.loading}</p>;
-  const { named, tree, place } = value;
-  const file = place?.kind === 'file' ? place : undefined;
+  const { named, folder, file } = value;
   const remove = async (reference: string, text: string) => {
     if (!(await confirmAction({ title: texts.trees.deleteTitle(reference), text, action: texts.delete }))) return;
     await (await blobs.namedTrees()).delete(reference);
     goTo('trees');
+  };
+  const openAsFiles = async (target: string) => {
+    const { count, skipped } = await session.files.openTree(`${name}@${named.version}`, asFolder(target));
+    notice.value = texts.trees.opened(count, skipped);
+    goTo('files', asFolder(target));
   };
   const title = path === '' ? name : path.slice(path.lastIndexOf('/') + 1);
   return (
@@ -58,13 +70,35 @@ export function TreeView({ name, version, path }: TreeViewProps) {
             {texts.trees.deleteName}
           </button>
         )}
+        {path === '' && session.may('write', name) && (
+          <NameDialog
+            action={texts.trees.open}
+            text={texts.trees.openText}
+            label={texts.trees.folder}
+            suggested={name}
+            onSubmit={openAsFiles}
+          />
+        )}
         {path === '' && <ShareLink target={{ tree: `${name}@${named.version}` }} />}
+        {file && (
+          <>
+            <Neighbours id={path} href={hrefInTree(named, path)} />
+            <ShareLink target={{ blob: file.item.digest.hash }} />
+            <button type="button" class="primary" onClick={() => attempt(() => saveContent(session, file.content))}>
+              {texts.download}
+            </button>
+          </>
+        )}
       </PageHead>
+      {path === '' && <TreeFacts named={named} />}
       <div class="split">
-        {place === undefined && <p class="empty">{texts.trees.missing}</p>}
-        {place?.kind === 'directory' && <DirectoryList tree={tree} named={named} path={place.names.join('/')} />}
-        {file && <TreeFile named={named} path={path} file={file} />}
-        <TreeVersions named={named} path={path} file={file} />
+        <div>
+          {folder && <FolderBrowser folder={folder} empty={<p>{texts.trees.emptyFolder}</p>} />}
+          {file && <Viewer content={file.content} />}
+          {file && <FileFacts named={named} file={file.item} />}
+          {!folder && !file && <p class="empty">{texts.trees.missing}</p>}
+        </div>
+        <TreeVersions named={named} path={path} file={file?.item} />
       </div>
     </>
   );

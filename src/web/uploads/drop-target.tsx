@@ -1,7 +1,7 @@
 // Accepts files dropped anywhere in the window, and shows their destination folder.
 
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { attempt } from '../state/notice.js';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { attempt, notice } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { droppedFiles } from './named-file.js';
 import { addUpload } from './uploads.js';
@@ -11,7 +11,7 @@ export function DropTarget({ folder }: { readonly folder: string }) {
   const [isOver, setOver] = useState(false);
   /** Nested elements each fire dragenter and dragleave, so count them. */
   const depth = useRef(0);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const enter = (step: number) => (event: DragEvent) => {
       if (event.dataTransfer?.types.includes('Files') !== true) return;
       event.preventDefault();
@@ -23,14 +23,18 @@ export function DropTarget({ folder }: { readonly folder: string }) {
       event.preventDefault();
       depth.current = 0;
       setOver(false);
-      const files = droppedFiles(event.dataTransfer, folder);
-      void attempt(async () => addUpload(folder, await files));
+      const dropped = droppedFiles(event.dataTransfer, folder);
+      void attempt(async () => {
+        const { files, emptyFolders } = await dropped;
+        if (emptyFolders.length > 0) notice.value = texts.uploads.emptyFolders(emptyFolders.length, emptyFolders[0]!);
+        addUpload(folder, files);
+      });
     };
     const listeners = { dragenter: enter(1), dragover: enter(0), dragleave: enter(-1), drop } as const;
     for (const [name, listener] of Object.entries(listeners)) addEventListener(name, listener as EventListener);
     return () => {
       for (const [name, listener] of Object.entries(listeners)) removeEventListener(name, listener as EventListener);
     };
-  }, [folder]);
+  }, [folder, texts]);
   return isOver ? <div class="drop">{texts.files.drop(folder)}</div> : null;
 }

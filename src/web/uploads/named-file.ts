@@ -10,16 +10,25 @@ export function chosenFiles(files: Iterable<File>, folder: string): NamedFile[] 
   return [...files].map((content) => ({ name: folder + (content.webkitRelativePath || content.name), content }));
 }
 
+export interface Dropped {
+  readonly files: NamedFile[];
+  /** These cannot be stored, because a folder exists only as a part of its files' names. */
+  readonly emptyFolders: string[];
+}
+
 /** Lists dropped files recursively. Call synchronously in the event handler: `dropped` is invalid afterwards. */
-export async function droppedFiles(dropped: DataTransfer, folder: string): Promise<NamedFile[]> {
-  const entries = [...dropped.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null);
-  const files: NamedFile[] = [];
-  const ahead = [...entries];
+export async function droppedFiles(dropped: DataTransfer, folder: string): Promise<Dropped> {
+  const ahead = [...dropped.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null);
+  const found: Dropped = { files: [], emptyFolders: [] };
   for (let entry = ahead.pop(); entry !== undefined; entry = ahead.pop()) {
-    if (isDirectory(entry)) ahead.push(...(await entriesOf(entry)));
-    else files.push({ name: folder + entry.fullPath.slice(1), content: await fileOf(entry as FileSystemFileEntry) });
+    const name = folder + entry.fullPath.slice(1);
+    if (isDirectory(entry)) {
+      const children = await entriesOf(entry);
+      if (children.length === 0) found.emptyFolders.push(name);
+      for (const child of children) ahead.push(child);
+    } else found.files.push({ name, content: await fileOf(entry as FileSystemFileEntry) });
   }
-  return files;
+  return found;
 }
 
 function isDirectory(entry: FileSystemEntry): entry is FileSystemDirectoryEntry {

@@ -1,0 +1,32 @@
+// A folder's entries as a grid of thumbnails.
+
+import { useVirtualRows } from '../components/virtual-rows.js';
+import type { Entry, Folder } from './folder.js';
+import { SelectEntry, type Selection } from './selection.js';
+import { Thumbnail } from './thumbnail.js';
+
+export interface EntryGridProps {
+  readonly folder: Folder;
+  readonly entries: readonly Entry[];
+  readonly selection: Selection;
+}
+
+export function EntryGrid({ folder, entries, selection }: EntryGridProps) {
+  const { container, start, end, pixelsBefore, pixelsAfter, onKeyDown } = useVirtualRows<HTMLUListElement>(
+    entries.length,
+  );
+  const style = { paddingTop: pixelsBefore, paddingBottom: pixelsAfter };
+  return (
+    <ul class="grid" ref={container} aria-label={folder.name} style={style} onKeyDown={onKeyDown}>
+      {entries.slice(start, end).map((entry, offset) => (
+        <li key={entry.id} data-index={start + offset} aria-posinset={start + offset + 1} aria-setsize={entries.length}>
+          <SelectEntry entry={entry} selection={selection} />
+          <a href={folder.hrefOf(entry)} title={entry.name}>
+            <Thumbnail folder={folder} entry={entry} />
+            <span>{entry.name || '/'}</span>
+          </a>
+        </li>
+      ))}
+    </ul>
+  );
+}

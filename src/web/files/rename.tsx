@@ -1,0 +1,42 @@
+// Renames or moves a file or a folder.
+
+import { NameDialog } from '../components/name-dialog.js';
+import { notice } from '../state/notice.js';
+import { useTexts } from '../state/preferences.js';
+import { useSession } from '../state/session.js';
+import { filesRevision } from '../uploads/uploads.js';
+import { asFolder, lastName } from './folders.js';
+
+export interface RenameProps {
+  /** The full name, without a trailing slash. */
+  readonly name: string;
+  /** Undefined for a folder. */
+  readonly fileId: string | undefined;
+  readonly onRenamed?: () => void;
+}
+
+export function Rename({ name, fileId, onRenamed }: RenameProps) {
+  const texts = useTexts();
+  const { files } = useSession();
+  const rename = async (typed: string) => {
+    // As with `mv`, a trailing slash moves into that folder.
+    const to = (typed.endsWith('/') ? typed + lastName(name) : typed).replace(/^\/+/, '');
+    if (to === name) return;
+    try {
+      await (fileId === undefined ? files.moveFolder(`${name}/`, asFolder(to)) : files.rename(fileId, to));
+    } finally {
+      filesRevision.value += 1;
+    }
+    notice.value = texts.files.renamed(name, to);
+    onRenamed?.();
+  };
+  return (
+    <NameDialog
+      action={texts.files.rename}
+      text={texts.files.renameText}
+      label={texts.files.newName}
+      suggested={name}
+      onSubmit={rename}
+    />
+  );
+}

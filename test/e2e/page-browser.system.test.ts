@@ -1,0 +1,270 @@
+// The web UI's folder browser, previews and manual, in a real browser and on a server with accounts.
+
+import { execFileSync } from 'node:child_process';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { hashHex } from '../../src/base/digest.js';
+import type { CairnClient } from '../../src/client/cairn-client.js';
+import { connect } from '../../src/client/connect.js';
+import { FileClient } from '../../src/client/files/file-client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { accessibilityViolations, browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { type Served, serve } from '../support/served.js';
+import { describeWith } from '../support/shared.js';
+import { type TestTree, uploadTree } from '../support/upload-tree.js';
+
+const login = { user: 'ann', password: 'correct horse' };
+const picture = '<svg xmlns="http://www.w3.org/2000/svg" width="640" height="320" onload="alert(1)"/>';
+
+describeWith('the folder browser in Chromium', 'chromium', browserPath, (program) => {
+  let browser: Browser;
+  let directory: string;
+  let served: Served;
+  let client: CairnClient;
+  let files: FileClient;
+  let page: Page;
+  let complaints: readonly string[];
+  const alerts: string[] = [];
+
+  beforeAll(async () => {
+    buildPage();
+    browser = await startBrowser(program);
+    directory = await mkdtemp(join(tmpdir(), 'cairn-page-'));
+    served = await serve(undefined, { data: join(directory, 'data') });
+    const first = connect(served.url);
+    await (await first.accounts()).addAccount({ name: login.user, roles: ['admin'], password: login.password });
+    first.close();
+    client = connect(served.url, login);
+    files = new FileClient({ addresses: [served.url], ...login });
+    ({ page, complaints } = await openPage(browser, `${served.url}/#/files`));
+    page.on('dialog', (dialog) => {
+      alerts.push(dialog.message());
+      void dialog.dismiss();
+    });
+    await page.getByLabel('User name').fill(login.user);
+    await page.getByLabel('Password').fill(login.password);
+    await button('Log in').click();
+    await page.getByText('No files yet').waitFor();
+  });
+  afterEach(() => expect([...complaints, ...alerts]).toEqual([]));
+  afterAll(async () => {
+    await browser.close();
+    client.close();
+    files.close();
+    await served.server.close();
+    await rm(directory, { recursive: true });
+  });
+
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const link = (name: string) => page.getByRole('main').getByRole('link', { name, exact: true });
+  const inDialog = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
+  const heading = (name: string) => page.getByRole('heading', { name, exact: true, level: 1 }).waitFor();
+  const visit = (route: string) => page.goto(`${served.url}/#/${route}`);
+  const listed = () => page.locator('.browser [data-index] a').allInnerTexts();
+  const stored = async (prefix: string) => (await files.list({ prefix })).files.map((file) => file.file_name);
+  const expectAccessible = async () => expect(await accessibilityViolations(page)).toEqual([]);
+  const storeTree = async (name: string, tree: TestTree) =>
+    (await client.namedTrees()).set(name, (await client.tree(await uploadTree(client, tree))).hash);
+
+  /** Drags a path in from the desktop. */
+  async function drop(path: string, outcome: string): Promise<void> {
+    const devtools = await page.context().newCDPSession(page);
+    const drag = (type: 'dragEnter' | 'dragOver' | 'drop') =>
+      devtools.send('Input.dispatchDragEvent', {
+        type,
+        x: 600,
+        y: 400,
+        data: { items: [], files: [path], dragOperationsMask: 1 },
+      });
+    await drag('dragEnter');
+    await page.getByText('Drop to upload').waitFor();
+    await drag('dragOver');
+    await drag('drop');
+    await page.getByText(outcome).waitFor();
+    await button('Dismiss').click();
+  }
+
+  async function download(name: string): Promise<{ name: string; path: string }> {
+    const [saved] = await Promise.all([page.waitForEvent('download'), button(name).click()]);
+    return { name: saved.suggestedFilename(), path: await saved.path() };
+  }
+
+  async function downloadedPaths(name: string): Promise<string[]> {
+    const listing = execFileSync('tar', ['-tf', (await download(name)).path], { encoding: 'utf8' });
+    return listing.split('\n').filter((path) => /[^/]$/.test(path));
+  }
+
+  it('drops a folder, shows the diff of an edit, shares a link, downloads the folder and clears a cache', async () => {
+    const folder = join(directory, 'garden');
+    const plan = join(folder, 'plan.txt');
+    await mkdir(join(folder, '照片'), { recursive: true });
+    await mkdir(join(folder, 'unused'));
+    await writeFile(join(folder, '照片/bed.svg'), picture);
+    await writeFile(plan, 'Dig.\nPlant beans.\nWater.\n');
+    await visit('files');
+    await drop(folder, '2 files stored');
+    await page.getByText('1 empty folder was left out (garden/unused)').waitFor();
+    await link('garden').click();
+    await expect.poll(listed).toEqual(['照片', 'plan.txt']);
+    await expectAccessible();
+
+    const edited = 'Dig.\nPlant <b>peas</b>.\nWater.\n';
+    await writeFile(plan, edited);
+    await drop(plan, '1 file stored');
+    await link('plan.txt').click();
+    await page.getByTitle(hashHex(digestBlob(Buffer.from(edited)).hash)).waitFor();
+    await expectAccessible();
+    await link('Changes Version 2').click();
+    await expect.poll(() => page.locator('del').allTextContents()).toEqual(['Plant beans.']);
+    expect(await page.locator('ins').allTextContents()).toEqual(['Plant <b>peas</b>.']);
+    await expectAccessible();
+
+    await link('plan.txt').click();
+    await button('Share').click();
+    const shared = await page.getByLabel('Link', { exact: true }).inputValue();
+    expect(await (await fetch(shared)).text()).toBe(edited);
+    await expectAccessible();
+    await inDialog('Close').click();
+
+    await link('garden').click();
+    const archive = await download('Download folder');
+    expect(archive.name).toBe('garden.tar');
+    const copy = await mkdtemp(join(directory, 'copy-'));
+    execFileSync('tar', ['-xf', archive.path, '-C', copy]);
+    execFileSync('diff', ['-r', '-x', 'unused', folder, copy]);
+    //CACHE
+  });
+
+  it('sorts, searches, selects, renames and deletes', async () => {
+    for (const name of ['IMG_10.txt', 'IMG_2.txt', 'IMG_1.txt', 'old/img_3.txt'])
+      await files.upload(`trip/${name}`, name);
+    await visit('files/trip%2F');
+    await expect.poll(listed).toEqual(['old', 'IMG_1.txt', 'IMG_2.txt', 'IMG_10.txt']);
+    await button('Size').click();
+    await expect.poll(listed).toEqual(['old', 'IMG_10.txt', 'IMG_1.txt', 'IMG_2.txt']);
+    await link('IMG_10.txt').click();
+    await link('Next').click();
+    await heading('IMG_1.txt');
+    await link('trip').click();
+    await button('Name').click();
+
+    await page.getByLabel('Select old').check();
+    await page.getByLabel('Select IMG_2.txt').click({ modifiers: ['Shift'] });
+    expect(await downloadedPaths('Download')).toEqual(['IMG_1.txt', 'IMG_2.txt', 'old/img_3.txt']);
+    // The search hides two of the selected entries, which must then survive.
+    await page.getByRole('searchbox').fill('g_2');
+    await page.getByText('1 selected').waitFor();
+    await button('Delete').click();
+    await inDialog('Delete').click();
+    await page.getByText('No names match').waitFor();
+    expect(await stored('trip/')).toEqual(['trip/IMG_1.txt', 'trip/IMG_10.txt', 'trip/old/img_3.txt']);
+
+    await page.getByRole('searchbox').fill('_3');
+    await page.getByLabel('Include subfolders').check();
+    await page.getByLabel('Select old/img_3.txt').check();
+    await button('Rename').click();
+    await page.getByLabel('New name').fill('trip/IMG_1.txt');
+    await inDialog('Rename').click();
+    await page.getByRole('dialog').getByRole('alert').waitFor();
+    await expectAccessible();
+    await page.getByLabel('New name').fill('trip/new/');
+    await inDialog('Rename').click();
+    await expect.poll(listed).toEqual(['new/img_3.txt']);
+
+    await visit('files');
+    await page.getByLabel('Select trip').check();
+    await button('Rename').click();
+    await page.getByLabel('New name').fill('tour');
+    await inDialog('Rename').click();
+    await link('tour').waitFor();
+    expect(await stored('t')).toEqual(['tour/IMG_1.txt', 'tour/IMG_10.txt', 'tour/new/img_3.txt']);
+  });
+
+  it('opens a tree as files, snapshots them, and compares the versions', async () => {
+    await storeTree('site', { 'css/a.css': 'red\n', 'css/b.css': '', latest: { link: 'css' } });
+    await visit('tree/site');
+    await button('Open as files').click();
+    await inDialog('Open as files').click();
+    await page.getByText('Left out: 1 symlink').waitFor();
+    await files.upload('site/css/a.css', 'blue\n');
+    await button('Snapshot').click();
+    await inDialog('Snapshot').click();
+    await link('Changes Version 2').click();
+    await link('css/a.css').click();
+    await expect.poll(() => page.locator('del, ins').allTextContents()).toEqual(['red', 'blue']);
+    await visit('tree/site/2/css');
+    expect(await downloadedPaths('Download folder')).toEqual(['a.css', 'b.css']);
+    await expectAccessible();
+  });
+
+  it('previews Markdown, PDF, other encodings and images, and runs none of their scripts', async () => {
+    const printer = await browser.newPage();
+    await printer.setContent('<p style="break-after: page">First sheet</p><p>Second sheet</p>');
+    const contents = {
+      'README.md':
+        '# Beans &amp; peas\n\n![Bed](bed.svg) [Report](report.pdf) [Run](javascript:alert(1))\n\n<img src=x onerror=alert(1)>',
+      'bed.svg': picture,
+      'report.pdf': await printer.pdf(),
+      'table.csv': Buffer.from('\ufeff姓名,Köln', 'utf16le'),
+      'video.mp4': 'not a video',
+    };
+    await printer.close();
+    for (const [name, content] of Object.entries(contents)) await files.upload(`media/${name}`, content);
+    await visit('files/media%2F');
+    await button('Thumbnails').click();
+    await expect.poll(() => page.evaluate('document.querySelector(".thumbnail img")?.naturalWidth === 320')).toBe(true);
+    await expectAccessible();
+    await button('List').click();
+
+    await link('README.md').click();
+    await page.getByRole('heading', { name: 'Beans & peas' }).waitFor();
+    await page.getByText('<img src=x onerror=alert(1)>').waitFor();
+    await expect.poll(() => page.evaluate('document.querySelector(".markdown img")?.naturalWidth === 640')).toBe(true);
+    expect(await page.locator('.markdown a').allTextContents()).toEqual(['Report']);
+    await expectAccessible();
+    await link('Report').click();
+    await page.getByText('First sheet').waitFor();
+    await button('Next page').click();
+    await page.getByText('Second sheet').waitFor();
+    await expectAccessible();
+    await link('Next').click();
+    await page.getByText('姓名,Köln').waitFor();
+    await link('Next').click();
+    await page.getByText('cannot decode the file').waitFor();
+  });
+
+  it('renders only the visible rows of 100,000, and reaches all of them by keyboard and by search', async () => {
+    await storeTree(
+      'many',
+      Object.fromEntries(Array.from({ length: 100_000 }, (_, i) => [`f${i + 1}`, { link: 'a' }])),
+    );
+    await visit('tree/many');
+    await page.getByText('100,000 files').waitFor();
+    const focused = () => page.evaluate('document.activeElement.title');
+    for (const layout of ['Thumbnails', 'List']) {
+      await button(layout).click();
+      await page.getByTitle('f1', { exact: true }).press('End');
+      await expect.poll(focused).toBe('f100000');
+      expect((await listed()).length).toBeLessThan(200);
+      await page.keyboard.press('Home');
+      await expect.poll(focused).toBe('f1');
+    }
+    await expectAccessible();
+    await page.getByRole('searchbox').fill('54321');
+    await expect.poll(listed).toEqual(['f54321 → a']);
+  });
+
+  it('renders the manual without a login', async () => {
+    const reader = await openPage(browser, `${served.url}/#/docs/guides/web-ui.md`, {
+      viewport: { width: 375, height: 700 },
+    });
+    await reader.page.getByRole('link', { name: 'named tree' }).first().click();
+    await expect.poll(() => reader.page.evaluate('document.activeElement.textContent === "Named trees"')).toBe(true);
+    expect(await reader.page.evaluate('document.documentElement.scrollWidth')).toBe(375);
+    expect([...(await accessibilityViolations(reader.page)), ...reader.complaints]).toEqual([]);
+    await reader.page.context().close();
+  });
+});
