@@ -120,6 +120,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await link('Changes Version 2').click();
     await expect.poll(() => page.locator('del').allTextContents()).toEqual(['Plant beans.']);
     expect(await page.locator('ins').allTextContents()).toEqual(['Plant <b>peas</b>.']);
+    expect(await page.locator('mark').allTextContents()).toEqual(['beans', '<b>peas</b>']);
     await expectAccessible();
 
     await link('plan.txt').click();

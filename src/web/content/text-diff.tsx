@@ -16,6 +16,8 @@ const stepLines = 1000;
 interface Line {
   readonly kind: 'same' | 'inserted' | 'removed' | 'gap' | 'noNewline';
   readonly text?: string;
+  /** The line that this one replaces, or is replaced by. */
+  other?: string | undefined;
   readonly before?: number;
   readonly after?: number;
 }
@@ -52,15 +54,15 @@ export function TextDiff({ before, after }: { readonly before: Content; readonly
           </tr>
         </thead>
         <tbody>
-          {lines.slice(0, shownCount).map(({ kind, text, before, after }, index) => (
+          {lines.slice(0, shownCount).map(({ kind, text, other, before, after }, index) => (
             <tr key={index} class={kind}>
               <td>{before}</td>
               <td>{after}</td>
               <td>
                 {kind === 'inserted' ? (
-                  <ins>{text}</ins>
+                  <ins>{markChange(text!, other)}</ins>
                 ) : kind === 'removed' ? (
-                  <del>{text}</del>
+                  <del>{markChange(text!, other)}</del>
                 ) : (
                   (text ?? texts.diff.noNewline)
                 )}
@@ -92,7 +94,7 @@ async function compare(before: Content, after: Content, signal: AbortSignal): Pr
   if (patch === undefined) return { lines: [], remark: 'tooDifferent' };
   const remark =
     old.encoding !== current.encoding ? 'encoding' : old.hasCrlf !== current.hasCrlf ? 'lineEndings' : undefined;
-  return { lines: patch.hunks.flatMap((hunk) => [...linesOf(hunk)]), remark };
+  return { lines: patch.hunks.flatMap((hunk) => pairLines([...linesOf(hunk)])), remark };
 }
 
 async function read(content: Content, signal: AbortSignal) {
@@ -112,4 +114,35 @@ function* linesOf({ oldStart: before, newStart: after, lines }: StructuredPatchH
     else if (line[0] === ' ') yield { kind: 'same', text, before: before++, after: after++ };
     else yield { kind: 'noNewline' };
   }
+}
+
+/** Pairs the lines of each run of removals with those of the insertions that follow it. */
+function pairLines(lines: Line[]): Line[] {
+  let removed: Line[] = [];
+  for (const line of lines) {
+    if (line.kind === 'same') removed = [];
+    if (line.kind === 'removed') removed.push(line);
+    const replaced = line.kind === 'inserted' && removed.shift();
+    if (replaced) [replaced.other, line.other] = [line.text, replaced.text];
+  }
+  return lines;
+}
+
+/** Highlights the part between the words that both lines start and end with. */
+function markChange(text: string, other = '') {
+  const wordsOf = (line: string) => line.match(/\w+|./gsu) ?? [];
+  const [words, others] = [wordsOf(text), wordsOf(other)];
+  const shorter = Math.min(words.length, others.length);
+  let [head, tail] = [0, 0];
+  while (head < shorter && words[head] === others[head]) head++;
+  while (head + tail < shorter && words.at(-1 - tail) === others.at(-1 - tail)) tail++;
+  if (head + tail === 0) return text;
+  const end = words.length - tail;
+  return (
+    <>
+      {words.slice(0, head).join('')}
+      <mark>{words.slice(head, end).join('')}</mark>
+      {words.slice(end).join('')}
+    </>
+  );
 }

@@ -73,9 +73,11 @@ export function FileView({ fileId, version }: FileViewProps) {
       <div class="split">
         <div>
           <Viewer content={content} />
-          <FileFacts info={info} />
         </div>
-        <FileVersions key={name} shown={info} onRestored={showNewest} />
+        <div class="side">
+          <FileFacts info={info} />
+          <FileVersions key={name} shown={info} onRestored={showNewest} />
+        </div>
       </div>
     </>
   );

@@ -90,15 +90,17 @@ export function TreeView({ name, version, path }: TreeViewProps) {
           </>
         )}
       </PageHead>
-      {path === '' && <TreeFacts named={named} />}
       <div class="split">
         <div>
           {folder && <FolderBrowser folder={folder} empty={<p>{texts.trees.emptyFolder}</p>} />}
           {file && <Viewer content={file.content} />}
-          {file && <FileFacts named={named} file={file.item} />}
           {!folder && !file && <p class="empty">{texts.trees.missing}</p>}
         </div>
-        <TreeVersions named={named} path={path} file={file?.item} />
+        <div class="side">
+          {path === '' && <TreeFacts named={named} />}
+          {file && <FileFacts named={named} file={file.item} />}
+          <TreeVersions named={named} path={path} file={file?.item} />
+        </div>
       </div>
     </>
   );
