@@ -1,17 +1,22 @@
-// The `only` parameters of an archive request, which select direct children of a folder or directory.
+// The `only` parameters of an archive request, which select files and subfolders by their relative paths.
 
 import { limits } from '../../base/limits.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { invalidParameter } from './v1/check-shape.js';
 
-/** Returns the distinct names in byte order, or undefined for all children. Throws `invalid_argument`. */
-export function selectedChildren(only: readonly string[] = []): string[] | undefined {
+/** Returns the paths in byte order, without those that others cover, or undefined for all. Throws `invalid_argument`. */
+export function selectedPaths(only: readonly string[] = []): string[] | undefined {
   if (only.length > limits.archiveSelectionCountMax) {
     throw invalidParameter('only', `must not be given more than ${limits.archiveSelectionCountMax} times`);
   }
-  const wrong = only.find(
-    (name) => name === '' || name.includes('/') || Buffer.byteLength(name) > limits.fileNameBytesMax,
-  );
-  if (wrong !== undefined) throw invalidParameter('only', 'must be the name of a direct child, without a slash');
-  return only.length === 0 ? undefined : [...new Set(only)].sort(comparePaths);
+  const wrong = only.find((name) => name.split('/').includes('') || Buffer.byteLength(name) > limits.fileNameBytesMax);
+  if (wrong !== undefined) throw invalidParameter('only', 'must be a relative path, without a trailing slash');
+  if (only.length === 0) return undefined;
+  const paths = new Set(only);
+  return [...paths].filter((path) => !parentsOf(path).some((parent) => paths.has(parent))).sort(comparePaths);
+}
+
+/** `a` and `a/b` for `a/b/c`. */
+export function parentsOf(path: string): string[] {
+  return [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index));
 }

@@ -11,7 +11,7 @@ import { decodeFileRow, fileInfo, fileKeys, fileNamesWithin } from './file-rows.
 
 export interface FolderScan extends Within {
   readonly prefix: string;
-  /** Only these direct children, each a file or a folder. They must be distinct. */
+  /** Only these relative paths, each of a file or a folder. None may cover another. */
   readonly only?: readonly string[] | undefined;
   /** Reads all pages at one revision. The scan fails with `out_of_range` if it outlasts the metadata's history. */
   readonly isAtomic?: boolean | undefined;

@@ -16,7 +16,7 @@ import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorizeName } from '../../auth/principal.js';
 import { callNodes } from '../../trees/tree-nodes.js';
-import { selectedChildren } from '../archive-selection.js';
+import { selectedPaths } from '../archive-selection.js';
 import { respondToCondition } from '../content-response.js';
 import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
@@ -139,7 +139,7 @@ export async function serveTreeArchive(
   const { signal } = exchange;
   const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment);
   const reader = await TreeReader.open(callNodes(store, signal), root);
-  const only = selectedChildren(exchange.query.getAll('only'));
+  const only = selectedPaths(exchange.query.getAll('only'));
   const names = (exchange.query.get('path') ?? '').split('/').filter((name) => name !== '');
   const entry = names.includes('..') ? undefined : await resolvePath(reader, names);
   if (entry === undefined) throw notInTree(names);

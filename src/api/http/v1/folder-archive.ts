@@ -9,6 +9,7 @@ import type { FileService } from '../../../names/file/file-service.js';
 import { type FolderScan, folderNotFound } from '../../../names/file/folder-files.js';
 import { namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
+import { parentsOf } from '../archive-selection.js';
 import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
 import type { BodyPieces, HttpResponse } from '../response.js';
@@ -31,7 +32,7 @@ export async function folderArchive(
   const missing = new Set(only);
   let isEmpty = true;
   for await (const { path } of items()) {
-    missing.delete(path.split('/', 1)[0]!);
+    if (missing.size > 0) for (const each of [path, ...parentsOf(path)]) missing.delete(each);
     isEmpty = false;
   }
   for (const name of missing) {

@@ -11,7 +11,7 @@ import { publicMessage } from '../../common/error-map.js';
 import type { ConversionDeps } from '../../trees/conversion-deps.js';
 import { openTree } from '../../trees/open-tree.js';
 import { snapshotFolder } from '../../trees/snapshot-folder.js';
-import { selectedChildren } from '../archive-selection.js';
+import { selectedPaths } from '../archive-selection.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import type { FileRoutesDeps } from './file-routes.js';
 import { digest } from './file-shapes.js';
@@ -34,7 +34,7 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       query: Type.Object({ prefix: Type.Optional(folder), only: Type.Optional(Type.Array(Type.String())) }),
       gives: 'application/x-tar',
       handle: ({ exchange, query: { prefix = '', only } }) =>
-        folderArchive(files, exchange, { prefix, only: selectedChildren(only) }),
+        folderArchive(files, exchange, { prefix, only: selectedPaths(only) }),
     }),
     apiRoute({
       method: 'POST',

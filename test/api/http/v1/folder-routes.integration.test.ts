@@ -196,15 +196,19 @@ describe('URLs', () => {
   it.each(['/api/v1/folders/archive?prefix=web/d/', '/trees/@web.tar?path=d'])('archive %s', async (path) => {
     const whole = await reader.http(`GET ${path}`);
     expect(tar('-t', whole.text)).toBe('a\na.b\nsub/x\nsub2/y\n');
-    const form = new URLSearchParams({ path: `${path}&only=sub&only=a&only=a`, token: reader.token!, name: 'x.tar' });
+    const form = new URLSearchParams({
+      path: `${path}&only=sub&only=a&only=a&only=sub/x&only=sub2/y`,
+      token: reader.token!,
+      name: 'x.tar',
+    });
     const saved = await teams.as(undefined).http('POST /save', `${form}`);
-    expect([tar('-t', saved.text), tar('-xO', saved.text)]).toEqual(['a\nsub/x\n', 'd/ad/sub/x']);
+    expect([tar('-t', saved.text), tar('-xO', saved.text)]).toEqual(['a\nsub/x\nsub2/y\n', 'd/ad/sub/xd/sub2/y']);
     expect(
       await reader.status(`GET ${path}&only=a`, undefined, { 'if-none-match': `${whole.headers.etag ?? '"none"'}` }),
     ).toBe(200);
     const measured = await reader.http(`GET ${path}`, undefined, { via: '1.0 proxy' });
     expect([measured.text, measured.headers['content-length']]).toEqual([whole.text, `${whole.text.length}`]);
-    const heads = ['', 'none/', '&only=none', '&only=sub/x', '&only=a'.repeat(1001)].map((rest) =>
+    const heads = ['', 'none/', '&only=none', '&only=sub/', '&only=a'.repeat(1001)].map((rest) =>
       reader.status(`HEAD ${path}${rest}`),
     );
     expect(await Promise.all(heads)).toEqual([200, 404, 404, 400, 400]);
