@@ -30,7 +30,7 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/folders/archive',
       need: 'read:name',
-      summary: 'Download a folder, or only some of its direct children, as a tar archive',
+      summary: 'Download a folder, or only some of its files, as a tar archive',
       query: Type.Object({ prefix: Type.Optional(folder), only: Type.Optional(Type.Array(Type.String())) }),
       gives: 'application/x-tar',
       handle: ({ exchange, query: { prefix = '', only } }) =>
