@@ -11,7 +11,7 @@ import { publicMessage } from '../../common/error-map.js';
 import type { ConversionDeps } from '../../trees/conversion-deps.js';
 import { openTree } from '../../trees/open-tree.js';
 import { snapshotFolder } from '../../trees/snapshot-folder.js';
-import { selectedChildren } from '../archive-selection.js';
+import { selectedPaths } from '../archive-selection.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import type { FileRoutesDeps } from './file-routes.js';
 import { digest } from './file-shapes.js';
@@ -30,11 +30,11 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/folders/archive',
       need: 'read:name',
-      summary: 'Download a folder, or only some of its direct children, as a tar archive',
+      summary: 'Download a folder, or only some of its files, as a tar archive',
       query: Type.Object({ prefix: Type.Optional(folder), only: Type.Optional(Type.Array(Type.String())) }),
       gives: 'application/x-tar',
       handle: ({ exchange, query: { prefix = '', only } }) =>
-        folderArchive(files, exchange, { prefix, only: selectedChildren(only) }),
+        folderArchive(files, exchange, { prefix, only: selectedPaths(only) }),
     }),
     apiRoute({
       method: 'POST',
