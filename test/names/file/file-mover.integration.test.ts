@@ -10,14 +10,14 @@ const namesIn = async (files: FileService, prefix = '') =>
   (await files.listAfter({ prefix, after: '', pageSize: 1000 })).items.map(({ name }) => name);
 const onMoved = () => {};
 
-/** Runs `other` just before the transaction with this number, as another server might. */
+/** Runs `other`, as another server might, after the mover has read the files of the transaction with this number. */
 function interleaved(kv: KvStore, number: number, other: () => Promise<unknown>): KvStore {
   let count = 0;
-  const txn: KvStore['txn'] = async (...args) => {
-    if (++count === number) await other();
-    return kv.txn(...args);
+  const get: KvStore['get'] = async (key, ...rest) => {
+    if (Buffer.from(key).includes('file/count/') && ++count === number) await other();
+    return kv.get(key, ...rest);
   };
-  return { txn, get: kv.get.bind(kv), range: kv.range.bind(kv) } as KvStore;
+  return { get, txn: kv.txn.bind(kv), range: kv.range.bind(kv) } as KvStore;
 }
 
 it('keeps the id, the versions and the totals, and invalidates cached listings', () =>

@@ -98,7 +98,7 @@ it('keeps a standalone blob standalone after a collectable splice, also one that
   const isStandalone = async () => (await store.stat([hash], { intent: 'keep' }))[0] !== undefined;
   expect([await splice(true), await isStandalone()]).toEqual([true, false]);
   expect([await splice(), await splice(true), await isStandalone()]).toEqual([true, false, true]);
-  await encodings.markChunksLost(hash, manifest.root);
+  await encodings.markChunksLost(hash, manifest.root, new Error('a chunk is lost'));
   expect([await splice(true), await isStandalone()]).toEqual([true, true]);
 });
 
