@@ -97,6 +97,9 @@ func (d *destination) plan(ctx context.Context, entries []Entry) (changes []chan
 		case err != nil:
 			return nil, err
 		case existing != nil && d.matches(ctx, entry, existing):
+			if hasTime(entry, existing) {
+				continue
+			}
 			if err := d.setTime(entry.Path, entry); err != nil {
 				return nil, err
 			}
@@ -146,6 +149,10 @@ func (d *destination) matches(ctx context.Context, entry Entry, existing fs.File
 	if !existing.Mode().IsRegular() || existing.Size() != entry.Digest.Size || !hasMode {
 		return false
 	}
+	// Correcting the time in place would also change the file's other names, which may be outside the directory.
+	if !hasTime(entry, existing) && hasHardLinks(existing) {
+		return false
+	}
 	file, err := d.root.Open(entry.Path)
 	if err != nil {
 		return false
@@ -161,6 +168,10 @@ func (d *destination) mayReplace(name string, existing fs.FileInfo) bool {
 	}
 	children, err := d.list(name)
 	return err == nil && len(children) == 0
+}
+
+func hasTime(entry Entry, existing fs.FileInfo) bool {
+	return entry.ModifiedAt.IsZero() || entry.ModifiedAt.UnixMilli() == existing.ModTime().UnixMilli()
 }
 
 func (d *destination) setTime(name string, entry Entry) error {

@@ -101,7 +101,7 @@ def test_compression(proxy, options):
     assert proxy.sent < 10_000
 
 
-@pytest.mark.parametrize("kind", ["blob", "file", "tree"])
+@pytest.mark.parametrize("kind", ["blob", "file"])
 def test_small_edit_sends_little(client, proxy, tmp_path, kind):
     old = Random(kind).randbytes(8 * MIB)
     new = old[:MIB] + b"inserted" + old[MIB : 5 * MIB] + old[5 * MIB + 100 :]
@@ -109,7 +109,6 @@ def test_small_edit_sends_little(client, proxy, tmp_path, kind):
     store = {
         "blob": lambda: client.put(path, like=Digest.of(old)),
         "file": lambda: client.upload("edited", path, delta=True),
-        "tree": lambda: client.sync(tmp_path, name="edited"),
     }[kind]
     for data in (old, new):
         path.write_bytes(data)

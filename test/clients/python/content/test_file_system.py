@@ -119,6 +119,17 @@ def test_failed_write_stores_nothing(fs):
     assert fs.exists("files/unfinished")
 
 
+def test_move_deletes_only_what_it_has_copied(fs):
+    fs.pipe({"files/mv/from/a": b"a", "files/mv/from/deep/b": b"b"})
+    fs.mv("cairn://files/mv/from/a", "files/mv/from/a")
+    for source, target in [("from/a", "from/"), ("from", "from/inner")]:
+        with pytest.raises(OSError, match=r"same file|into itself"):
+            fs.mv(f"files/mv/{source}", f"files/mv/{target}", recursive=True)
+    fs.mv("files/mv/from", "files/mv/to/", recursive=True, maxdepth=1)
+    fs.mv(["files/mv/to/a"], ["files/mv/to/c"])
+    assert fs.cat(fs.find("files/mv")) == {"files/mv/from/deep/b": b"b", "files/mv/to/c": b"a"}
+
+
 def test_listing_is_complete_and_has_only_paths(fs):
     names = [f"odd/{i:03}" for i in range(101)]
     fs.client.upload_batch([(name, b"") for name in [*names, "odd/../a", "odd//b", "odd/"]])

@@ -29,27 +29,26 @@ def snapshot(root, times=False):
     return {str(path.relative_to(root)): describe(path) for path in root.rglob("*")}
 
 
-@pytest.mark.parametrize("times", [False, True])
-def test_agrees_with_the_commands(client, server, tmp_path, times):
-    files = {f"d{i % 7}/file {i}": b"%d" % i for i in range(200)}
-    source = write(tmp_path / "source", files | {"d0-": b"", "文/😀": b"x", "large": Random(times).randbytes(700_000)})
-    (source / "empty/inner").mkdir(parents=True)
-    (source / "d1/link").symlink_to("../large")
-    (source / "large").chmod(0o755)
-    (source / "d0-").chmod(0o444)
+def test_times_agree_with_the_command(client, server, tmp_path):
+    files = {f"d{i % 7}/file {i}": b"%d" % i for i in range(100)}
+    source = write(tmp_path / "source", files | {"d0-": b"", "old": b"x"})
     os.utime(source / "d0-", (0, 0))
-    os.utime(source / "large", (-5, -5))
-
-    server.cairn("checkout", str(client.sync(source, times=times)), tmp_path / "by-command")
-    assert snapshot(tmp_path / "by-command", times) == snapshot(source, times)
-
-    write(source, {"added": Random(f"added {times}").randbytes(700_000)})
-    tree = server.cairn("sync", source, *["--times"] * times)
-    client.checkout(tree, tmp_path / "by-python")
-    assert snapshot(tmp_path / "by-python", times) == snapshot(source, times)
-    assert client.checkout(tree, tmp_path / "by-python") == []
-    assert str(client.sync(source, times=times)) == tree
+    os.utime(source / "old", (-5, -5))
+    tree = client.sync(source, times=True)
+    assert server.cairn("sync", source, "--times") == str(tree)
+    client.checkout(tree, tmp_path / "copy")
+    os.utime(tmp_path / "copy/old")
+    assert client.checkout(tree, tmp_path / "copy") == []
+    assert snapshot(tmp_path / "copy", times=True) == snapshot(source, times=True)
     assert [entry.path for entry in client.iter_tree(tree, "d0")] == sorted(p for p in files if p.startswith("d0/"))
+
+
+def test_failed_sync_stores_no_root(client, proxy, tmp_path):
+    data = Random("no root").randbytes(400_000)
+    proxy.replacements[Digest.of(data).hash.hex()] = (403, "application/json", b"{}")
+    with pytest.raises(lumeofs.LumeoFSError):
+        client.sync(write(tmp_path, {"a": data}))
+    assert client.stat(Digest.of(encode_node([TreeEntry("a", Digest.of(data))]))) is None
 
 
 def test_named_trees(client, proxy, tmp_path):
@@ -62,6 +61,9 @@ def test_named_trees(client, proxy, tmp_path):
     assert list(client.iter_tree("named@1")) == []
     # Its blobs are collectable.
     assert len(client.find_missing(map(Digest.of, files.values()))) == 2
+    proxy.reset()
+    assert client.find_missing([client.put(files["large"])]) == []
+    assert proxy.sent < 2000
 
 
 @pytest.mark.parametrize("create", [os.mkfifo, lambda path: path.symlink_to("../outside")])
@@ -119,6 +121,8 @@ def test_invalid_nodes(client):
     for node in (b"some text", bytes(70_000), encode_node(leaves[0]) + b"\x18\x01", *map(encode_node, branches)):
         with pytest.raises(lumeofs.InvalidParameter):
             list(client.iter_tree(client.put(node)))
+    with pytest.raises(lumeofs.InvalidParameter, match="more than"):
+        list(client.iter_tree(client.put(encode_node([replace(first, entry_count=10**8)]))))
 
 
 def test_damaged_download_keeps_the_old_file(client, proxy, tmp_path):

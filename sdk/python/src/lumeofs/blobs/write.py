@@ -96,6 +96,9 @@ async def _write_batch(calls: Calls, blobs: Mapping[Digest, bytes], collectable:
 
 async def _write(calls: Calls, content: Part, digest: Digest, base: bytes | None, collectable: bool) -> None:
     target = field(3, collectable)
+    if not collectable and not is_small(digest) and not await find_missing(calls, [digest], collectable=True):
+        # A named tree already has this blob, so the server can copy all of it.
+        base = digest.hash
     if base is not None and await try_delta(calls, content, digest, field(1, base), target):
         return
     if collectable or calls.config.compression:

@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timezone
+from shutil import SameFileError
 from typing import Any, BinaryIO, cast
 
 from fsspec import AbstractFileSystem
@@ -98,6 +99,8 @@ class CairnFileSystem(AbstractFileSystem):
             info = self._content(path1)
         except IsADirectoryError:
             return
+        if info["name"] == f"files/{name}":
+            raise SameFileError(f"{path1} and {path2} are the same file")
         with _os_errors(path2):
             if "manifest" in info:
                 body = {key: info[key] for key in ("manifest", "content_type") if info[key] is not None}
@@ -105,6 +108,19 @@ class CairnFileSystem(AbstractFileSystem):
             else:
                 with self._open(path2, "wb") as file:
                     file.writelines(self.client.get_stream(info["digest"]))
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
+        """Copies the latest versions. The inherited method would also delete the copies, or files beyond `maxdepth`."""
+        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        if source == target:
+            return
+        is_pairwise = isinstance(target, list)
+        if set(source) & set(target) if is_pairwise else target.startswith(f"{source}/"):
+            raise OSError(f"cannot move {path1} into itself")
+        moved = source if is_pairwise and isinstance(source, list) else self.expand_path(path1, recursive, maxdepth)
+        self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise")
+        for path in moved:
+            self.rm_file(path)
 
     def rm_file(self, path: str) -> None:
         """Deletes a file with all its versions. A directory disappears with its last file."""

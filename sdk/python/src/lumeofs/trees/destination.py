@@ -30,12 +30,15 @@ class Destination:
         """Changes nothing."""
         try:
             with self._parent(entry, create=False) as (parent, name):
-                found = read_entry(entry.path, name, dir_fd=parent)
+                found = read_entry(entry.path, name, dir_fd=parent, times=entry.modified_at_ms is not None)
+                # `set_time` corrects a file in place, unless it has other names, which may be outside the directory.
+                if found is not None and os.lstat(name, dir_fd=parent).st_nlink == 1:
+                    found = replace(found, modified_at_ms=entry.modified_at_ms)
         except FileNotFoundError:
             return "write"
         except NotADirectoryError:
             found = None
-        if found is not None and replace(found, modified_at_ms=entry.modified_at_ms) == entry:
+        if found == entry:
             return "current"
         is_occupied = found is not None and found.kind == "directory" and os.listdir(self.root / entry.path)
         return "write" if self.force and not is_occupied else "conflict"
@@ -62,12 +65,17 @@ class Destination:
             descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode, dir_fd=parent)
             with open(descriptor, "wb") as file:
                 yield file
+                if _type_of(parent, name) is not None:
+                    # A power failure must not replace the old content with an incomplete file.
+                    file.flush()
+                    os.fsync(descriptor)
 
     def set_time(self, entry: TreeEntry) -> None:
         if entry.modified_at_ms is not None:
             time = entry.modified_at_ms * 10**6
             with self._parent(entry, create=False) as (parent, name):
-                os.utime(name, ns=(time, time), dir_fd=parent, follow_symlinks=False)
+                if os.lstat(name, dir_fd=parent).st_nlink == 1:
+                    os.utime(name, ns=(time, time), dir_fd=parent, follow_symlinks=False)
 
     @contextmanager
     def _staged(self, parent: int, name: str) -> Iterator[str]:

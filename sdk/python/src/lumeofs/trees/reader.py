@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Sequence
 
 from ..blobs.node_cache import NodeCache
+from ..errors import InvalidParameter
 from ..formats.digest import Digest
 from ..formats.tree_entry import EntryCheck, TreeEntry
 from ..formats.tree_nodes import Child, child_of, decode_node, not_a_tree
-from ..limits import LINKS_FOLLOWED_MAX, TREE_HEIGHT_MAX
+from ..limits import LINKS_FOLLOWED_MAX, TREE_ENTRIES_MAX, TREE_HEIGHT_MAX
 
 
 class TreeReader:
@@ -80,6 +81,8 @@ class TreeReader:
         self, child: Child | None, end: str | None, depth: int, prefix: str
     ) -> AsyncGenerator[TreeEntry, None]:
         rows = await self._load(child, end, depth)
+        if not prefix and sum(row.entry_count for row in rows if isinstance(row, Child)) > TREE_ENTRIES_MAX:
+            raise InvalidParameter(f"the tree has more than {TREE_ENTRIES_MAX} entries")
         wanted = [pair for pair in _with_bounds(rows, prefix, end) if pair[0].path[: len(prefix)] <= prefix]
         await self._nodes.prefetch([each.node for each, _ in wanted])
         for each, bound in wanted:

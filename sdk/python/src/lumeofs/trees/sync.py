@@ -35,14 +35,18 @@ async def store_tree(
     sources.update(nodes)
     earlier = like or name
     bases = {} if earlier is None else await _find_bases(calls, entries, earlier)
+    # The root goes last, so that an interrupted sync leaves no incomplete tree.
+    stages = (sources, {root: sources.pop(root)})
     if name is None:
-        await put_missing(calls, sources, bases)
+        for stage in stages:
+            await put_missing(calls, stage, bases)
         return root
     request = field(1, name) + field(2, root.hash) + field(3, socket.gethostname())
     rounds = 0
     while True:
         async with hold(calls):
-            await put_missing(calls, sources, bases, collectable=True)
+            for stage in stages:
+                await put_missing(calls, stage, bases, collectable=True)
             try:
                 await unary(calls, "TreeService/SetNamedTree", request)
                 return root

@@ -1,0 +1,8 @@
+//go:build !unix
+
+package cas
+
+import "io/fs"
+
+// hasHardLinks assumes that there are some, because FileInfo has no link count on this system.
+func hasHardLinks(fs.FileInfo) bool { return true }
