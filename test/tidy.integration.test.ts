@@ -20,6 +20,7 @@ import {
 const moduleTable = readModuleTable();
 
 const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'meta', 'server', 'cli'];
+const fileSystemFolders = /^src\/(base\/node|client\/(local|sync|checkout))\//;
 /** The metadata engines that talk to other machines. */
 const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/|session-manager)/.test(path);
 const transportErrorModules = ['api', 'client'];
@@ -129,7 +130,7 @@ describe('modules', () => {
 
   it('the file system is used only by modules that own files', () => {
     const violations = sources
-      .filter((file) => !fileSystemModules.includes(moduleOf(file.path)) && !file.path.startsWith('src/base/node/'))
+      .filter((file) => !fileSystemModules.includes(moduleOf(file.path)) && !fileSystemFolders.test(file.path))
       .filter((file) => file.imports.some(({ specifier }) => /^(node:)?fs(\/|$)/.test(specifier)));
     expect(violations.map((file) => file.path)).toEqual([]);
   });

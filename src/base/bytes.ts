@@ -22,3 +22,6 @@ export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   }
   return whole;
 }
+
+/** `Uint8Array<ArrayBuffer>`, which `Blob` and `fetch` require, in a form that TypeScript before 5.7 also accepts. */
+export type Bytes = ReturnType<Uint8Array['slice']>;

@@ -116,3 +116,8 @@ export const emptyDigest: Digest = toDigest(
   parseHash('af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262'),
   0,
 );
+
+/** `blake3:<hex> <size>` */
+export function formatDigest(digest: Digest): string {
+  return `${formatHash(digest.hash)} ${digest.size}`;
+}

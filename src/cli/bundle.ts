@@ -41,7 +41,7 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
 
 /** Entry points of worker threads. Listed from src/, because dist/ may contain stale files. */
 function threads(): string[] {
-  return ['cli', 'server'].flatMap((folder) =>
+  return ['cli', 'client', 'server'].flatMap((folder) =>
     readdirSync(join(project, 'src', folder), { encoding: 'utf8', recursive: true }).flatMap((file) =>
       file.endsWith('-worker.ts') ? join(compiled, folder, file.replace(/ts$/, 'js')) : [],
     ),

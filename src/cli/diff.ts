@@ -3,9 +3,9 @@
 import type { Command } from 'commander';
 import { hashesEqual } from '../base/digest.js';
 import { treeSource } from '../client/blobs/tree-source.js';
+import type { Difference } from '../client/checkout/entry-worker.js';
 import { diffTrees, type TreeChange, timesDiffer } from '../format/tree/diff-trees.js';
 import type { TreeItem } from '../format/tree/tree-item.js';
-import type { Difference } from './checkout/entry-worker.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { itemJson } from './ls-tree.js';

@@ -5,11 +5,11 @@ import { type BlobHash, type Digest, hashLength, parseHash, toDigest } from '../
 import { CairnError } from '../base/errors.js';
 import type { ExpectedBlob } from '../base/expected-blob.js';
 
-/** A hash and the blob's size. The hash may be a string. */
-export type DigestInput = Digest | { readonly hash: BlobHash | string; readonly size: number };
+/** A hash and the blob's size. The text form is `blake3:<64 hex digits> <size>`, as from `formatDigest`. */
+export type DigestInput = Digest | string | { readonly hash: BlobHash | string; readonly size: number };
 
 /** Identifies a blob: a hash as bytes, a hash as a string (`blake3:<64 hex digits>`, prefix optional), or a digest. */
-export type HashInput = BlobHash | string | DigestInput;
+export type HashInput = BlobHash | DigestInput;
 
 export function wrongArgument(name: string, problem: string): CairnError {
   return new CairnError('invalid_argument', `${name} ${problem}`, { subject: { kind: 'parameter', id: name } });
@@ -24,6 +24,12 @@ export function wrongType(name: string, expected: string, value: unknown): Cairn
 export function stringArgument(value: string, name: string): string {
   if (typeof value === 'string') return value;
   throw wrongType(name, 'a string', value);
+}
+
+/** Rejects an empty path, which would resolve to the working directory. */
+export function pathArgument(value: string, name: string): string {
+  if (stringArgument(value, name) === '') throw wrongArgument(name, 'must not be empty');
+  return value;
 }
 
 /** Accepts an iterable or async iterable. Rejects strings and byte arrays, which are iterable but are single items. */
@@ -50,11 +56,15 @@ export function arrayArgument<In, Out>(
   });
 }
 
-export function hashArgument(value: HashInput, name: string): BlobHash {
+export function hashArgument(given: HashInput, name: string): BlobHash {
+  const value = splitSize(given);
   return hasHash(value) ? bareHash(value.hash, `${name}.hash`) : bareHash(value, name);
 }
 
-export function digestArgument(value: DigestInput, name: string): Digest {
+export function digestArgument(given: DigestInput, name: string): Digest {
+  const value = splitSize(given);
+  if (typeof value === 'string')
+    throw wrongArgument(name, 'must be a digest with a size, "blake3:<64 hex digits> <size>"');
   if (!hasHash(value)) throw wrongType(name, 'a digest with a size, { hash, size }', value);
   if (isExactDigest(value)) return value;
   const hash = bareHash(value.hash, `${name}.hash`);
@@ -64,13 +74,20 @@ export function digestArgument(value: DigestInput, name: string): Digest {
 }
 
 /** Returns the hash, and the size if the value has one. */
-export function blobArgument(value: HashInput | ExpectedBlob, name: string): Digest | ExpectedBlob {
+export function blobArgument(given: HashInput | ExpectedBlob, name: string): Digest | ExpectedBlob {
+  const value = splitSize(given);
   const hasSize = hasHash(value) && value.size !== undefined;
   return hasSize ? digestArgument(value as DigestInput, name) : { hash: hashArgument(value as HashInput, name) };
 }
 
 export function isExactDigest(value: unknown): value is Digest {
   return hasHash(value) && value.hash instanceof Uint8Array && value.hash.length === hashLength && isSize(value.size);
+}
+
+/** Converts `<hash> <size>` to an object, and returns any other value unchanged. */
+function splitSize(value: unknown): unknown {
+  const match = typeof value === 'string' ? /^(\S+) (\d+)$/.exec(value) : null;
+  return match === null ? value : { hash: match[1], size: Number(match[2]) };
 }
 
 function hasHash(value: unknown): value is { readonly hash: unknown; readonly size?: unknown } {

@@ -5,7 +5,7 @@
 import type { Transport } from '@connectrpc/connect';
 import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
 import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-store.js';
-import { concatBytes, slicesOf } from '../base/bytes.js';
+import { type Bytes, concatBytes, slicesOf } from '../base/bytes.js';
 import { type BlobHash, type Digest, digestKey, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -13,7 +13,14 @@ import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
 import { limits } from '../base/limits.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
-import { arrayArgument, blobArgument, type HashInput, hashArgument, isExactDigest } from './arguments.js';
+import {
+  arrayArgument,
+  blobArgument,
+  type DigestInput,
+  type HashInput,
+  hashArgument,
+  isExactDigest,
+} from './arguments.js';
 import { batchRead, batchWrite } from './blobs/batch.js';
 import { asCollectable, packBlobs } from './blobs/blob-pack.js';
 import { download } from './blobs/download.js';
@@ -293,6 +300,15 @@ export class BlobClient {
    */
   putMany<Item extends PutItem, Pack extends PutPack = never>(
     items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
+    options?: PutManyOptions<Item, Pack>,
+  ): Promise<PutSummary>;
+  /** For digests given as text. `onOutcome` receives a copy of the item with the parsed digest. */
+  putMany<Item extends Omit<PutItem, 'digest'> & { readonly digest: DigestInput }>(
+    items: Iterable<Item> | AsyncIterable<Item>,
+    options?: PutManyOptions<Omit<Item, 'digest'> & PutItem>,
+  ): Promise<PutSummary>;
+  putMany<Item extends PutItem, Pack extends PutPack>(
+    items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
     options: PutManyOptions<Item, Pack> = {},
   ): Promise<PutSummary> {
     const { asParts, copiesMin } = options;
@@ -320,16 +336,16 @@ export class BlobClient {
    * A whole blob is verified before its last piece is yielded; for a range, only the length is checked. With `verify`,
    * every piece is verified before it is yielded, for ranges too.
    */
-  async *get(blob: HashInput, { verify, ...options }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+  async *get(blob: HashInput, { verify, ...options }: ReadOptions = {}): AsyncGenerator<Bytes> {
     const { signal } = options;
     const { digest, range } = await this.resolve(blob, options);
     const { read, readSlice } = this.#connection;
-    if (verify) yield* (await this.#proofs()).verifiedRange(readSlice, digest, range, signal);
-    else yield* download(read, this.#hashEngine, digest, range, signal);
+    if (verify) yield* (await this.#proofs()).verifiedRange(readSlice, digest, range, signal) as AsyncGenerator<Bytes>;
+    else yield* download(read, this.#hashEngine, digest, range, signal) as AsyncGenerator<Bytes>;
   }
 
   /** Like `get`, but returns the content in one buffer. */
-  bytes(blob: HashInput, options?: ReadOptions): Promise<Uint8Array> {
+  bytes(blob: HashInput, options?: ReadOptions): Promise<Bytes> {
     return collect(this.get(blob, options), Number.POSITIVE_INFINITY);
   }
 
@@ -337,19 +353,19 @@ export class BlobClient {
    * Streams a range as a slice: the bytes plus a proof that a third party can verify against the digest. Every piece is
    * checked. Fails like `get`, but does not resume if the connection breaks.
    */
-  async *slice(blob: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
+  async *slice(blob: HashInput, options: RangeOptions = {}): AsyncGenerator<Bytes> {
     const { digest, range } = await this.resolve(blob, options);
     const { checkedSlice } = await this.#proofs();
-    yield* checkedSlice(this.#connection.readSlice, digest, range, options.signal);
+    yield* checkedSlice(this.#connection.readSlice, digest, range, options.signal) as AsyncGenerator<Bytes>;
   }
 
   /**
    * Streams a file or a range of it, given its manifest digest (see `FileClient.info`). All bytes are verified. Throws
    * `invalid_argument` if the blob is not a manifest, and otherwise fails like `get`.
    */
-  async *getFile(manifest: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
+  async *getFile(manifest: HashInput, options: RangeOptions = {}): AsyncGenerator<Bytes> {
     const { manifestFile } = await import('./blobs/manifest-file.js');
-    yield* manifestFile(this, hashArgument(manifest, 'manifest'), options);
+    yield* manifestFile(this, hashArgument(manifest, 'manifest'), options) as AsyncGenerator<Bytes>;
   }
 
   /** Loads the module on first use and caches it, because every dynamic `import` is slow. */
@@ -376,22 +392,22 @@ export class BlobClient {
   }
 
   /** Reads small blobs in batches. Returns each blob's verified bytes in order, or undefined if it does not exist. */
-  async readBatch(blobs: readonly HashInput[], { signal }: CallOptions = {}): Promise<(Uint8Array | undefined)[]> {
+  async readBatch(blobs: readonly HashInput[], { signal }: CallOptions = {}): Promise<(Bytes | undefined)[]> {
     const digests = await this.#withSizes(blobs, signal);
     const small = digests
       .filter((digest) => digest !== undefined)
       .filter(({ size }) => size <= limits.batchReadBytesMax);
     const read = (await batchRead(await this.#blobs(), this.#hashEngine, small, signal)).values();
-    const all: (Uint8Array | undefined)[] = [];
+    const all: (Bytes | undefined)[] = [];
     for (const digest of digests) {
       if (digest === undefined) all.push(undefined);
-      else if (digest.size <= limits.batchReadBytesMax) all.push(read.next().value);
+      else if (digest.size <= limits.batchReadBytesMax) all.push(read.next().value as Bytes | undefined);
       else all.push(await this.#readLarge(digest, signal));
     }
     return all;
   }
 
-  async #readLarge(digest: Digest, signal: AbortSignal | undefined): Promise<Uint8Array | undefined> {
+  async #readLarge(digest: Digest, signal: AbortSignal | undefined): Promise<Bytes | undefined> {
     try {
       return await collect(this.get(digest, { signal }), digest.size);
     } catch (error) {
@@ -545,10 +561,10 @@ export class BlobClient {
    */
   async tree(reference: HashInput, { signal }: CallOptions = {}): Promise<StoredTree> {
     const { StoredTree } = await import('./blobs/stored-tree.js');
-    return StoredTree.open(this, await this.#rootOf(reference, signal), signal);
+    return StoredTree.open(this, await this.rootOf(reference, signal), signal);
   }
 
-  async #rootOf(reference: HashInput, signal: AbortSignal | undefined): Promise<BlobHash> {
+  protected async rootOf(reference: HashInput, signal: AbortSignal | undefined): Promise<BlobHash> {
     if (typeof reference !== 'string') return hashArgument(reference, 'reference');
     if (isHashText(reference)) return parseHash(reference);
     return (await (await this.namedTrees()).find(reference, { signal })).tree;
@@ -567,7 +583,7 @@ function isAfter(hash: Uint8Array, other: Uint8Array): boolean {
 }
 
 /** Concatenates a stream. Copies each piece with `new Uint8Array`, because `Buffer.slice` does not copy. */
-async function collect(source: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Uint8Array> {
+async function collect(source: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Bytes> {
   const pieces: Uint8Array[] = [];
   let length = 0;
   for await (const piece of source) {
@@ -576,5 +592,5 @@ async function collect(source: AsyncIterable<Uint8Array>, bytesMax: number): Pro
       throw new CairnError('too_large', `a stream with an unknown digest exceeds ${bytesMax} bytes`);
     pieces.push(new Uint8Array(piece));
   }
-  return concatBytes(pieces);
+  return concatBytes(pieces) as Bytes;
 }

@@ -1,5 +1,6 @@
 // The client for Node.
 
+import type { Bytes } from '../base/bytes.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { type LocalFile, openLocalBase } from '../base/node/local-base.js';
 import { type Random, systemRandom } from '../base/random.js';
@@ -8,27 +9,24 @@ import type { KvStore } from '../meta/kv.js';
 import type { HashInput } from './arguments.js';
 import type { LocatedStat } from './blob-client.js';
 import { resumed, verifiedWhole } from './blobs/download.js';
+import type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
+import type { GetOptions } from './directory-client.js';
+import type { FileClient } from './files/file-client.js';
 import { ManagingClient } from './managing-client.js';
-import type { ClientTransport } from './node-transport.js';
+import type { ClientTransport, TransportSettings } from './node-transport.js';
 import type { BlockClient } from './services/block-client.js';
 import type { EventClient } from './services/event-client.js';
 import type { StreamClient } from './services/stream-client.js';
+import type { SyncedTree, SyncOptions } from './sync/sync.js';
 import type { Traffic } from './transport/connect-options.js';
-import type { ReuseOptions } from './transport/delta-calls.js';
-import type { CallOptions, ReadOptions } from './transport/read-options.js';
-
-export interface GetOptions extends ReadOptions, ReuseOptions {
-  /**
-   * A local file that resembles the blob, such as an earlier version. Only the chunks that it lacks are fetched. It is
-   * ignored for a range, with `verify`, and if it cannot be read.
-   */
-  readonly like?: LocalFile | undefined;
-}
+import { totalTraffic } from './transport/link.js';
+import type { CallOptions } from './transport/read-options.js';
 
 export class CairnClient extends ManagingClient {
   readonly #connection: ClientTransport;
   readonly #clock: Clock;
   readonly #random: Random;
+  #files: FileClient | undefined;
 
   constructor(connection: ClientTransport, clock: Clock = systemClock, random: Random = systemRandom) {
     super({ connection, hashEngine });
@@ -37,17 +35,17 @@ export class CairnClient extends ManagingClient {
     this.#random = random;
   }
 
-  override get(blob: HashInput, options: GetOptions = {}): AsyncGenerator<Uint8Array> {
+  override get(blob: HashInput, options: GetOptions = {}): AsyncGenerator<Bytes> {
     const { like, verify } = options;
     const usesDelta = like !== undefined && !verify && this.#connection.deltas?.isEnabled;
     return usesDelta ? this.#getLike(blob, like, options) : super.get(blob, options);
   }
 
-  override bytes(blob: HashInput, options?: GetOptions): Promise<Uint8Array> {
+  override bytes(blob: HashInput, options?: GetOptions): Promise<Bytes> {
     return super.bytes(blob, options);
   }
 
-  async *#getLike(blob: HashInput, like: LocalFile, options: GetOptions): AsyncGenerator<Uint8Array> {
+  async *#getLike(blob: HashInput, like: LocalFile, options: GetOptions): AsyncGenerator<Bytes> {
     const { digest, range } = await this.resolve(blob, options);
     const { hash, size } = digest;
     const base = range.end - range.start === size ? await openLocalBase(like, size) : undefined;
@@ -59,11 +57,51 @@ export class CairnClient extends ManagingClient {
         ...{ content: { kind: 'blob', hash }, size, base, signal, onReused: options.onReused },
         rest: (start) => resumed(read, digest, { start, end: size }, signal),
       });
-      yield* verifiedWhole(pieces, hashEngine, digest);
+      yield* verifiedWhole(pieces, hashEngine, digest) as AsyncGenerator<Bytes>;
     } finally {
       release();
       await base.close();
     }
+  }
+
+  /**
+   * Stores a directory as a tree, and uploads only what the server lacks. Without `onProblem`, it fails at the first
+   * entry that is unreadable or that a tree cannot contain, and leaves the name unchanged.
+   */
+  async sync(directory: string, options: SyncOptions = {}): Promise<SyncedTree> {
+    const { signal, release } = this.pending.link(options.signal);
+    try {
+      const { sync } = await import('./sync/sync.js');
+      const like = options.like === undefined ? undefined : await this.rootOf(options.like, signal);
+      return await sync({ client: this, clock: this.#clock, signal, like }, directory, options);
+    } finally {
+      release();
+    }
+  }
+
+  /**
+   * Writes a tree, given as for `tree`, into a directory. Local edits are kept, and nothing outside the directory is
+   * changed. Without `onProblem`, it writes all that it can, and then throws the error of the first entry that it could
+   * not write. Checkouts into the same directory must not overlap.
+   */
+  async checkout(reference: HashInput, directory: string, options: CheckoutOptions = {}): Promise<CheckedOutTree> {
+    const { signal, release } = this.pending.link(options.signal);
+    try {
+      const { checkout } = await import('./checkout/checkout.js');
+      return await checkout({ client: this, signal }, await this.rootOf(reference, signal), directory, options);
+    } finally {
+      release();
+    }
+  }
+
+  /** Returns the client for named files. It has this client's addresses and options, and is closed with it. */
+  async files(): Promise<FileClient> {
+    const { FileClient } = await import('./files/file-client.js');
+    const options: TransportSettings = this.#connection.settings ?? { addresses: [] };
+    // To a FileClient, `true` means gzip for all content.
+    const compression = options.compression === true ? 'auto' : options.compression;
+    this.#files ??= new FileClient({ ...options, compression }, this.#clock, this.#random);
+    return this.#files;
   }
 
   /** Like `stat`, but also returns each blob's path on the server's disk. */
@@ -111,11 +149,16 @@ export class CairnClient extends ManagingClient {
 
   /** Returns the bytes that this client has sent and received so far, as they went over the wire. */
   traffic(): Traffic {
-    return this.#connection.traffic();
+    return totalTraffic([this.#connection, this.#files].flatMap((each) => each?.traffic() ?? []));
   }
 
   /** Returns the number of concurrent transfers that the server recommends. */
   recommendedConcurrency(): Promise<number> {
     return this.#connection.concurrency();
+  }
+
+  override close(): void {
+    super.close();
+    this.#files?.close();
   }
 }

@@ -1,16 +1,18 @@
 // The library's entry point for Node: `import { connect } from 'cairn'`. Browsers use browser.ts.
 
-export { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../base/digest.js';
+export { type BlobHash, type Digest, formatDigest, formatHash, parseHash, toDigest } from '../base/digest.js';
 export { CairnError, type ErrorCode } from '../base/errors.js';
 export type { TreeItem } from '../format/tree/tree-item.js';
 export type { DigestInput, HashInput } from './arguments.js';
 export type { PutOptions, PutResult, StoredStat, TreeCheck } from './blob-client.js';
 export type { PutItem, PutSummary } from './blobs/put-many.js';
 export type { StoredTree } from './blobs/stored-tree.js';
-export { CairnClient, type GetOptions } from './cairn-client.js';
+export { CairnClient } from './cairn-client.js';
+export type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
 export { connect } from './connect.js';
 export type { BytesInput, ContentInput } from './content-argument.js';
 export { digestBlob } from './digest-blob.js';
+export type { GetOptions } from './directory-client.js';
 export type { UploadFileOptions } from './files/basic-file-client.js';
 export type { BatchDownloaded, BatchUploaded } from './files/batch.js';
 export { FileClient, type FileClientOptions } from './files/file-client.js';
@@ -31,6 +33,7 @@ export type {
   RetentionClient,
 } from './services/retention-client.js';
 export type { FollowedRecord, StreamClient, StreamStatus } from './services/stream-client.js';
+export type { SyncedTree, SyncOptions } from './sync/sync.js';
 export type { CompressionMode, ConnectOptions, Traffic } from './transport/connect-options.js';
 export type { BaseInput } from './transport/delta-calls.js';
 export type { ReadOptions } from './transport/read-options.js';

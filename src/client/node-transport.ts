@@ -26,7 +26,13 @@ import { Link, totalTraffic } from './transport/link.js';
 import { isIdempotent } from './transport/methods.js';
 import { TransportLease } from './transport-lease.js';
 
+export interface TransportSettings extends ConnectOptions {
+  readonly addresses: readonly string[];
+}
+
 export interface ClientTransport extends BlobConnection, GrpcCalls {
+  /** What the transport was opened with. Absent between the nodes of a cluster. */
+  readonly settings?: TransportSettings;
   readonly deltas?: Deltas<DeltaClient> | undefined;
   traffic(): Traffic;
 }
@@ -56,6 +62,7 @@ export function openNodeTransport(
     });
   let deltaClient: Promise<DeltaClient> | undefined;
   const transport: ClientTransport = {
+    settings: { ...options, addresses: [urls].flat(), retryCount, retryIntervalMilliseconds },
     url: urlOf(checkedAddressOf([urls].flat()[0]!)),
     call: (method, envelope, signal, check) => {
       const attempt = async ({ calls }: Server) => {

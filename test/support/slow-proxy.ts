@@ -5,6 +5,8 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 export interface SlowProxy {
   readonly url: string;
   bytesPerSecond: number;
+  /** The bytes that clients have sent. */
+  sentBytes: number;
   close(): Promise<void>;
 }
 
@@ -17,6 +19,7 @@ export async function startSlowProxy(targetUrl: string, bytesPerSecond: number):
     from.on('error', () => {}).on('close', () => to.destroySoon());
     from.on('data', async (bytes) => {
       from.pause();
+      if (direction === 'up') proxy.sentBytes += bytes.length;
       // In short pieces, so that a message arrives gradually.
       for (let start = 0; start < bytes.length && !to.destroyed; start += 16_384) {
         const piece = bytes.subarray(start, start + 16_384);
@@ -38,6 +41,7 @@ export async function startSlowProxy(targetUrl: string, bytesPerSecond: number):
   const proxy: SlowProxy = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     bytesPerSecond,
+    sentBytes: 0,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

@@ -1,22 +1,23 @@
 // cairn checkout: writes a tree into a directory. The whole tree is validated before anything is written. Files are
 // compared by size and BLAKE3 hash, never by time alone, and only those that differ are replaced. Each file is verified
 // and then renamed into place, so a checkout can be interrupted and rerun; the next run deletes stale temporary files.
-// Nothing outside the directory is modified: see safe-directory.ts and place-entry.ts. Concurrent checkouts into one
+// Nothing outside the directory is modified: see client/checkout/safe-directory.ts. Concurrent checkouts into one
 // directory are not supported.
 
 import type { Command } from 'commander';
-import { formatHash, hashHex } from '../../base/digest.js';
+import { type BlobHash, formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { treeSource } from '../../client/blobs/tree-source.js';
-import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
+import { type CheckoutContext, type CheckoutSum, checkoutInto } from '../../client/checkout/checkout-directory.js';
+import type { CheckoutFlags } from '../../client/checkout/checkout-guard.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
 import { addDeltaOption } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
-import { addExcludeOptions } from '../sync/sync-excludes.js';
-import { count, formatBytes } from '../terminal/format.js';
-import { type CheckoutSum, checkoutInto } from './checkout-directory.js';
-import type { CheckoutFlags } from './checkout-guard.js';
+import { addExcludeOptions, type ExcludeFlags, readExcludes } from '../sync/exclude-options.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
+
+type Flags = CheckoutFlags & ExcludeFlags;
 
 export function addCheckoutCommand(program: Command): void {
   const command = addClientCommand(program, 'checkout', {
@@ -38,15 +39,12 @@ export function addCheckoutCommand(program: Command): void {
   addExcludeOptions(addDeltaOption(command), 'neither write nor delete').action(withContext(checkout));
 }
 
-async function checkout(context: CommandContext, text: string, directory: string, flags: CheckoutFlags): Promise<void> {
-  const { client, signal, clock } = context;
+async function checkout(context: CommandContext, text: string, directory: string, flags: Flags): Promise<void> {
+  const { client, clock } = context;
   const startedAt = clock.monotonic();
   const meter = new TransferMeter(client, 'received');
   const tree = await treeOf(context, text);
-  const reader = await TreeReader.open(withNodeCache(treeSource(client, signal)), tree);
-  // Validate the whole tree first.
-  for await (const _ of reader.items());
-  const sum = await checkoutInto(context, { tree, reader }, directory, flags, meter.onReused);
+  const sum = await checkoutAndReport(context, tree, directory, flags, meter);
   const seconds = (clock.monotonic() - startedAt) / 1000;
   const transfer = meter.counts();
   if (context.json)
@@ -54,19 +52,33 @@ async function checkout(context: CommandContext, text: string, directory: string
   else context.log(summary(sum, meter, seconds, flags));
 }
 
-/** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */
-function withNodeCache(source: NodeSource): NodeSource {
-  const nodes = new Map<string, Uint8Array>();
-  let bytes = 0;
-  return async (hash) => {
-    const name = hashHex(hash);
-    const node = nodes.get(name) ?? (await source(hash));
-    if (node !== undefined && !nodes.has(name) && bytes + node.length <= limits.rememberedNodesBytesMax) {
-      nodes.set(name, node);
-      bytes += node.length;
-    }
-    return node;
+async function checkoutAndReport(
+  context: CommandContext,
+  tree: BlobHash,
+  directory: string,
+  flags: Flags,
+  { onReused }: TransferMeter,
+): Promise<CheckoutSum> {
+  const { client, signal, json, output, log, fail } = context;
+  let keptCount = 0;
+  const reporting: CheckoutContext = {
+    ...{ client, signal, onReused },
+    startProgress: () => context.startProgress('checkout'),
+    onProblem: (path, error) => fail(error, { path }),
+    onWarning: (message) => log(`warning: ${message}`),
+    onPreview: (path, action) => output.line(json ? JSON.stringify({ action, path }) : `${action} ${formatPath(path)}`),
+    onKept: (path, isExcluded) => {
+      if (++keptCount > limits.keptPathsShownCountMax) return;
+      const why = isExcluded
+        ? 'it is excluded or contains excluded entries; see --delete-excluded'
+        : 'it was created or edited locally; --force replaces it';
+      fail(new CairnError('failed_precondition', `${formatPath(path)} was not replaced: ${why}`), { path });
+    },
   };
+  const sum = await checkoutInto(reporting, tree, directory, flags, await readExcludes(flags));
+  const more = keptCount - limits.keptPathsShownCountMax;
+  if (more > 0) log(`${count(more, 'more entry was', 'more entries were')} not replaced`);
+  return sum;
 }
 
 function summary(sum: CheckoutSum, meter: TransferMeter, seconds: number, { dryRun }: CheckoutFlags): string {

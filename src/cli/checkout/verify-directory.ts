@@ -3,18 +3,18 @@
 import { formatHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
+import { foldsCase } from '../../client/checkout/case-folding.js';
+import { compare } from '../../client/checkout/compare-tree.js';
+import type { Difference, Examined } from '../../client/checkout/entry-worker.js';
+import { EntryWorkers } from '../../client/checkout/entry-workers.js';
+import { type EntryKind, SafeDirectory } from '../../client/checkout/safe-directory.js';
+import { type Place, walkBeside } from '../../client/checkout/tree-walk.js';
+import { unreadable } from '../../client/local/file-chunks.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import type { CommandContext } from '../command/command-context.js';
 import { treeOf } from '../command/tree-argument.js';
 import { exitCodes } from '../terminal/exit-codes.js';
-import { unreadable } from '../terminal/file-chunks.js';
 import { count, formatPath } from '../terminal/format.js';
-import { foldsCase } from './case-folding.js';
-import { compare } from './compare-tree.js';
-import type { Difference, Examined } from './entry-worker.js';
-import { EntryWorkers } from './entry-workers.js';
-import { type EntryKind, SafeDirectory } from './safe-directory.js';
-import { type Place, walkBeside } from './tree-walk.js';
 
 /** Prints every difference, and sets the exit code `different` if there is one. */
 export async function verifyDirectory(context: CommandContext, tree: string, directory: string): Promise<void> {
@@ -32,10 +32,12 @@ class Verification {
   async run(text: string, directory: string): Promise<void> {
     const { client, signal, clock } = this.context;
     const startedAt = clock.monotonic();
+    let root: SafeDirectory | undefined;
     try {
       const tree = await treeOf(this.context, text);
       const reader = await TreeReader.open(treeSource(client, signal), tree);
-      await this.#compare(reader, openRoot(directory));
+      root = openRoot(directory);
+      await this.#compare(reader, root);
       const seconds = (clock.monotonic() - startedAt) / 1000;
       this.context.log(
         `${count(reader.itemCount, 'entry', 'entries')}: ${count(this.#differences, 'difference', 'differences')}, ` +
@@ -44,7 +46,7 @@ class Verification {
       );
     } finally {
       await this.#workers.close();
-      SafeDirectory.closeAll();
+      root?.closeAll();
     }
   }
 

@@ -4,14 +4,14 @@
 import type { Command, CommandOptions } from 'commander';
 import { type Clock, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { escapeControls } from '../../base/escape-controls.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
-import { escapeControls } from '../terminal/escape-controls.js';
+import { unwritable } from '../../client/local/unwritable.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { isStandardOutput, openOutput, standardOutput } from '../terminal/open-output.js';
 import { isBrokenPipe, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
-import { unwritable } from '../terminal/unwritable.js';
 import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
 import { addCommand, type CommandHelp, globalOptionsHeading } from './help.js';
 

@@ -6,10 +6,10 @@ import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
+import { unreadable } from '../../client/local/file-chunks.js';
+import { replacePrivateFile } from '../../client/local/private-file.js';
+import { unwritable } from '../../client/local/unwritable.js';
 import { addressOf } from '../../client/transport/address.js';
-import { unreadable } from '../terminal/file-chunks.js';
-import { replacePrivateFile } from '../terminal/private-file.js';
-import { unwritable } from '../terminal/unwritable.js';
 
 export interface SavedLogin {
   readonly user: string;

@@ -7,8 +7,8 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { CairnClient } from '../../client/cairn-client.js';
+import { hashFile } from '../../client/local/hash-file.js';
 import { writeWhole } from '../terminal/write-whole.js';
-import { hashFile } from './hash-worker.js';
 
 export interface FileDownload {
   readonly client: CairnClient;

@@ -10,7 +10,7 @@ import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
-import { unreadable } from '../terminal/file-chunks.js';
+import { unreadable } from '../../client/local/file-chunks.js';
 import { type HashOutcome, hashPaths } from './hash-worker.js';
 
 /** A display name, and the path to read. */
@@ -62,7 +62,7 @@ export class FileHasher {
   }
 
   async #startPool(): Promise<Piscina<readonly string[], HashOutcome[]>> {
-    const { startWorkers } = await import('../command/worker-pool.js');
+    const { startWorkers } = await import('../../client/local/worker-pool.js');
     return startWorkers(new URL('./hash-worker.js', import.meta.url), this.#threads, 'hashPaths');
   }
 

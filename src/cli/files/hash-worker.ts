@@ -2,9 +2,8 @@
 // files use big reads that overlap with hashing.
 
 import { closeSync, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
-import type { Digest } from '../../base/digest.js';
-import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
-import { fileChunks } from '../terminal/file-chunks.js';
+import { hashFile } from '../../client/local/hash-file.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
 
 export type HashOutcome = HashedBytes | { readonly failure: string };
 
@@ -39,18 +38,6 @@ async function hashLarge(path: string): Promise<HashedBytes> {
 
 function isOther(before: Stats, after: Stats): boolean {
   return before.size !== after.size || before.mtimeMs !== after.mtimeMs || before.ino !== after.ino;
-}
-
-/** Hashes a file of any size, up to the length that it had when it was opened. */
-export async function hashFile(path: string): Promise<Digest> {
-  const hasher = createHasher();
-  try {
-    for await (const chunk of fileChunks(path)) hasher.update(chunk);
-  } catch (error) {
-    hasher.discard();
-    throw error;
-  }
-  return hasher.digest();
 }
 
 /** Undefined if the file turns out not to be small. */

@@ -1,7 +1,7 @@
 // Opens a command's input: a file, or standard input.
 
 import { open } from 'node:fs/promises';
-import { unreadable } from '../terminal/file-chunks.js';
+import { unreadable } from '../../client/local/file-chunks.js';
 
 /** Throws `failed_precondition` if there is no such file, before anything is sent. */
 export async function openInput(path: string | undefined): Promise<AsyncIterable<Buffer>> {

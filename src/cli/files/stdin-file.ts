@@ -5,11 +5,7 @@ import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
-
-export interface TemporaryFile {
-  readonly path: string;
-  remove(): Promise<void>;
-}
+import type { TemporaryFile } from '../../client/local/copy-file.js';
 
 export async function spoolStdin(signal: AbortSignal): Promise<TemporaryFile> {
   const directory = await makeScratchDirectory();

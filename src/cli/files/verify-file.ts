@@ -2,14 +2,14 @@
 
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { fileChunks } from '../../client/local/file-chunks.js';
+import { hashFile } from '../../client/local/hash-file.js';
 import { SliceDecoder } from '../../lib/blake3/slice/slice-decoder.js';
 import { SubtreeHasher } from '../../lib/blake3/slice/subtree-hasher.js';
 import type { CommandContext } from '../command/command-context.js';
 import type { GivenRange } from '../command/range-argument.js';
-import { fileChunks } from '../terminal/file-chunks.js';
 import { digestJson, formatPath } from '../terminal/format.js';
 import type { NamedFile } from './hash-files.js';
-import { hashFile } from './hash-worker.js';
 import { writePieces } from './write-pieces.js';
 
 /** Throws `corrupt` if the file has another digest. */

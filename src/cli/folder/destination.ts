@@ -16,7 +16,7 @@ import {
 import { dirname, posix, sep } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
-import { unwritable } from '../terminal/unwritable.js';
+import { unwritable } from '../../client/local/unwritable.js';
 
 export class Destination {
   /** The relative paths that are known to be real directories. */

@@ -8,9 +8,9 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { UploadFileOptions } from '../../client/files/basic-file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
+import { unreadable } from '../../client/local/file-chunks.js';
+import { readSmallFile } from '../../client/local/small-file.js';
 import { warnChanged } from '../files/changed-file.js';
-import { readSmallFile } from '../files/small-file.js';
-import { unreadable } from '../terminal/file-chunks.js';
 import { formatPath } from '../terminal/format.js';
 import type { FilePair, FolderTransfer } from './folder-transfer.js';
 

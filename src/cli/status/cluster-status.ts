@@ -2,10 +2,10 @@
 
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
+import { escapeControls } from '../../base/escape-controls.js';
 import { limits } from '../../base/limits.js';
 import type { ServerClusterInfo } from '../../client/services/cluster-client.js';
 import type { CommandContext } from '../command/command-context.js';
-import { escapeControls } from '../terminal/escape-controls.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines } from './problems.js';

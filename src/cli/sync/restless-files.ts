@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { statFile } from './file-stats.js';
+import { statFile } from '../../client/sync/file-stats.js';
 
 export class RestlessFiles {
   /** When each file was last stored, by path. */

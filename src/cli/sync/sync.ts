@@ -9,23 +9,24 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
+import { syncWithName } from '../../client/sync/named-sync.js';
+import { realDirectory } from '../../client/sync/real-directory.js';
+import { saveExcludes } from '../../client/sync/saved-excludes.js';
+import { statCachePath } from '../../client/sync/stat-cache.js';
+import type { Excludes } from '../../client/sync/sync-excludes.js';
+import { SyncReader } from '../../client/sync/sync-reader.js';
+import { type SyncDeps, type SyncResult, syncDirectory } from '../../client/sync/sync-run.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { treeOf } from '../command/tree-argument.js';
 import { addDeltaOption, likeOf } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
-import { unreadable } from '../terminal/file-chunks.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
-import { syncWithName } from './named-sync.js';
+import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { RestlessFiles } from './restless-files.js';
-import { saveExcludes } from './saved-excludes.js';
-import { statCachePath } from './stat-cache.js';
-import { addExcludeOptions, type ExcludeFlags, type Excludes, readExcludes } from './sync-excludes.js';
-import { SyncReader } from './sync-reader.js';
 import { SyncReports } from './sync-reports.js';
-import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly name?: string;
@@ -209,16 +210,6 @@ function isFile(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-function realDirectory(name: string): string {
-  try {
-    const directory = realpathSync(name);
-    if (statSync(directory).isDirectory()) return directory;
-  } catch (error) {
-    throw unreadable(name, error);
-  }
-  throw new CairnError('failed_precondition', `${name} is not a directory`);
 }
 
 /** cairn sync --dry-run: hashes the files and queries the server for missing blobs, but uploads nothing. */

@@ -9,7 +9,7 @@ import { isatty, WriteStream } from 'node:tty';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { unwritable } from './unwritable.js';
+import { unwritable } from '../../client/local/unwritable.js';
 
 /** Avoids `process.stdout` for files, where it treats a short write as complete. */
 export function standardOutput(): Writable {

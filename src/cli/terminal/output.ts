@@ -3,8 +3,8 @@
 
 import type { Writable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
+import { escapeControls } from '../../base/escape-controls.js';
 import { limits } from '../../base/limits.js';
-import { escapeControls } from './escape-controls.js';
 
 export class Output {
   readonly isTerminal: boolean;

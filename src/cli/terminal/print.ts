@@ -1,9 +1,9 @@
 // Prints the output of commands that need no client, such as help.
 
+import { unwritable } from '../../client/local/unwritable.js';
 import { exitCodes } from './exit-codes.js';
 import { standardOutput } from './open-output.js';
 import { isBrokenPipe, Output } from './output.js';
-import { unwritable } from './unwritable.js';
 
 /** Writes text to standard output. Ends the process if that fails. */
 export async function print(text: string): Promise<void> {

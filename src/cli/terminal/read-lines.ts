@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs';
 import { TextDecoder } from 'node:util';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { unreadable } from './file-chunks.js';
+import { unreadable } from '../../client/local/file-chunks.js';
 import { formatPath } from './format.js';
 
 const shownBytesMax = 60;

@@ -9,7 +9,7 @@ import { pipeline } from 'node:stream/promises';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
-import { unwritable } from './unwritable.js';
+import { unwritable } from '../../client/local/unwritable.js';
 
 /** Writes and closes `file`, which is at `path` in the meantime. */
 export type FileWork = (file: FileHandle, path: string) => Promise<void>;

@@ -1,5 +1,6 @@
 // Read access to a directory tree on a server. Tree nodes and whole files are verified against their digests.
 
+import type { Bytes } from '../../base/bytes.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { diffTrees, type TreeChange } from '../../format/tree/diff-trees.js';
@@ -7,11 +8,12 @@ import { listDirectoryItems } from '../../format/tree/list-directory.js';
 import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { type ItemsOptions, TreeReader } from '../../format/tree/tree-reader.js';
+import { type HashInput, hashArgument } from '../arguments.js';
 import type { ReadOptions } from '../transport/read-options.js';
 import { type NodeReads, treeSource } from './tree-source.js';
 
 interface TreeReads extends NodeReads {
-  get(digest: Digest, options: ReadOptions): AsyncGenerator<Uint8Array>;
+  get(digest: Digest, options: ReadOptions): AsyncGenerator<Bytes>;
 }
 
 export class StoredTree {
@@ -57,15 +59,15 @@ export class StoredTree {
   }
 
   /** Lists the differences from an earlier tree in path order. Shared subtrees are not read. */
-  changesSince(earlier: BlobHash, { signal }: Pick<ReadOptions, 'signal'> = {}): AsyncGenerator<TreeChange> {
-    return diffTrees(treeSource(this.#client, signal), earlier, this.hash);
+  changesSince(earlier: HashInput, { signal }: Pick<ReadOptions, 'signal'> = {}): AsyncGenerator<TreeChange> {
+    return diffTrees(treeSource(this.#client, signal), hashArgument(earlier, 'earlier'), this.hash);
   }
 
   /**
    * Streams the file at `path`, following symlinks. Throws `not_found` if it does not exist, `failed_precondition` if
    * it is a directory, and otherwise fails like the client's `get`.
    */
-  async *read(path: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+  async *read(path: string, options: ReadOptions = {}): AsyncGenerator<Bytes> {
     const place = await this.find(path);
     if (place === undefined) throw new CairnError('not_found', `${JSON.stringify(path)} not found in the tree`);
     if (place.kind !== 'file') throw new CairnError('failed_precondition', `${JSON.stringify(path)} is a directory`);

@@ -1,6 +1,6 @@
 // The file client for browsers.
 
-import { concatBytes } from '../../base/bytes.js';
+import { type Bytes, concatBytes } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
 import { parseHash } from '../../base/digest.js';
 import { systemRandom } from '../../base/random.js';
@@ -34,10 +34,10 @@ export class FileClient extends BasicFileClient {
   }
 
   /** Throws `not_found` if the file or version does not exist, `out_of_range` if `start` is past its end. */
-  async download(fileId: string, options?: DownloadFileOptions): Promise<Uint8Array> {
+  async download(fileId: string, options?: DownloadFileOptions): Promise<Bytes> {
     const pieces: Uint8Array[] = [];
     for await (const piece of this.downloadStream(fileId, options)) pieces.push(piece);
-    return concatBytes(pieces);
+    return concatBytes(pieces) as Bytes;
   }
 
   /**

@@ -3,6 +3,7 @@
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
+import type { Bytes } from '../../base/bytes.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -345,7 +346,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /** Like `downloadStream`, but returns the content in one buffer. */
-  async download(fileId: string, options?: DownloadFileOptions): Promise<Buffer> {
+  async download(fileId: string, options?: DownloadFileOptions): Promise<Buffer & Bytes> {
     const pieces: Uint8Array[] = [];
     const body = await this.downloadStream(fileId, options);
     for await (const piece of piecesOf(body, options?.signal)) pieces.push(piece);

@@ -1,9 +1,10 @@
 // The client for the settings of namespaces, and for signed links.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { BlobHash, Digest } from '../../base/digest.js';
+import { isHashText } from '../../base/digest.js';
 import type { NamespaceSettings } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
+import { type DigestInput, digestArgument, type HashInput, hashArgument } from '../arguments.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 
@@ -18,12 +19,12 @@ export interface NamespaceInfo extends NamespaceSettings {
 
 /** What a link reads, or the one blob that it uploads. A link stays on the version that it was made for. */
 export type LinkTarget =
-  | { readonly blob: BlobHash }
+  | { readonly blob: HashInput }
   /** A file's id or name. */
   | { readonly file: string; readonly version?: number | undefined }
   /** A tree's digest, or a name such as `docs` or `docs@3`. */
-  | { readonly tree: BlobHash | string }
-  | { readonly upload: Digest };
+  | { readonly tree: HashInput }
+  | { readonly upload: DigestInput };
 
 export interface Link {
   /** A secret: anyone with it can use the link. */
@@ -72,16 +73,17 @@ export class AccessClient {
 }
 
 function targetMessage(target: LinkTarget) {
-  if ('blob' in target) return { case: 'blob', value: target.blob } as const;
+  if ('blob' in target) return { case: 'blob', value: hashArgument(target.blob, 'blob') } as const;
   if ('file' in target)
     return { case: 'file', value: { name: target.file, version: BigInt(target.version ?? 0) } } as const;
   if ('upload' in target) {
-    return { case: 'upload', value: { hash: target.upload.hash, sizeBytes: BigInt(target.upload.size) } } as const;
+    const { hash, size } = digestArgument(target.upload, 'upload');
+    return { case: 'upload', value: { hash, sizeBytes: BigInt(size) } } as const;
   }
   const { tree } = target;
-  return typeof tree === 'string'
+  return typeof tree === 'string' && !isHashText(tree)
     ? ({ case: 'treeName', value: tree } as const)
-    : ({ case: 'tree', value: tree } as const);
+    : ({ case: 'tree', value: hashArgument(tree, 'tree') } as const);
 }
 
 export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings {

@@ -1,7 +1,6 @@
 // The client for ClusterService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { Condition, HealthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
@@ -16,6 +15,7 @@ import {
   ReplicaRole,
 } from '../../gen/cairn/v1/cluster_service_pb.js';
 import { Health, HealthCheckResponse_ServingStatus as ServingStatus } from '../../gen/grpc/health/v1/health_pb.js';
+import { arrayArgument, type HashInput, hashArgument } from '../arguments.js';
 import { toCairnError } from '../transport/error-codes.js';
 import { inRunsOf } from '../transport/wire.js';
 
@@ -137,9 +137,9 @@ export class ClusterClient {
   }
 
   /** Returns the replicas of each blob, in order. */
-  async locate(hashes: readonly BlobHash[], signal?: AbortSignal): Promise<ServerReplica[][]> {
+  async locate(hashes: readonly HashInput[], signal?: AbortSignal): Promise<ServerReplica[][]> {
     const found: ServerReplica[][] = [];
-    for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
       const { blobs } = await called(this.#service.locateReplicas({ hashes: [...run] }, signal && { signal }));
       found.push(...blobs.map(({ replicas }) => replicas.map(decodeReplica)));
     }

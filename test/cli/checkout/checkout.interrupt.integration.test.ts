@@ -4,8 +4,8 @@ import { chmod, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { isTemporaryName } from '../../../src/cli/checkout/place-entry.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { isTemporaryName } from '../../../src/client/checkout/place-entry.js';
 import {
   type CairnServerProcess,
   finished,

@@ -1,5 +1,5 @@
 // This program syncs or checks out a named tree, and prints its digest: go-content sync|checkout NAME DIRECTORY.
-// It and its tests use the server in CAIRN_SERVER, which sdk-go-content.system.test.ts starts.
+// It and its tests use the server in CAIRN_SERVER.
 package main
 
 import (
@@ -20,7 +20,7 @@ func main() {
 		return
 	}
 	tree := must(store.FindTree(ctx, name))
-	check(store.Checkout(ctx, tree.Hash, directory, cas.CheckoutOptions{}))
+	check(store.Checkout(ctx, tree.Hash, directory, cas.CheckoutOptions{Overwrite: true}))
 	fmt.Println(tree.Hash)
 }
 

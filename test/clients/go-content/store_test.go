@@ -66,10 +66,6 @@ func TestSmallEditsSendLittle(t *testing.T) {
 			id := must(f.UploadFile(ctx, "edited", bytes.NewReader(content), client.UploadOptions{}))
 			return func() []byte { return must(f.files.Download(ctx, id)) }
 		},
-		"tree": func(content []byte) func() []byte {
-			tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cas.SyncOptions{Name: "edited"}))
-			return func() []byte { return must(f.Get(ctx, must(f.ReadTree(ctx, tree.Hash))[0].Digest.Hash)) }
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			content := noise(t, 8_000_000)

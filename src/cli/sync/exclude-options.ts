@@ -1,0 +1,30 @@
+// The flags that give exclude patterns.
+
+import type { Command } from 'commander';
+import { Excludes } from '../../client/sync/sync-excludes.js';
+import { openText, readLines } from '../terminal/read-lines.js';
+
+export interface ExcludeFlags {
+  readonly exclude?: readonly string[];
+  readonly excludeFrom?: readonly string[];
+}
+
+/** `effect` is what the command does with a matching entry, for the help text. */
+export function addExcludeOptions(command: Command, effect: string): Command {
+  const append = (value: string, before: readonly string[] = []) => [...before, value];
+  return command
+    .option(
+      '--exclude <pattern>',
+      `${effect} entries that match this .gitignore pattern; ./name means /name; repeatable`,
+      append,
+    )
+    .option('--exclude-from <file>', 'read exclude patterns from this file; repeatable', append);
+}
+
+/** Undefined if nothing is excluded. Patterns from files come first, because later patterns win. */
+export async function readExcludes({ exclude = [], excludeFrom = [] }: ExcludeFlags): Promise<Excludes | undefined> {
+  if (exclude.length === 0 && excludeFrom.length === 0) return undefined;
+  const patterns: string[] = [];
+  for (const file of excludeFrom) for await (const { text } of readLines(openText(file))) patterns.push(text);
+  return new Excludes([...patterns, ...exclude]);
+}

@@ -1,0 +1,405 @@
+// One checkout run: creates directories, compares existing entries with the tree, writes those that differ and deletes
+// extra ones if requested. Conflicting entries that Cairn did not write are kept and reported. A dry run makes the same
+// decisions but only reports them.
+
+import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { formatPath } from '../../base/escape-controls.js';
+import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import type { TreeReader } from '../../format/tree/tree-reader.js';
+import { treeSource } from '../blobs/tree-source.js';
+import type { DirectoryClient } from '../directory-client.js';
+import { unwritable } from '../local/unwritable.js';
+import { readSavedExcludes } from '../sync/saved-excludes.js';
+import type { Excludes } from '../sync/sync-excludes.js';
+import { foldsCase } from './case-folding.js';
+import { CheckoutBases } from './checkout-bases.js';
+import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
+import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
+import { CheckoutWriter } from './checkout-writer.js';
+import { type Compared, compare } from './compare-tree.js';
+import type { Difference, Examined } from './entry-worker.js';
+import { EntryWorkers } from './entry-workers.js';
+import { openValidTree } from './open-valid-tree.js';
+import { changeAttributes, isTemporaryName, placeSymlink, removeTemporary, temporaryName } from './place-entry.js';
+import { PreservedEntries } from './preserved-entries.js';
+import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
+import { type Extra, type Place, walkBeside } from './tree-walk.js';
+
+export interface CheckoutSum {
+  /** Number of files, links and empty directories in the tree. `bytes` is the total size of its files. */
+  readonly entries: number;
+  readonly bytes: number;
+  written: number;
+  bytesWritten: number;
+  /** Entries whose mode was corrected in place. */
+  modesChanged: number;
+  /** Entries whose modification time alone was corrected. */
+  timesChanged: number;
+  unchanged: number;
+  /** Entries not in the tree that were deleted (`removed`) or left (`extra`). A directory counts once. */
+  removed: number;
+  extra: number;
+  /** Conflicting local entries that were not overwritten. */
+  kept: number;
+  /** Tree entries skipped by `--exclude`, plus excluded local entries that `--delete` skipped. */
+  excluded: number;
+  failed: number;
+}
+
+export type CheckoutAction = 'write' | 'replace' | 'mode' | 'time' | 'remove';
+
+interface Progress {
+  expect(bytes: number): void;
+  advance(bytes: number): void;
+  stop?(): void;
+}
+
+export interface CheckoutContext {
+  readonly client: DirectoryClient;
+  readonly signal: AbortSignal;
+  startProgress(): Progress;
+  onReused(bytes: number): void;
+  onWarning(message: string): void;
+  /** Called for an entry that could not be written or deleted. */
+  onProblem(path: string, error: CairnError): void;
+  /** Called for a conflicting entry that may not be replaced. */
+  onKept(path: string, isExcluded: boolean): void;
+  /** Called in a dry run for each change. */
+  onPreview(path: string, action: CheckoutAction): void;
+}
+
+/** Reports per-entry errors to the context and continues. Rejects on any other error. */
+export async function checkoutInto(
+  context: CheckoutContext,
+  tree: BlobHash,
+  path: string,
+  flags: CheckoutFlags,
+  excludes: Excludes | undefined,
+): Promise<CheckoutSum> {
+  const { client, signal, onWarning } = context;
+  const reader = await openValidTree(treeSource(client, signal), tree);
+  const concurrency = await client.recommendedConcurrency();
+  async function* filtered(onExcluded?: (item: TreeItem) => void) {
+    for await (const item of reader.items()) {
+      if (excludes?.isExcluded(item.path, item.kind === 'directory')) onExcluded?.(item);
+      else yield item;
+    }
+  }
+  const items = excludes === undefined ? () => reader.items() : filtered;
+  const root = openRoot(path, flags);
+  try {
+    const directory = root === undefined ? resolve(path) : realpathSync(path);
+    const preserved = new PreservedEntries(
+      [excludes, flags.deleteExcluded ? undefined : readSavedExcludes(directory)],
+      flags.dryRun === true,
+    );
+    const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
+    const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record });
+    await checkout.run().finally(() => checkout.close());
+    return checkout.sum;
+  } finally {
+    root?.closeAll();
+  }
+}
+
+interface CheckoutDeps {
+  readonly context: CheckoutContext;
+  /** Undefined in a dry run if the directory does not exist. */
+  readonly root: SafeDirectory | undefined;
+  readonly concurrency: number;
+  readonly flags: CheckoutFlags;
+  readonly reader: TreeReader;
+  /** The items of the tree that are not excluded. */
+  readonly items: (onExcluded: (item: TreeItem) => void) => AsyncIterable<TreeItem>;
+  readonly preserved: PreservedEntries;
+  readonly record: CheckoutRecord;
+}
+
+class Checkout {
+  readonly sum: CheckoutSum;
+  readonly #workers = new EntryWorkers();
+  readonly #bases: CheckoutBases;
+  readonly #writer: CheckoutWriter;
+  readonly #progress: Progress;
+  readonly #guard: CheckoutGuard;
+  /** Paths where the directory still differs from the tree. */
+  readonly #kept = new Set<string>();
+  #hasBegun = false;
+
+  constructor(private readonly deps: CheckoutDeps) {
+    const { context, root, concurrency, flags, reader, record } = deps;
+    const { itemCount: entries, fileBytes: bytes } = reader;
+    const counts = {
+      written: 0,
+      bytesWritten: 0,
+      modesChanged: 0,
+      timesChanged: 0,
+      unchanged: 0,
+      removed: 0,
+      extra: 0,
+      kept: 0,
+      excluded: 0,
+      failed: 0,
+    };
+    this.sum = { entries, bytes, ...counts };
+    this.#guard = new CheckoutGuard(flags, record, this.#workers);
+    this.#progress = context.startProgress();
+    this.#progress.expect(bytes);
+    this.#bases = new CheckoutBases(root);
+    this.#writer = new CheckoutWriter({
+      bases: this.#bases,
+      client: context.client,
+      workers: this.#workers,
+      concurrency,
+      signal: context.signal,
+      onReused: context.onReused,
+      onPlaced: (item) => this.#wrote(item),
+      onFailed: ({ path }, error) => {
+        this.sum.failed++;
+        this.#kept.add(path);
+        context.onProblem(path, error);
+      },
+    });
+  }
+
+  async run(): Promise<void> {
+    const { context, root, flags, record, items } = this.deps;
+    const onExcluded = (item: TreeItem) => {
+      this.sum.excluded++;
+      if (item.kind === 'file') this.#progress.advance(item.digest.size);
+    };
+    const steps = walkBeside(items(onExcluded), {
+      root,
+      foldsCase: root !== undefined && (foldsCase(root) ?? (!flags.dryRun && probeCase(root))),
+      enter: (parent, name, path, existing) => this.#enter(parent, name, path, existing),
+      respell: (directory, from, to) => {
+        if (!flags.dryRun) renameSync(entryPath(directory.path, from), entryPath(directory.path, to));
+      },
+      fail: context.onProblem,
+    });
+    for await (const batch of compare(steps, this.#workers, context.signal)) {
+      const verdicts = await this.#judge(batch);
+      for (const step of batch) {
+        if (step === 'pause') await this.#writer.flush();
+        else if ('extra' in step) await this.#settleExtra(step.extra);
+        else await this.#settle(step.place, step.found, verdicts.get(step.place));
+      }
+    }
+    await this.#writer.flush();
+    if (!flags.dryRun) await record.finish(this.#kept);
+  }
+
+  /** Call before every change to the directory. */
+  async #beginChanges(): Promise<void> {
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    const { record, flags } = this.deps;
+    await record.begin();
+    await this.#bases.begin(record.removedFiles(), flags.delete === true);
+  }
+
+  /** Decides for each conflicting entry whether it may be replaced. */
+  async #judge(batch: readonly Compared[]): Promise<ReadonlyMap<Place, Verdict>> {
+    const places = batch.flatMap((step) => {
+      if (step === 'pause' || 'extra' in step || step.place.item.kind === 'directory') return [];
+      const { place, found } = step;
+      const isSame = !('failure' in found) && found.every((difference) => difference === 'mode');
+      return isSame || place.existing === undefined || place.directory === undefined ? [] : [place];
+    });
+    if (places.length === 0) return new Map();
+    const entries = places.map(({ item, name, directory, existing }) => {
+      return { item, found: { directory: directory!, name, path: item.path, kind: existing! } };
+    });
+    const verdicts = await this.#guard.judge(entries);
+    return new Map(places.map((place, i) => [place, this.#unlessPreserved(entries[i]!.found, verdicts[i]!)]));
+  }
+
+  #unlessPreserved(found: Extra, verdict: Verdict): Verdict {
+    try {
+      if (!this.deps.preserved.isAtOrBelow(found)) return verdict;
+    } catch {
+      // An unreadable directory may contain excluded entries.
+    }
+    return { mayReplace: false, stamp: undefined, isExcluded: true };
+  }
+
+  /** Waits for writes in flight, so that no temporary file is left behind. */
+  async close(): Promise<void> {
+    await this.#writer.flush().catch(() => {});
+    this.#progress.stop?.();
+    await this.#bases.close();
+    await this.#workers.close();
+  }
+
+  async #enter(
+    parent: SafeDirectory,
+    name: string,
+    path: string,
+    existing: EntryKind | undefined,
+  ): Promise<SafeDirectory | undefined> {
+    const { dryRun } = this.deps.flags;
+    try {
+      if (existing === 'directory') return dryRun ? parent.openChild(name) : parent.openChildByForce(name);
+      if (existing !== undefined) {
+        const found = { directory: parent, name, path, kind: existing };
+        const verdict = this.#unlessPreserved(found, (await this.#guard.judge([{ found, item: undefined }]))[0]!);
+        if (!verdict.mayReplace) {
+          this.#keep(path, verdict);
+          return undefined;
+        }
+        if (dryRun) this.deps.context.onPreview(path, 'replace');
+      }
+      if (dryRun) return undefined;
+      await this.#beginChanges();
+      parent.makeWritable();
+      if (existing !== undefined) parent.remove(name);
+      return parent.makeChild(name);
+    } catch (error) {
+      this.#reject(path, error);
+      return undefined;
+    }
+  }
+
+  async #settle(place: Place, found: Examined, verdict: Verdict | undefined): Promise<void> {
+    const { item, name, directory, existing } = place;
+    const { dryRun } = this.deps.flags;
+    const differences = 'failure' in found ? (['content'] as const) : found;
+    const attribute = attributeOf(differences);
+    if (directory === undefined && (!dryRun || isAtOrBelow(item.path, this.#kept))) {
+      if (!this.#kept.has(item.path)) this.sum.failed++;
+      return;
+    }
+    if (directory !== undefined && item.kind === 'directory') {
+      // The walk created the directory on entering it.
+      this.sum[differences.length === 0 ? 'unchanged' : 'written']++;
+    } else if (differences.length === 0) {
+      this.sum.unchanged++;
+      if (item.kind === 'file') this.#progress.advance(item.digest.size);
+    } else if (verdict?.mayReplace === false) {
+      this.#keep(item.path, verdict);
+    } else if (dryRun) {
+      // `#enter` has already reported a directory that replaces another entry.
+      if (item.kind !== 'directory' || existing === undefined) {
+        this.deps.context.onPreview(item.path, attribute ?? (existing === undefined ? 'write' : 'replace'));
+      }
+      if (attribute === undefined) this.#wrote(item);
+      else this.sum[`${attribute}sChanged`]++;
+    } else if (directory !== undefined) {
+      await this.#beginChanges();
+      // An empty stamp requires the name to be free, in case an entry was created since the comparison.
+      const replaces = this.deps.flags.force ? undefined : existing === undefined ? '' : verdict?.stamp;
+      if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
+      else if (item.kind === 'file') {
+        if (attribute === undefined || !changeAttributes(directory.path, name, item, replaces)) {
+          await this.#writer.add({ item, name, directory, replaces, hasFile: existing === 'file' });
+          return;
+        }
+        this.sum[`${attribute}sChanged`]++;
+        this.#progress.advance(item.digest.size);
+      }
+    }
+    directory?.release();
+  }
+
+  #placeSymlink(item: SymlinkItem, name: string, directory: SafeDirectory, replaces: string | undefined): void {
+    try {
+      // Defense in depth: never create a link that escapes the directory.
+      checkItem(item);
+      directory.makeWritable();
+      placeSymlink(directory.path, name, item.target, replaces);
+      this.#wrote(item);
+    } catch (error) {
+      this.sum.failed++;
+      this.#reject(item.path, error);
+    }
+  }
+
+  async #settleExtra(extra: Extra): Promise<void> {
+    const { directory, name, path, kind } = extra;
+    const { preserved } = this.deps;
+    const { dryRun, delete: removes = false } = this.deps.flags;
+    const isStaleTemporary = typeof name === 'string' && isTemporaryName(name) && kind !== 'directory';
+    try {
+      if (removes && !isStaleTemporary && preserved.isAtOrBelow(extra)) {
+        this.#kept.add(path);
+        if (preserved.has(extra)) this.sum.excluded++;
+        else
+          for (const child of preserved.childrenOf(extra))
+            await this.#settleExtra({ ...child, directory: child.directory.retain() });
+        return;
+      }
+      if (dryRun) {
+        if (removes && !isStaleTemporary) this.deps.context.onPreview(path, 'remove');
+      } else if (isStaleTemporary || removes) {
+        await this.#beginChanges();
+        directory.makeWritable();
+        directory.remove(name);
+      }
+      if (!isStaleTemporary) this.sum[removes ? 'removed' : 'extra']++;
+      if (!removes) this.#kept.add(path);
+    } catch (error) {
+      if (!isStaleTemporary) this.sum.extra++;
+      this.#reject(path, error);
+    } finally {
+      directory.release();
+    }
+  }
+
+  #wrote(item: TreeItem): void {
+    this.sum.written++;
+    if (item.kind !== 'file') return;
+    this.sum.bytesWritten += item.digest.size;
+    this.#progress.advance(item.digest.size);
+  }
+
+  /** Records and reports a conflicting entry that may not be replaced. */
+  #keep(path: string, { isExcluded }: Verdict): void {
+    this.#kept.add(path);
+    this.sum.kept++;
+    this.deps.context.onKept(path, isExcluded === true);
+  }
+
+  /** Reports a failed write. Throws if the disk is full, which ends the checkout. */
+  #reject(path: string, error: unknown): void {
+    const failure = unwritable(formatPath(path), error);
+    if (failure.code === 'no_space') throw failure;
+    this.#kept.add(path);
+    this.deps.context.onProblem(path, failure);
+  }
+}
+
+/** For a file with the right content: `mode` (possibly with the time), or `time` alone. */
+function attributeOf(differences: readonly Difference[]): 'mode' | 'time' | undefined {
+  const [first] = differences;
+  return first === 'mode' || first === 'time' ? first : undefined;
+}
+
+function openRoot(path: string, { dryRun }: CheckoutFlags): SafeDirectory | undefined {
+  try {
+    if (dryRun && !existsSync(path)) return undefined;
+    if (!dryRun) mkdirSync(path, { recursive: true });
+    return SafeDirectory.open(path);
+  } catch (error) {
+    if (errorName(error) === 'EEXIST' || errorName(error) === 'ENOTDIR') {
+      throw new CairnError('failed_precondition', `${path} is not a directory`, { cause: error });
+    }
+    throw unwritable(path, error);
+  }
+}
+
+/** Probes case sensitivity with a temporary file. */
+function probeCase(root: SafeDirectory): boolean {
+  const name = temporaryName();
+  try {
+    root.makeWritable();
+    writeFileSync(entryPath(root.path, name), '', { flag: 'wx' });
+    return foldsCase(root) ?? false;
+  } catch (error) {
+    throw unwritable('the directory', error);
+  } finally {
+    removeTemporary(root.path, name);
+  }
+}

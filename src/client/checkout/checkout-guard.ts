@@ -1,0 +1,102 @@
+// Decides which existing entries a checkout may replace. Entries that Cairn wrote or synced may be replaced; local
+// changes need `--force`. One exception: `--delete` also removes an entry of a different type than the tree's, and a
+// link with a different target, since the tree does not contain those.
+
+import type { TreeItem } from '../../format/tree/tree-item.js';
+import { type CheckoutRecord, contentOf } from './checkout-record.js';
+import type { Named, Present } from './entry-worker.js';
+import type { EntryWorkers } from './entry-workers.js';
+import { isTemporaryName } from './place-entry.js';
+import type { EntryKind, SafeDirectory } from './safe-directory.js';
+
+export interface CheckoutFlags {
+  /** Do not preserve entries that the last sync of the directory excluded. */
+  readonly deleteExcluded?: boolean | undefined;
+  /** Delete entries that are not in the tree. */
+  readonly delete?: boolean | undefined;
+  /** Overwrite local changes. */
+  readonly force?: boolean | undefined;
+  /** Only report what would change. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** An existing entry at a path where the tree has a different one. */
+export interface ConflictingEntry {
+  readonly directory: SafeDirectory;
+  readonly name: string;
+  readonly path: string;
+  readonly kind: EntryKind;
+}
+
+export class CheckoutGuard {
+  constructor(
+    private readonly flags: CheckoutFlags,
+    private readonly record: CheckoutRecord,
+    private readonly workers: EntryWorkers,
+  ) {}
+
+  /**
+   * Returns for each entry whether it may be replaced, and its stamp for detecting later changes. `item` is undefined
+   * where the tree has a non-empty directory.
+   */
+  async judge(
+    entries: readonly { readonly found: ConflictingEntry; readonly item: TreeItem | undefined }[],
+  ): Promise<Verdict[]> {
+    const { force = false, delete: removes = false } = this.flags;
+    if (force) return entries.map(() => ({ mayReplace: true, stamp: undefined }));
+    const present = await this.#identify(
+      entries.map(({ found: { directory, name } }) => ({ directory: directory.path, name })),
+    );
+    const verdicts: Verdict[] = [];
+    for (const [i, { found, item }] of entries.entries()) {
+      const { content, stamp } = present[i]!;
+      const isEdited = item?.kind === 'file' && found.kind === 'file';
+      const mayReplace =
+        (removes && !isEdited) ||
+        (found.kind === 'directory'
+          ? await this.#isOurs(found)
+          : content !== undefined &&
+            ((item !== undefined && content === contentOf(item)) || (await this.record.has(found.path, content))));
+      verdicts.push({ mayReplace, stamp: found.kind === 'directory' ? undefined : stamp });
+    }
+    return verdicts;
+  }
+
+  #identify(entries: readonly Named[]): Promise<Present[]> {
+    return this.workers.identify({ entries, byForce: !this.flags.dryRun });
+  }
+
+  /** Whether Cairn wrote everything in a directory. True for an empty directory. */
+  async #isOurs({ directory, name, path }: ConflictingEntry): Promise<boolean> {
+    let inside: SafeDirectory;
+    try {
+      inside = this.flags.dryRun ? directory.openChild(name) : directory.openChildByForce(name);
+    } catch {
+      return false;
+    }
+    try {
+      const { known, odd } = inside.list();
+      if (odd.length > 0) return false;
+      const entries = [...known].filter(([entry, kind]) => kind === 'directory' || !isTemporaryName(entry));
+      const files = entries.filter(([, kind]) => kind !== 'directory').map(([entry]) => entry);
+      const present = await this.#identify(files.map((entry) => ({ directory: inside.path, name: entry })));
+      for (const [i, { content }] of present.entries()) {
+        if (content === undefined || !(await this.record.has(`${path}/${files[i]!}`, content))) return false;
+      }
+      for (const [entry, kind] of entries) {
+        const below = { directory: inside, name: entry, path: `${path}/${entry}`, kind };
+        if (kind === 'directory' && !(await this.#isOurs(below))) return false;
+      }
+      return true;
+    } finally {
+      inside.release();
+    }
+  }
+}
+
+export interface Verdict {
+  readonly mayReplace: boolean;
+  readonly stamp: string | undefined;
+  /** The entry is kept because of an exclude pattern. */
+  readonly isExcluded?: true;
+}

@@ -1,0 +1,127 @@
+// Records by path and content what Cairn has put into a directory, so that a checkout can detect local changes. An
+// entry is known if an earlier checkout wrote it (recorded in the user's cache directory), or if the last `cairn sync`
+// stored it and the server still has that whole tree. If the cache is lost, every entry that differs from the tree
+// counts as a local change.
+
+import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
+import type { DirectoryClient } from '../directory-client.js';
+import { canBeBase } from '../local/remembered-bases.js';
+import type { TreeFile } from '../local/rename-finder.js';
+import {
+  checkoutRecordPath,
+  StatCache,
+  type StatCacheEntry,
+  statCachePath,
+  writeStatCache,
+} from '../sync/stat-cache.js';
+
+export interface CheckoutRecordDeps {
+  readonly client: DirectoryClient;
+  readonly signal: AbortSignal;
+  /** The real path of the directory. */
+  readonly directory: string;
+  readonly tree: BlobHash;
+  items(): AsyncIterable<TreeItem>;
+  readonly onWarning: (message: string) => void;
+}
+
+/** A string that identifies the content of a file or link. */
+export function contentOf(item: TreeItem): string {
+  if (item.kind === 'file') return `file ${hashHex(item.digest.hash)}`;
+  return item.kind === 'symlink' ? `link ${item.target}` : 'directory';
+}
+
+export class CheckoutRecord {
+  readonly #file: string;
+  readonly #before: StatCache | undefined;
+  #earlier: readonly StatCacheEntry[] = [];
+  #known: Promise<ReadonlySet<string>> | undefined;
+  #tree: readonly StatCacheEntry[] = [];
+  #hasBegun = false;
+
+  constructor(private readonly deps: CheckoutRecordDeps) {
+    this.#file = checkoutRecordPath(deps.directory);
+    this.#before = StatCache.read(this.#file, deps.directory);
+  }
+
+  async has(path: string, content: string): Promise<boolean> {
+    this.#known ??= this.#read();
+    return (await this.#known).has(`${path}\0${content}`);
+  }
+
+  /** Call before the first change. Records the tree up front, because an interrupted checkout has written some of it. */
+  async begin(): Promise<void> {
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    const tree: StatCacheEntry[] = [];
+    for await (const item of this.deps.items()) tree.push({ item, stats: undefined, isReliable: false });
+    this.#tree = tree;
+    const now = new Set(tree.map(({ item }) => keyOf(item)));
+    this.#earlier = entriesOf(this.#before).filter(({ item }) => !now.has(keyOf(item)));
+    this.#write([...tree, ...this.#earlier]);
+  }
+
+  /** The large files of earlier checkouts and of the last sync whose paths the tree lacks. Call after `begin`. */
+  removedFiles(): TreeFile[] {
+    const { directory } = this.deps;
+    const removed = new Map<string, TreeFile>();
+    for (const memory of [StatCache.read(statCachePath(directory), directory), this.#before]) {
+      for (let i = 0; memory !== undefined && i < memory.count; i++) {
+        const item = canBeBase(memory.sizeOf(i)) ? memory.entry(i).item : undefined;
+        if (item?.kind === 'file') removed.set(item.path, item);
+      }
+    }
+    if (removed.size > 0) for (const { item } of this.#tree) removed.delete(item.path);
+    return [...removed.values()];
+  }
+
+  /** Call when the checkout has finished. Drops the earlier records, except at and below the paths in `kept`. */
+  async finish(kept: ReadonlySet<string>): Promise<void> {
+    const last = this.#before?.tree;
+    if (!this.#hasBegun && last !== undefined && hashesEqual(last, this.deps.tree)) return;
+    await this.begin();
+    const rest = this.#earlier.filter(({ item }) => isAtOrBelow(item.path, kept));
+    if (rest.length < this.#earlier.length) this.#write([...this.#tree, ...rest]);
+  }
+
+  async #read(): Promise<ReadonlySet<string>> {
+    const entries = [...entriesOf(this.#before), ...(await this.#synced())];
+    return new Set(entries.map(({ item }) => keyOf(item)));
+  }
+
+  async #synced(): Promise<readonly StatCacheEntry[]> {
+    const { client, signal, directory } = this.deps;
+    const memory = StatCache.read(statCachePath(directory), directory);
+    if (memory?.tree === undefined) return [];
+    try {
+      return (await client.checkTree(memory.tree, { signal, asParts: true })).complete ? entriesOf(memory) : [];
+    } catch (error) {
+      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error))) return [];
+      throw error;
+    }
+  }
+
+  #write(entries: readonly StatCacheEntry[]): void {
+    try {
+      writeStatCache(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
+    } catch (error) {
+      this.deps.onWarning(`cannot record the files written here, so the next checkout may need --force: ${error}`);
+    }
+  }
+}
+
+function keyOf(item: TreeItem): string {
+  return `${item.path}\0${contentOf(item)}`;
+}
+
+function entriesOf(memory: StatCache | undefined): readonly StatCacheEntry[] {
+  return Array.from({ length: memory?.count ?? 0 }, (_, i) => memory!.entry(i));
+}
+
+export function isAtOrBelow(path: string, tops: ReadonlySet<string>): boolean {
+  for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1))
+    if (tops.has(path.slice(0, end))) return true;
+  return false;
+}

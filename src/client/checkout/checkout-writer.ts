@@ -1,0 +1,224 @@
+// Downloads the files of a checkout. Small files are fetched in batches and written by worker threads; large ones are
+// streamed, as deltas if they have a local base. Content is verified against its digest before the file is renamed into place. The concurrency limit bounds
+// memory use.
+//
+// A per-file error fails only that file. Other errors (connection lost, disk full) abort the checkout.
+
+import { open } from 'node:fs/promises';
+import { TaskGroup } from '../../base/async/task-group.js';
+import { type Digest, formatHash, hashHex } from '../../base/digest.js';
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { formatPath } from '../../base/escape-controls.js';
+import { limits } from '../../base/limits.js';
+import type { FileItem } from '../../format/tree/tree-item.js';
+import type { DirectoryClient } from '../directory-client.js';
+import { unwritable } from '../local/unwritable.js';
+import type { CheckoutBases, NewEntry } from './checkout-bases.js';
+import type { NewFile } from './entry-worker.js';
+import type { EntryWorkers } from './entry-workers.js';
+import { fileMode, moveInto, newFileFlags, removeTemporary, setTime, temporaryName } from './place-entry.js';
+import { entryPath } from './safe-directory.js';
+
+/** A file to be written. The writer releases its directory when that is done. */
+export interface PendingFile extends NewEntry {
+  readonly item: FileItem;
+  /** Stamp of the entry that may be replaced; undefined to replace anything. */
+  readonly replaces: string | undefined;
+}
+
+export interface CheckoutWriterDeps {
+  readonly client: DirectoryClient;
+  readonly workers: EntryWorkers;
+  readonly bases: Pick<CheckoutBases, 'use'>;
+  /** The number of concurrent transfers. */
+  readonly concurrency: number;
+  readonly signal: AbortSignal;
+  onReused(bytes: number): void;
+  onPlaced(item: FileItem): void;
+  onFailed(item: FileItem, error: CairnError): void;
+}
+
+interface SameContent {
+  readonly digest: Digest;
+  readonly files: PendingFile[];
+}
+
+const perFileErrors: ReadonlySet<ErrorCode> = new Set([
+  'not_found',
+  'corrupt',
+  'failed_precondition',
+  'invalid_argument',
+]);
+
+export class CheckoutWriter {
+  readonly #transfers: TaskGroup;
+  /** Batches being written by worker threads. A transfer keeps its slot until its batch gets one here. */
+  readonly #placing: TaskGroup;
+  #batch = new Map<string, SameContent>();
+  #batchBytes = 0;
+  #batchFiles = 0;
+
+  constructor(private readonly deps: CheckoutWriterDeps) {
+    this.#transfers = new TaskGroup(deps.concurrency);
+    this.#placing = new TaskGroup(deps.workers.threads + 1);
+  }
+
+  /** Applies backpressure. Rejects with the error that aborted the checkout. */
+  async add(wanted: PendingFile): Promise<void> {
+    const { digest } = wanted.item;
+    if (digest.size > limits.batchedBlobBytesMax) {
+      await this.#transfers.start(() => this.#stream(wanted));
+      return;
+    }
+    const key = `${hashHex(digest.hash)} ${digest.size}`;
+    const equals = this.#batch.get(key);
+    if (equals === undefined) {
+      if (this.#batchBytes + digest.size > limits.checkoutBatchBytesMax) await this.#startBatch();
+      this.#batch.set(key, { digest, files: [wanted] });
+      this.#batchBytes += digest.size;
+    } else equals.files.push(wanted);
+    if (++this.#batchFiles >= limits.checkoutBatchCountMax) await this.#startBatch();
+  }
+
+  /** Resolves when everything that was added is done. */
+  async flush(): Promise<void> {
+    try {
+      await this.#startBatch();
+    } finally {
+      try {
+        await this.#transfers.drain();
+      } finally {
+        await this.#placing.drain();
+      }
+    }
+  }
+
+  async #startBatch(): Promise<void> {
+    const batch = [...this.#batch.values()];
+    this.#batch = new Map();
+    this.#batchBytes = 0;
+    this.#batchFiles = 0;
+    if (batch.length > 0) await this.#transfers.start(() => this.#fetchBatch(batch));
+  }
+
+  async #fetchBatch(batch: readonly SameContent[]): Promise<void> {
+    const blobs = await this.#fetch(batch);
+    await this.#placing.start(() => this.#placeBatch(batch, blobs));
+  }
+
+  async #placeBatch(batch: readonly SameContent[], blobs: readonly (Uint8Array | undefined)[]): Promise<void> {
+    const found = batch.filter((_, i) => blobs[i] !== undefined);
+    const bytes = new Uint8Array(found.reduce((sum, { digest }) => sum + digest.size, 0));
+    const files: NewFile[] = [];
+    const wanted: PendingFile[] = [];
+    let at = 0;
+    for (const [i, equals] of batch.entries()) {
+      const blob = blobs[i];
+      if (blob === undefined) continue;
+      bytes.set(blob, at);
+      for (const file of equals.files) {
+        const { item, directory, name, replaces } = file;
+        if (!this.#makeWritable(file)) continue;
+        const { executable, readonly, modifiedAt } = item;
+        const path = formatPath(item.path);
+        const where = { directory: directory.path, name, path, replaces };
+        files.push({ ...where, executable, readonly, modifiedAt, start: at, end: at + blob.length });
+        wanted.push(file);
+      }
+      at += blob.length;
+    }
+    if (this.deps.signal.aborted) throw new CairnError('canceled', 'canceled');
+    for (const [i, placed] of (await this.deps.workers.place({ files, bytes })).entries()) {
+      if (placed === undefined) this.#placed(wanted[i]!);
+      else this.#fail(wanted[i]!, new CairnError(placed.code, placed.message));
+    }
+  }
+
+  /** Returns the verified bytes of each blob, or undefined where its files were reported as failed. */
+  async #fetch(batch: readonly SameContent[]): Promise<(Uint8Array | undefined)[]> {
+    const { client, signal } = this.deps;
+    try {
+      const digests = batch.map(({ digest }) => digest);
+      const blobs = await client.readBatch(digests, { signal });
+      for (const [i, blob] of blobs.entries())
+        if (blob === undefined) this.#failEquals(batch[i]!, absent(batch[i]!.digest));
+      return blobs;
+    } catch (error) {
+      if (!(error instanceof CairnError) || !perFileErrors.has(error.code)) throw error;
+      if (batch.length === 1) {
+        this.#failEquals(batch[0]!, error);
+        return [undefined];
+      }
+      // Retry the blobs individually, so that one damaged blob does not fail the others.
+      const blobs: (Uint8Array | undefined)[] = [];
+      for (const equals of batch) blobs.push(...(await this.#fetch([equals])));
+      return blobs;
+    }
+  }
+
+  async #stream(wanted: PendingFile): Promise<void> {
+    const { item, directory, name, replaces } = wanted;
+    if (!this.#makeWritable(wanted)) return;
+    const temporary = temporaryName();
+    const path = entryPath(directory.path, temporary);
+    const { client, bases, onReused, signal } = this.deps;
+    let isFetched = false;
+    try {
+      const file = await open(path, newFileFlags, fileMode(item));
+      try {
+        await bases.use(wanted, async (like) => {
+          for await (const piece of client.get(item.digest, { like, onReused, signal })) {
+            for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
+          }
+        });
+        setTime(file.fd, item);
+      } finally {
+        await file.close();
+      }
+      isFetched = true;
+      moveInto(directory.path, temporary, name, replaces);
+    } catch (error) {
+      removeTemporary(directory.path, temporary);
+      if (signal.aborted) throw new CairnError('canceled', 'canceled');
+      const ofServer = !isFetched && error instanceof CairnError;
+      this.#fail(wanted, ofServer ? unfetched(item, error) : unwritable(formatPath(item.path), error));
+      return;
+    }
+    this.#placed(wanted);
+  }
+
+  #makeWritable(wanted: PendingFile): boolean {
+    try {
+      wanted.directory.makeWritable();
+      return true;
+    } catch (error) {
+      this.#fail(wanted, unwritable(formatPath(wanted.item.path), error));
+      return false;
+    }
+  }
+
+  #placed({ item, directory }: PendingFile): void {
+    directory.release();
+    this.deps.onPlaced(item);
+  }
+
+  #failEquals({ files }: SameContent, error: CairnError): void {
+    for (const file of files) this.#fail(file, unfetched(file.item, error));
+  }
+
+  /** Reports a per-file error, and throws any other. */
+  #fail({ item, directory }: PendingFile, error: CairnError): void {
+    directory.release();
+    if (!perFileErrors.has(error.code)) throw error;
+    this.deps.onFailed(item, error);
+  }
+}
+
+/** Adds the file's path to a server error. */
+function unfetched({ path }: FileItem, { code, message, cause }: CairnError): CairnError {
+  return new CairnError(code, `cannot fetch ${formatPath(path)}: ${message}`, { cause });
+}
+
+function absent({ hash }: Digest): CairnError {
+  return new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
+}

@@ -1,0 +1,51 @@
+// The library's `checkout`: turns the reports of a checkout run into callbacks and errors.
+
+import { resolve } from 'node:path';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { formatPath } from '../../base/escape-controls.js';
+import { pathArgument, wrongType } from '../arguments.js';
+import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
+import { excludesArgument } from '../sync/sync-excludes.js';
+import { type CheckoutAction, type CheckoutContext, type CheckoutSum, checkoutInto } from './checkout-directory.js';
+import type { CheckoutFlags } from './checkout-guard.js';
+
+export interface CheckoutOptions extends DirectoryOptions, CheckoutFlags {
+  /** With `dryRun`, called for each change that a checkout would make. */
+  readonly onPreview?: ((path: string, action: CheckoutAction) => void) | undefined;
+}
+
+export interface CheckedOutTree extends Readonly<CheckoutSum> {
+  readonly tree: BlobHash;
+}
+
+export async function checkout(
+  deps: Pick<CheckoutContext, 'client' | 'signal'>,
+  tree: BlobHash,
+  directory: string,
+  options: CheckoutOptions,
+): Promise<CheckedOutTree> {
+  const path = resolve(pathArgument(directory, 'directory'));
+  // A value such as 'false' must not destroy files.
+  for (const flag of ['delete', 'deleteExcluded', 'force', 'dryRun'] as const) {
+    if (typeof (options[flag] ?? false) !== 'boolean') throw wrongType(flag, 'a boolean', options[flag]);
+  }
+  let firstError: CairnError | undefined;
+  const remember = (_: string, error: CairnError) => {
+    firstError ??= error;
+  };
+  const { onProblem = remember, onWarning = () => {}, onReused = () => {}, onPreview = () => {} } = options;
+  const context: CheckoutContext = {
+    ...{ ...deps, onProblem, onWarning, onReused, onPreview },
+    startProgress: () => progressOf(options),
+    onKept: (entry, isExcluded) => {
+      const why = isExcluded
+        ? 'it is excluded or contains excluded entries; see the option deleteExcluded'
+        : 'it was created or edited locally; the option force replaces it';
+      onProblem(entry, new CairnError('failed_precondition', `${formatPath(entry)} was not replaced: ${why}`));
+    },
+  };
+  const sum = await checkoutInto(context, tree, path, options, excludesArgument(options.exclude));
+  if (firstError !== undefined) throw firstError;
+  return { tree, ...sum };
+}

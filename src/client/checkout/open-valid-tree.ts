@@ -1,0 +1,26 @@
+// Reads and validates a whole tree before a checkout, so that an invalid tree changes nothing on disk.
+
+import { type BlobHash, hashHex } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
+
+export async function openValidTree(source: NodeSource, tree: BlobHash): Promise<TreeReader> {
+  const reader = await TreeReader.open(withNodeCache(source), tree);
+  for await (const _ of reader.items());
+  return reader;
+}
+
+/** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */
+function withNodeCache(source: NodeSource): NodeSource {
+  const nodes = new Map<string, Uint8Array>();
+  let bytes = 0;
+  return async (hash) => {
+    const name = hashHex(hash);
+    const node = nodes.get(name) ?? (await source(hash));
+    if (node !== undefined && !nodes.has(name) && bytes + node.length <= limits.rememberedNodesBytesMax) {
+      nodes.set(name, node);
+      bytes += node.length;
+    }
+    return node;
+  };
+}

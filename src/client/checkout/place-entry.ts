@@ -1,0 +1,175 @@
+// Creates files and symbolic links atomically: under a temporary name, then renamed into place. A name never refers to
+// a partial file, and an existing link, FIFO or hard link is replaced instead of written through. `directory` is always
+// the path of a `SafeDirectory`.
+
+import {
+  closeSync,
+  constants,
+  fchmodSync,
+  fstatSync,
+  lstatSync,
+  openSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeSync,
+} from 'node:fs';
+import { CairnError } from '../../base/errors.js';
+import { systemRandom, uniqueName } from '../../base/random.js';
+import { setTreeTime, treeTimeOf } from '../local/file-time.js';
+import { type EntryName, entryPath, errorName, SafeDirectory } from './safe-directory.js';
+
+const { O_CREAT, O_EXCL, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
+export const newFileFlags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW;
+
+const temporaryPattern = /^\.cairn-[0-9a-f]{32}\.part$/;
+
+/** Prefix of this thread's temporary names; a counter makes them unique. */
+const ownPrefix = `.cairn-${uniqueName(systemRandom).slice(8)}`;
+let temporaryCount = 0;
+
+export function temporaryName(): string {
+  return `${ownPrefix}${(temporaryCount++ % 2 ** 32).toString(16).padStart(8, '0')}.part`;
+}
+
+/** Whether a name has the form of `temporaryName`, as left behind by an interrupted command. */
+export function isTemporaryName(name: string): boolean {
+  return temporaryPattern.test(name);
+}
+
+export interface FilePermissions {
+  readonly executable: boolean;
+  readonly readonly: boolean;
+}
+
+export interface FileAttributes extends FilePermissions {
+  /** Unix time in milliseconds; undefined if the tree records no times. */
+  readonly modifiedAt?: number | undefined;
+}
+
+/** The mode of a new file, before the umask. */
+export function fileMode({ executable, readonly }: FilePermissions): number {
+  return (executable ? 0o777 : 0o666) & (readonly ? 0o555 : 0o777);
+}
+
+/** Compares the two mode bits that trees record: the owner's execute and write bits. */
+export function hasPermissions(mode: number, { executable, readonly }: FilePermissions): boolean {
+  return ((mode & 0o100) !== 0) === executable && ((mode & 0o200) === 0) === readonly;
+}
+
+/** A stamp that changes if the entry is changed or replaced; empty if there is no entry. */
+export function stampOf(directory: string, name: string): string {
+  const stats = lstatSync(entryPath(directory, name), { throwIfNoEntry: false });
+  return stats === undefined ? '' : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
+}
+
+/** `replaces` is the stamp of the entry that may be replaced; undefined to replace anything. */
+export function placeFile(
+  directory: string,
+  name: string,
+  attributes: FileAttributes,
+  bytes: Uint8Array,
+  replaces?: string,
+): void {
+  const temporary = temporaryName();
+  const fd = openSync(entryPath(directory, temporary), newFileFlags, fileMode(attributes));
+  try {
+    try {
+      for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at);
+      setTime(fd, attributes);
+    } finally {
+      closeSync(fd);
+    }
+    moveInto(directory, temporary, name, replaces);
+  } catch (error) {
+    removeTemporary(directory, temporary);
+    throw error;
+  }
+}
+
+/** Sets the modification time; call it after the last write. Returns false on EPERM, which does not fail the file. */
+export function setTime(fd: number, { modifiedAt }: FileAttributes): boolean {
+  try {
+    if (modifiedAt !== undefined) setTreeTime(fd, modifiedAt);
+    return true;
+  } catch (error) {
+    if (errorName(error) !== 'EPERM') throw error;
+    return false;
+  }
+}
+
+/** Whether the file's `mtimeMs` matches the time in the tree. */
+export function hasTime(path: string, mtimeMs: number, { modifiedAt }: FileAttributes): boolean {
+  return modifiedAt === undefined || treeTimeOf(path, mtimeMs) === modifiedAt;
+}
+
+export function placeSymlink(directory: string, name: string, target: string, replaces?: string): void {
+  const temporary = temporaryName();
+  symlinkSync(target, entryPath(directory, temporary));
+  try {
+    moveInto(directory, temporary, name, replaces);
+  } catch (error) {
+    removeTemporary(directory, temporary);
+    throw error;
+  }
+}
+
+/**
+ * Renames the temporary entry into place, first deleting a directory of that name recursively. Throws
+ * `failed_precondition` if the existing entry no longer has the stamp `replaces`.
+ */
+export function moveInto(directory: string, temporary: string, name: string, replaces?: string): void {
+  const from = entryPath(directory, temporary);
+  const to = entryPath(directory, name);
+  if (replaces !== undefined && stampOf(directory, name) !== replaces) {
+    throw new CairnError('failed_precondition', 'it was modified during the checkout');
+  }
+  try {
+    renameSync(from, to);
+  } catch (error) {
+    if (errorName(error) !== 'EISDIR') throw error;
+    removeEntry(directory, name);
+    renameSync(from, to);
+  }
+}
+
+export function removeTemporary(directory: string, temporary: string): void {
+  rmSync(entryPath(directory, temporary), { force: true });
+}
+
+function removeEntry(directory: string, name: EntryName): void {
+  const opened = SafeDirectory.open(directory);
+  try {
+    opened.remove(name);
+  } finally {
+    opened.release();
+  }
+}
+
+/**
+ * Corrects the mode and time of a file in place. Returns false if it is no longer a regular file, no longer has the
+ * stamp `replaces`, or has hard links, which may be outside the directory and must not change.
+ */
+export function changeAttributes(
+  directory: string,
+  name: string,
+  attributes: FileAttributes,
+  replaces?: string,
+): boolean {
+  const path = entryPath(directory, name);
+  let fd: number;
+  try {
+    fd = openSync(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  } catch {
+    return false;
+  }
+  try {
+    const stats = fstatSync(fd);
+    if (!stats.isFile() || stats.nlink !== 1) return false;
+    if (replaces !== undefined && stampOf(directory, name) !== replaces) return false;
+    if (!hasPermissions(stats.mode, attributes)) fchmodSync(fd, fileMode(attributes) & ~process.umask());
+    return hasTime(path, stats.mtimeMs, attributes) || setTime(fd, attributes);
+  } finally {
+    closeSync(fd);
+  }
+}

@@ -1,0 +1,52 @@
+// Remembers which stored blob or file version a local file last equaled, as the base for its next upload. Paths are
+// spread over 256 cache files, each of which keeps its latest entries, so the cache is bounded and concurrent commands
+// rarely overwrite each other. An entry is only a hint: a lost, stale or damaged one costs a full upload.
+
+import { readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { hashHex, parseHash } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import { hashBytes } from '../../lib/blake3/hasher.js';
+import type { BaseInput, StoredContent } from '../transport/delta-calls.js';
+import { cacheDirectory } from './cache-directory.js';
+import { replacePrivateFile } from './private-file.js';
+
+/** A line of a cache file: the hash of the absolute path, and the kind and hash of the content. */
+const linePattern = /^[0-9a-f]{64} (blob|manifest) [0-9a-f]{64}$/;
+
+export function rememberedBase(path: string): BaseInput | undefined {
+  const { key, lines } = readEntries(path);
+  const [, kind, hex] = lines.find((line) => line.startsWith(key))?.split(' ') ?? [];
+  if (hex === undefined) return undefined;
+  return kind === 'blob' ? parseHash(hex) : { manifest: parseHash(hex) };
+}
+
+/** Whether content of this size is worth remembering. Smaller blobs are always uploaded whole. */
+export function canBeBase(size: number): boolean {
+  return size > limits.batchedBlobBytesMax;
+}
+
+/** Never throws. */
+export function rememberBase(path: string, { kind, hash }: StoredContent): void {
+  const { file, key, lines } = readEntries(path);
+  const line = `${key} ${kind} ${hashHex(hash)}`;
+  if (lines.includes(line)) return;
+  const others = lines.filter((other) => !other.startsWith(key));
+  try {
+    replacePrivateFile(file, `${[line, ...others].slice(0, limits.rememberedBasesCountMax).join('\n')}\n`);
+  } catch {
+    // The home directory may be missing or read-only.
+  }
+}
+
+function readEntries(path: string): { readonly file: string; readonly key: string; readonly lines: string[] } {
+  const key = hashHex(hashBytes(Buffer.from(resolve(path))));
+  let [file, text] = ['', ''];
+  try {
+    file = join(cacheDirectory(), 'bases', key.slice(0, 2));
+    text = readFileSync(file, 'latin1');
+  } catch {
+    // Nothing is remembered yet.
+  }
+  return { file, key, lines: text.split('\n').filter((line) => linePattern.test(line)) };
+}

@@ -1,0 +1,39 @@
+// A watch carries over entries from the previous tree while they exist but are unreadable. If they were omitted, a
+// `checkout --delete` of the new tree would delete them.
+
+import { lstatSync } from 'node:fs';
+import { type BlobHash, digestKey } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import { treeSource } from '../blobs/tree-source.js';
+import type { DirectoryClient } from '../directory-client.js';
+
+/** Returns the tree's entries at and below these paths, except files whose blobs the server lacks. */
+export async function keptEntries(
+  client: DirectoryClient,
+  tree: BlobHash,
+  paths: Iterable<string>,
+  signal: AbortSignal,
+): Promise<TreeItem[]> {
+  const items: TreeItem[] = [];
+  try {
+    const reader = await TreeReader.open(treeSource(client, signal), tree);
+    for (const path of paths) for await (const item of reader.items({ path })) items.push(item);
+  } catch (error) {
+    // The tree, or one of its nodes, was deleted.
+    if (errorCode(error) !== 'not_found') throw error;
+  }
+  const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
+  const missing = new Set((await client.missing(digests, { signal })).map(digestKey));
+  return items.filter((item) => item.kind !== 'file' || !missing.has(digestKey(item.digest)));
+}
+
+/** Whether the path no longer exists. False if it is merely unreadable. */
+export function isGone(path: string): boolean {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false }) === undefined;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,50 @@
+// A sync that names its tree. Its blobs are stored as collectable, and a hold protects them until the name references
+// them. The server names only complete trees. If a blob is collected anyway, as after a server restart that drops the
+// hold, the sync runs again and uploads what is missing.
+
+import { hostname } from 'node:os';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { DirectoryClient } from '../directory-client.js';
+import type { NamedTree } from '../services/named-tree-client.js';
+import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
+
+export interface NamedSync {
+  readonly result: SyncResult;
+  /** Undefined if the tree equals the last one. */
+  readonly named: NamedTree | undefined;
+}
+
+/** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
+export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
+  const { client, signal } = deps;
+  const names = await client.namedTrees();
+  for (let round = 1; ; round++) {
+    const release = await holdParts(client, signal);
+    try {
+      const result = await syncDirectory({ ...deps, name, asParts: true });
+      const { tree } = result;
+      if (last !== undefined && hashesEqual(last, tree)) return { result, named: undefined };
+      try {
+        return { result, named: await names.set(name, tree, { host: hostname(), signal }) };
+      } catch (error) {
+        // The root itself may be what is missing.
+        const isIncomplete = ['failed_precondition', 'not_found'].includes(errorCode(error));
+        if (!isIncomplete || round === limits.syncRoundsCountMax) throw error;
+      }
+    } finally {
+      release();
+    }
+  }
+}
+
+async function holdParts(client: DirectoryClient, signal: AbortSignal): Promise<() => void> {
+  try {
+    return await (await client.retention()).holdParts({ signal });
+  } catch (error) {
+    // An older server without collectable blobs.
+    if (errorCode(error) === 'unimplemented') return () => {};
+    throw error;
+  }
+}

@@ -1,0 +1,61 @@
+// Exclude patterns, with the semantics of a .gitignore file at the root of the directory.
+
+import { createRequire } from 'node:module';
+import type Ignore from 'ignore';
+import { arrayArgument, stringArgument } from '../arguments.js';
+
+/** Converts the library's `exclude` option. Undefined if nothing is excluded. */
+export function excludesArgument(exclude: readonly string[] = []): Excludes | undefined {
+  const patterns = arrayArgument(exclude, 'exclude', stringArgument);
+  return patterns.length === 0 ? undefined : new Excludes(patterns);
+}
+
+export class Excludes {
+  readonly #rules: Ignore.Ignore;
+  readonly #ignore: typeof Ignore;
+  readonly #unmatchedPatterns: Set<string>;
+  /** The unmatched patterns with negation removed, to detect when one first matches. */
+  #unmatched: Ignore.Ignore;
+
+  constructor(readonly patterns: readonly string[]) {
+    // Loaded here, because most runs exclude nothing.
+    this.#ignore = createRequire(import.meta.url)('ignore') as typeof Ignore;
+    this.#rules = this.#ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
+    this.#unmatchedPatterns = new Set(patterns.filter((pattern) => pattern.trim() !== '' && !pattern.startsWith('#')));
+    this.#unmatched = this.#unmatchedRules();
+  }
+
+  readonly isExcluded = (path: string, isDirectory: boolean): boolean => {
+    const name = isDirectory ? `${path}/` : path;
+    const { ignored, unignored } = this.#rules.test(name);
+    if (ignored || unignored) this.#notice(name);
+    return ignored;
+  };
+
+  /** Patterns that have matched nothing so far. */
+  get unmatched(): readonly string[] {
+    return [...this.#unmatchedPatterns];
+  }
+
+  #notice(name: string): void {
+    for (;;) {
+      const { rule } = this.#unmatched.test(name);
+      if (rule === undefined) return;
+      this.#unmatchedPatterns.delete(rule.mark!);
+      this.#unmatched = this.#unmatchedRules();
+    }
+  }
+
+  #unmatchedRules(): Ignore.Ignore {
+    const rules = [...this.#unmatchedPatterns].map((mark) => ({ pattern: fromTop(mark).replace(/^!/, ''), mark }));
+    return this.#ignore(options).add(rules);
+  }
+}
+
+/** Allow names such as '..x'. Paths come from a directory walk, so none escapes it. */
+const options = { ignorecase: false, allowRelativePaths: true };
+
+/** Treats `./name`, which shells complete, as `/name`. In git it would never match. */
+function fromTop(pattern: string): string {
+  return pattern.replace(/^(!?)\.\/+/, '$1/');
+}

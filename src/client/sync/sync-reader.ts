@@ -1,0 +1,143 @@
+// Reads and hashes files on worker threads, in batches, because the round trip to a thread costs more than a small
+// file. The first few small files are read inline, which is all that most runs need. The batch size adapts to how many
+// files recent batches could hold, so that large files are also spread over the threads.
+
+import { availableParallelism } from 'node:os';
+import type { Piscina } from 'piscina';
+import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { unreadable } from '../local/file-chunks.js';
+import { InlineBudget, sizeOf } from '../local/inline-budget.js';
+import type { FileStats } from './file-stats.js';
+import { readFiles } from './read-files.js';
+import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
+
+export interface FileToRead {
+  /** The path shown in messages. */
+  readonly path: string;
+  readonly absolute: string;
+}
+
+export type ReadOutcome<File> = { readonly file: File } & (
+  | {
+      readonly digest: Digest;
+      readonly stats: FileStats;
+      readonly isPacked: boolean;
+      /** The file was written to while it was read. */
+      readonly hasChanged: boolean;
+      readonly error?: undefined;
+    }
+  | { readonly error: CairnError }
+);
+
+/** Files that were read together. */
+export interface ReadRun<File> {
+  readonly outcomes: readonly ReadOutcome<File>[];
+  /** The envelope of a pack that contains the small files. */
+  readonly envelope: Uint8Array;
+}
+
+/** A run, and the files of its batch that did not fit. */
+interface ReadBatch<File> extends ReadRun<File> {
+  readonly rest: readonly File[];
+}
+
+export class SyncReader {
+  #pool: Promise<Piscina<ReadTask, ReadResult>> | undefined;
+  /** One core is left to this thread, and to a server on the same machine. */
+  readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, limits.hashThreadsCountMax));
+  readonly #inline = new InlineBudget();
+  #batchCount: number = limits.syncTaskFilesCountMax;
+  /** Pool of envelope buffers. Allocating one per batch would cause frequent garbage collection. */
+  readonly #buffers: ArrayBuffer[] = [];
+
+  /** Yields the files with their outcomes, regrouped into new runs. Throws `canceled` when the signal is aborted. */
+  async *read<File extends FileToRead>(
+    runs: Iterable<readonly File[]> | AsyncIterable<readonly File[]>,
+    signal: AbortSignal,
+  ): AsyncGenerator<ReadRun<File>> {
+    const tasksAheadMax = this.#threads * limits.hashTasksAheadCountMax;
+    const waiting: File[] = [];
+    const ahead: Promise<ReadBatch<File>>[] = [];
+    const start = () => {
+      const reading = this.#run(waiting.splice(0, this.#batchCount), signal);
+      reading.catch(() => {});
+      ahead.push(reading);
+    };
+    const next = async () => {
+      const { rest, ...run } = await ahead.shift()!;
+      waiting.unshift(...rest);
+      return run;
+    };
+    for await (const files of runs) {
+      waiting.push(...files);
+      while (waiting.length >= this.#batchCount) {
+        start();
+        if (ahead.length >= tasksAheadMax) yield await next();
+      }
+    }
+    while (waiting.length > 0 || ahead.length > 0) {
+      while (waiting.length > 0 && ahead.length < tasksAheadMax) start();
+      yield await next();
+    }
+  }
+
+  /** Returns an envelope's buffer to the pool. */
+  recycle(envelope: Uint8Array): void {
+    if (this.#buffers.length < this.#threads * limits.hashTasksAheadCountMax)
+      this.#buffers.push(envelope.buffer as ArrayBuffer);
+  }
+
+  /** Terminates the threads, even mid-task. */
+  async close(): Promise<void> {
+    await (await this.#pool)?.destroy();
+  }
+
+  async #run<File extends FileToRead>(batch: readonly File[], signal: AbortSignal): Promise<ReadBatch<File>> {
+    const task = { paths: batch.map(({ absolute }) => absolute).join('\0'), buffer: this.#buffers.pop() };
+    const isInline = this.#inline.takes(batch, ({ absolute }) => sizeOf(absolute));
+    const result = isInline ? await readFiles(task) : await this.#readInThread(task, signal);
+    const { count, envelope } = result;
+    this.#batchCount = count < batch.length ? count : Math.min(2 * this.#batchCount, limits.syncTaskFilesCountMax);
+    const outcomes = batch.slice(0, count).map((file, i) => outcomeOf(file, result, i));
+    return { outcomes, envelope, rest: batch.slice(count) };
+  }
+
+  async #readInThread(task: ReadTask, signal: AbortSignal): Promise<ReadResult> {
+    this.#pool ??= this.#startPool();
+    const pool = await this.#pool;
+    const transferList = task.buffer === undefined ? [] : [task.buffer];
+    return pool.run(task, { signal, transferList }).catch((error: unknown) => {
+      throw signal.aborted ? new CairnError('canceled', 'canceled') : error;
+    });
+  }
+
+  async #startPool(): Promise<Piscina<ReadTask, ReadResult>> {
+    const { startWorkers } = await import('../local/worker-pool.js');
+    return startWorkers(new URL('./sync-worker.js', import.meta.url), this.#threads, 'readAndMove');
+  }
+}
+
+function outcomeOf<File extends FileToRead>(file: File, result: ReadResult, i: number): ReadOutcome<File> {
+  const failure = result.failures.get(i);
+  if (failure !== undefined) return { file, error: unreadable(file.path, failure) };
+  const { count, hashes, numbers } = result;
+  const marks = result.marks[i]!;
+  const size = numbers[i]!;
+  return {
+    file,
+    digest: toDigest(toHash(hashes.subarray(hashLength * i, hashLength * (i + 1))), size),
+    stats: {
+      size,
+      mtime: numbers[i + count]!,
+      ctime: numbers[i + 2 * count]!,
+      inode: numbers[i + 3 * count]!,
+      device: numbers[i + 4 * count]!,
+      executable: (marks & fileMarks.executable) !== 0,
+      readonly: (marks & fileMarks.readonly) !== 0,
+    },
+    isPacked: (marks & fileMarks.packed) !== 0,
+    hasChanged: (marks & fileMarks.changed) !== 0,
+  };
+}

@@ -1,0 +1,447 @@
+// One sync run: stores a directory as a tree. Cached files are not read, and blobs that the server has are not
+// uploaded. Files are uploaded before tree nodes, and the root last, so an existing root implies a complete tree.
+//
+// If the stat cache names a tree, one call checks during the walk that the server still has all of it. If so, unchanged
+// files need no further query; otherwise every file is queried.
+
+import type { BlobSource } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, type Digest, digestKey, hashesEqual } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import {
+  type PutCalls,
+  type PutItem,
+  type PutManyOptions,
+  type PutOutcome,
+  type PutPack,
+  putMany,
+} from '../blobs/put-many.js';
+import type { DirectoryClient } from '../directory-client.js';
+import { copyFile, type TemporaryFile } from '../local/copy-file.js';
+import { fileChunks, unreadable } from '../local/file-chunks.js';
+import { treeTimeOf } from '../local/file-time.js';
+import { readSmallFile } from '../local/small-file.js';
+import type { ReuseOptions } from '../transport/delta-calls.js';
+import { inRunsOf } from '../transport/wire.js';
+import { statFile } from './file-stats.js';
+import { isGone, keptEntries } from './kept-entries.js';
+import { ReliableTimes } from './reliable-times.js';
+import { StatCache, writeStatCache } from './stat-cache.js';
+import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
+import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
+import type { SyncReader } from './sync-reader.js';
+import { type WalkedEntry, type WalkOptions, walk } from './walk.js';
+
+export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOptions {
+  readonly client: DirectoryClient;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly reader: SyncReader;
+  /** The real path of the directory. */
+  readonly directory: string;
+  /** Path of the stat cache; undefined to use none. */
+  readonly memory: string | undefined;
+  /** Whether the tree records modification times. */
+  readonly times?: boolean | undefined;
+  /** Store the blobs as collectable, for a tree that will be named. */
+  readonly asParts?: boolean | undefined;
+  /** Minimum number of durable replicas of each blob. */
+  readonly copiesMin?: number | undefined;
+  /** How long mmap writes may leave timestamps unchanged; by default derived from the kernel's settings. */
+  readonly writeDelay?: ((path: string) => number) | undefined;
+  readonly isExcluded: WalkOptions['isExcluded'];
+  readonly onDirectory?: WalkOptions['onDirectory'];
+  /** For a watch: unreadable entries keep their state from the previous tree. */
+  readonly keepsUnread?: boolean | undefined;
+  /** The previous tree; by default the cached one. */
+  readonly last?: BlobHash | undefined;
+  /** Selects readable files that keep their state from the previous tree. */
+  readonly isResting?: ((path: string, absolute: string) => boolean) | undefined;
+  /** Called for an entry that was left out of the tree. */
+  onProblem(path: string, error: CairnError): void;
+  onWarning(path: string, message: string): void;
+  /** Called for a file in the tree that was written to while it was read. */
+  onChanged(path: string): void;
+  /** Progress: adds bytes to the total (`expect`) or to the completed amount (`advance`). */
+  expect(bytes: number): void;
+  advance(bytes: number): void;
+  /** Makes this a dry run, which uploads and caches nothing. Called for each file that would be uploaded. */
+  readonly onPreview?: ((path: string, bytes: number) => void) | undefined;
+}
+
+export interface SyncResult extends EntrySum {
+  readonly tree: BlobHash;
+  /** Entries that were left out. */
+  readonly problems: number;
+  /** Files that were read; all other digests came from the cache. */
+  readonly filesRead: number;
+  /** Distinct blobs that the server lacked, including tree nodes. */
+  readonly blobsMissing: number;
+  readonly blobsUploaded: number;
+  readonly bytesUploaded: number;
+}
+
+export function syncDirectory(deps: SyncDeps): Promise<SyncResult> {
+  return new SyncRun(deps).run();
+}
+
+interface SlotItem extends PutItem {
+  readonly slot: Slot | undefined;
+}
+
+interface SlotPack extends PutPack {
+  readonly slots: readonly Slot[];
+}
+
+/** How long the walk may block the event loop. */
+const turnMilliseconds = 10;
+const entriesPerClockCheck = 64;
+
+class SyncRun {
+  readonly #memory: StatCache | undefined;
+  readonly #reliableTimes: ReliableTimes;
+  readonly #entries: SyncEntries;
+  readonly #bases: SyncBases;
+  /** Files whose stats are unchanged but not reliable. */
+  readonly #doubtful: Slot[] = [];
+  #doubtfulBytes = 0;
+  /** Files that were written to while they were read; what was read is in the tree. */
+  readonly #changing = new Set<Slot>();
+  /** Files that changed between hashing and upload, and were rejected by the server. */
+  #refused: Slot[] = [];
+  readonly #unread = new Set<string>();
+  readonly #missing = new Set<string>();
+  #problems = 0;
+  #filesRead = 0;
+  #blobsUploaded = 0;
+  #bytesUploaded = 0;
+  /** The error of the check of the cached tree. It aborts the walk early. */
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(private readonly deps: SyncDeps) {
+    this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
+    this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
+    this.#entries = new SyncEntries(deps.directory, this.#memory, deps.times ?? false);
+    this.#bases = new SyncBases({ ...deps, last: deps.last ?? this.#memory?.tree });
+  }
+
+  async run(): Promise<SyncResult> {
+    const check = this.#checkRemembered();
+    check.catch((error: unknown) => {
+      this.#failure = { error };
+    });
+    try {
+      await this.#put(this.#readItems(this.#walk()));
+      await this.#putDoubtful();
+      const hasRemembered = await check;
+      if (!hasRemembered) await this.#put(this.#rememberedItems());
+      await this.#putRefused();
+      await this.#keepUnread();
+      const remembered = hasRemembered && this.#entries.areRemembered() ? this.#memory?.tree : undefined;
+      const tree = remembered ?? (await this.#putTree());
+      this.#remember(tree);
+      for (const { path, item } of this.#changing) if (item !== undefined) this.deps.onChanged(path);
+      return this.#result(tree);
+    } catch (error) {
+      // Cache the progress so far for the next run.
+      this.#remember(undefined);
+      throw error;
+    }
+  }
+
+  /** Whether the server has all of the cached tree. */
+  async #checkRemembered(): Promise<boolean> {
+    const tree = this.#memory?.tree;
+    const { client, signal, asParts, copiesMin } = this.deps;
+    // A complete tree may still have too few replicas of some blobs.
+    if (tree === undefined || copiesMin !== undefined) return false;
+    try {
+      return (await client.checkTree(tree, { signal, asParts })).complete;
+    } catch (error) {
+      // The root is missing or not a tree, or the server does not support trees.
+      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error))) return false;
+      throw error;
+    }
+  }
+
+  /** Records the directory's entries, and yields batches of the files that must be read. */
+  async *#walk(): AsyncGenerator<readonly Slot[]> {
+    const { directory, clock, signal, isExcluded, onDirectory, onWarning } = this.deps;
+    const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
+    let turnEnds = clock.monotonic() + turnMilliseconds;
+    let visited = 0;
+    let found: Slot[] = [];
+    for (const entry of walk(directory, { isExcluded, onDirectory, onProblem, onWarning })) {
+      const slot = this.#takeIn(entry);
+      if (slot !== undefined) found.push(slot);
+      if (++visited % entriesPerClockCheck !== 0) continue;
+      if (found.length > 0) yield found;
+      found = [];
+      if (clock.monotonic() < turnEnds) continue;
+      await new Promise((resolve) => setImmediate(resolve));
+      if (signal.aborted) throw new CairnError('canceled', 'canceled');
+      if (this.#failure !== undefined) throw this.#failure.error;
+      turnEnds = clock.monotonic() + turnMilliseconds;
+    }
+    yield found;
+  }
+
+  /** Records an entry. Returns its slot if it is a file that must be read now. */
+  #takeIn(entry: WalkedEntry): Slot | undefined {
+    const { path } = entry;
+    const before = this.#memory?.find(path);
+    const absolute = `${this.deps.directory}/${path}`;
+    const isFile = entry.kind === 'file';
+    const looksUnchanged = before !== undefined && this.#looksUnchanged(before, entry, absolute);
+    if (looksUnchanged && (!isFile || this.#memory!.isReliable(before))) {
+      this.#entries.add(before);
+      return undefined;
+    }
+    if (isFile && this.deps.last !== undefined && this.deps.isResting?.(path, absolute)) {
+      this.#unread.add(path);
+      return undefined;
+    }
+    if (!this.#isAllowed(isFile ? { kind: 'directory', path } : entry)) return undefined;
+    const item = isFile ? undefined : entry;
+    const slot: Slot = { path, absolute, item, stats: undefined, isReliable: false, before };
+    this.#entries.add(slot);
+    if (!isFile) return undefined;
+    if (!looksUnchanged) return slot;
+    this.#doubtful.push(slot);
+    this.#doubtfulBytes += this.#memory!.sizeOf(before);
+    return undefined;
+  }
+
+  #looksUnchanged(before: number, entry: WalkedEntry, absolute: string): boolean {
+    if (!this.#memory!.isUnchanged(before, entry)) return false;
+    if (entry.kind !== 'file') return true;
+    try {
+      return this.#memory!.isSameFile(before, statFile(absolute));
+    } catch {
+      // The code that reads the file will report why.
+      return false;
+    }
+  }
+
+  #isAllowed(item: TreeItem): boolean {
+    try {
+      checkItem(item);
+      return true;
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      this.#problem(item.path, error);
+      return false;
+    }
+  }
+
+  async *#readItems(
+    runs: Iterable<readonly Slot[]> | AsyncIterable<readonly Slot[]>,
+  ): AsyncGenerator<SlotItem | SlotPack> {
+    const { reader, signal } = this.deps;
+    for await (const { outcomes, envelope } of reader.read(runs, signal)) {
+      const slots: Slot[] = [];
+      const digests: Digest[] = [];
+      for (const outcome of outcomes) {
+        const slot = outcome.file;
+        if (outcome.error !== undefined) {
+          this.#leaveOut(slot, outcome.error);
+          continue;
+        }
+        const { digest, stats, isPacked, hasChanged } = outcome;
+        this.#filesRead++;
+        this.deps.expect(digest.size);
+        const { executable, readonly, mtime } = stats;
+        const modifiedAt = this.deps.times ? treeTimeOf(slot.absolute, mtime) : undefined;
+        slot.item = { kind: 'file', path: slot.path, digest, executable, readonly, modifiedAt };
+        slot.stats = hasChanged ? undefined : stats;
+        slot.isReliable = !hasChanged && this.#reliableTimes.has(stats, slot.absolute);
+        if (hasChanged) this.#changing.add(slot);
+        else this.#changing.delete(slot);
+        if (isPacked) {
+          slots.push(slot);
+          digests.push(digest);
+        } else yield this.#putItem(slot, digest);
+      }
+      if (slots.length > 0) yield { slots, pack: { digests, envelope } };
+    }
+  }
+
+  *#rememberedItems(): Generator<SlotItem> {
+    for (const slot of this.#entries.rememberedFiles()) yield this.#putItem(slot, slot.item.digest);
+  }
+
+  #putItem(slot: Slot, digest: Digest): SlotItem {
+    return {
+      slot,
+      digest,
+      open: () => openFile(slot, digest),
+      like: () => this.#bases.find({ path: slot.path, digest }),
+    };
+  }
+
+  async #put(items: Iterable<SlotItem | SlotPack> | AsyncIterable<SlotItem | SlotPack>): Promise<void> {
+    const { client, signal, asParts, copiesMin, advance, onPreview } = this.deps;
+    const options: PutManyOptions<SlotItem, SlotPack> = {
+      ...{ signal, asParts, copiesMin },
+      onMissing: (digest) => this.#missing.add(digestKey(digest)),
+      onOutcome: ({ slot, digest }, outcome) => this.#settle(slot, digest, outcome),
+      onPackOutcome: ({ slots, pack }, index, outcome) => this.#settle(slots[index], pack.digests[index]!, outcome),
+      onPackEnd: ({ pack }) => this.deps.reader.recycle(pack.envelope),
+      onSent: advance,
+      onReused: (bytes) => {
+        this.deps.onReused?.(bytes);
+        advance(bytes);
+      },
+    };
+    const { uploadedCount, uploadedBytes } = await (onPreview === undefined
+      ? client.putMany(items, options)
+      : putMany(dryRunCalls(client, copiesMin), items, options));
+    this.#blobsUploaded += uploadedCount;
+    this.#bytesUploaded += uploadedBytes;
+  }
+
+  #settle(slot: Slot | undefined, digest: Digest, outcome: PutOutcome): void {
+    if (outcome.status === 'present') this.deps.advance(digest.size);
+    if (outcome.status === 'uploaded' && slot !== undefined) this.deps.onPreview?.(slot.path, digest.size);
+    if (outcome.status !== 'failed') return;
+    // A failed tree node fails the sync.
+    if (slot === undefined) throw outcome.error;
+    const { error } = outcome;
+    if (error.code === 'digest_mismatch') this.#refused.push(slot);
+    else this.#leaveOut(slot, error);
+  }
+
+  /**
+   * Rereads the files with unreliable stats. If there are many, forces writeback first, so that the next run can trust
+   * them.
+   */
+  async #putDoubtful(): Promise<void> {
+    const files = this.#doubtful;
+    if (files.length > limits.doubtfulFilesCountMax || this.#doubtfulBytes > limits.doubtfulFilesBytesMax) {
+      await this.#reliableTimes.writeOut(this.deps.directory);
+    }
+    await this.#put(this.#readItems(inRunsOf(files, limits.syncTaskFilesCountMax)));
+  }
+
+  async #putRefused(): Promise<void> {
+    for (let round = 1; round < limits.syncRoundsCountMax && this.#refused.length > 0; round++) {
+      await this.#put(this.#readItems([this.#refused.splice(0)]));
+    }
+    for (const slot of this.#refused.splice(0)) await this.#putCopy(slot);
+    for (const slot of this.#refused) this.#leaveOut(slot, unreadable(slot.path, 'even its temporary copy changed'));
+  }
+
+  /** Uploads a temporary copy of a file that keeps changing between hashing and upload. */
+  async #putCopy(slot: Slot): Promise<void> {
+    const { signal } = this.deps;
+    const { absolute } = slot;
+    let copy: TemporaryFile;
+    try {
+      copy = await copyFile(absolute, signal);
+    } catch (error) {
+      if (signal.aborted || !(error instanceof CairnError)) throw error;
+      this.#leaveOut(slot, error);
+      return;
+    }
+    try {
+      slot.absolute = copy.path;
+      await this.#put(this.#readItems([[slot]]));
+      slot.stats = undefined;
+      slot.isReliable = false;
+      this.#changing.add(slot);
+    } finally {
+      slot.absolute = absolute;
+      await copy.remove();
+    }
+  }
+
+  async #keepUnread(): Promise<void> {
+    const { client, last = this.#memory?.tree, signal, isExcluded } = this.deps;
+    if (this.#unread.size === 0 || last === undefined) return;
+    const kept = await keptEntries(client, last, this.#unread, signal);
+    this.#entries.insert(kept.filter(({ path, kind }) => !isExcluded?.(path, kind === 'directory')));
+  }
+
+  async #putTree(): Promise<BlobHash> {
+    // Loaded lazily, because most runs find the tree unchanged.
+    const { buildTree } = await import('../../format/tree/build-tree.js');
+    const nodes: SlotItem[] = [];
+    const { digest: root } = await buildTree(this.#entries.items(), (digest, bytes) => {
+      nodes.push({ slot: undefined, digest, open: () => bytes });
+    });
+    const last = nodes.pop()!;
+    await this.#put(nodes);
+    await this.#put([last]);
+    return root.hash;
+  }
+
+  #remember(tree: BlobHash | undefined): void {
+    const { memory, directory, times: hasTimes = false, onWarning, onPreview } = this.deps;
+    if (onPreview !== undefined) return;
+    const isOther =
+      tree !== undefined && !(isSameTree(tree, this.#memory?.tree) && this.#memory?.hasTimes === hasTimes);
+    const hasChanges = this.#filesRead > 0 || isOther;
+    if (memory === undefined || !hasChanges) return;
+    const entries = [...this.#entries];
+    // A failed run has not reached these entries, so keep them. After a complete run they are known to be deleted.
+    if (tree === undefined && this.#memory !== undefined)
+      for (const index of this.#memory.rest()) entries.push(this.#memory.entry(index));
+    try {
+      writeStatCache(memory, { directory, tree, hasTimes, entries });
+    } catch (error) {
+      onWarning(memory, `cannot write the sync cache: ${String(error)}`);
+    }
+  }
+
+  #result(tree: BlobHash): SyncResult {
+    return {
+      tree,
+      ...this.#entries.sum(),
+      problems: this.#problems,
+      filesRead: this.#filesRead,
+      blobsMissing: this.#missing.size,
+      blobsUploaded: this.#blobsUploaded,
+      bytesUploaded: this.#bytesUploaded,
+    };
+  }
+
+  #leaveOut(slot: Slot, error: CairnError): void {
+    slot.item = undefined;
+    this.#problem(slot.path, error);
+  }
+
+  #problem(path: string, error: CairnError): void {
+    // An error without a cause means that the entry is readable but not allowed in a tree.
+    if (this.deps.keepsUnread && error.cause !== undefined) {
+      if (isGone(`${this.deps.directory}/${path}`)) return;
+      this.#unread.add(path);
+    }
+    this.#problems++;
+    this.deps.onProblem(path, error);
+  }
+}
+
+/** Calls for a dry run: they query for missing blobs and only pretend to upload. A collectable blob needs no upload. */
+function dryRunCalls(client: DirectoryClient, copiesMin: number | undefined): PutCalls {
+  return {
+    missing: (digests, signal) => client.missing(digests, { signal, asParts: true, copiesMin }),
+    batchWrite: async ({ digests }) => digests.map(() => false),
+    upload: async () => false,
+    concurrency: async () => 1,
+  };
+}
+
+function openFile({ absolute, path }: Slot, digest: Digest): BlobSource {
+  if (digest.size > limits.batchedBlobBytesMax) return fileChunks(absolute, digest.size);
+  try {
+    return readSmallFile(absolute, digest.size);
+  } catch (error) {
+    throw unreadable(path, error);
+  }
+}
+
+function isSameTree(a: BlobHash, b: BlobHash | undefined): boolean {
+  return b !== undefined && hashesEqual(a, b);
+}

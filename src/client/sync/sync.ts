@@ -1,0 +1,74 @@
+// The library's `sync`: one sync run. It shares the stat cache and the saved exclude patterns with the command.
+
+import { setMaxListeners } from 'node:events';
+import { formatPath } from '../../base/escape-controls.js';
+import { type HashInput, pathArgument, stringArgument } from '../arguments.js';
+import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
+import { syncWithName } from './named-sync.js';
+import { realDirectory } from './real-directory.js';
+import { saveExcludes } from './saved-excludes.js';
+import { statCachePath } from './stat-cache.js';
+import { excludesArgument } from './sync-excludes.js';
+import { SyncReader } from './sync-reader.js';
+import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
+
+export interface SyncOptions extends DirectoryOptions {
+  /** Stores the tree as the next version of this name. Its blobs are collected once no version needs them. */
+  readonly name?: string | undefined;
+  /** The base tree for deltas; by default the latest version of `name`, or the directory's last sync or checkout. */
+  readonly like?: HashInput | undefined;
+  /** Records modification times, which a checkout restores. This changes the digest. */
+  readonly times?: boolean | undefined;
+  /** `false` hashes every file, even if it appears unchanged since the last sync. */
+  readonly cache?: boolean | undefined;
+  /** The minimum number of durable replicas of each blob. */
+  readonly copiesMin?: number | undefined;
+}
+
+export interface SyncedTree extends SyncResult {
+  /** The version of `name`, if one was given. */
+  readonly version: number | undefined;
+}
+
+export async function sync(
+  given: Pick<SyncDeps, 'client' | 'clock' | 'signal' | 'like'>,
+  path: string,
+  options: SyncOptions,
+): Promise<SyncedTree> {
+  const { name, times, copiesMin, cache = true, onReused, onWarning } = options;
+  const directory = realDirectory(pathArgument(path, 'directory'));
+  const excludes = excludesArgument(options.exclude);
+  const failed = new AbortController();
+  const signal = AbortSignal.any([given.signal, failed.signal]);
+  // Every queued read listens to it.
+  setMaxListeners(0, signal);
+  const reader = new SyncReader();
+  const deps: SyncDeps = {
+    ...{ ...given, ...progressOf(options), signal, reader, directory, times, copiesMin, onReused },
+    memory: cache ? statCachePath(directory) : undefined,
+    isExcluded: excludes?.isExcluded,
+    onProblem: options.onProblem ?? ((_, error) => failed.abort(error)),
+    onWarning: (_, message) => onWarning?.(message),
+    onChanged: (file) => onWarning?.(`${formatPath(file)} changed while it was read; what was read is stored`),
+  };
+  let synced: SyncedTree;
+  try {
+    synced = await run(deps, name);
+  } finally {
+    await reader.close();
+    // The problem replaces the `canceled` that it caused, or the result of a run that had nothing left to cancel.
+    failed.signal.throwIfAborted();
+  }
+  try {
+    saveExcludes(directory, excludes);
+  } catch (error) {
+    onWarning?.(`cannot save the exclude patterns, so pass the same ones to checkout: ${error}`);
+  }
+  return synced;
+}
+
+async function run(deps: SyncDeps, name: string | undefined): Promise<SyncedTree> {
+  if (name === undefined) return { ...(await syncDirectory(deps)), version: undefined };
+  const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined);
+  return { ...result, version: named?.version };
+}
