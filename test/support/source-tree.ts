@@ -33,14 +33,17 @@ export interface SourceFile {
 /** Paths of all files of the project, from its root. */
 export function projectFiles(): string[] {
   const inRoot = readdirSync(projectRoot, { withFileTypes: true }).filter((entry) => entry.isFile());
-  const inFolders = projectFolders
-    .filter((folder) => existsSync(join(projectRoot, folder)))
-    .flatMap((folder) =>
-      readdirSync(join(projectRoot, folder), { recursive: true, withFileTypes: true })
-        .filter((entry) => entry.isFile())
-        .map((entry) => join(entry.parentPath, entry.name).slice(projectRoot.length)),
-    );
+  const inFolders = projectFolders.filter((folder) => existsSync(join(projectRoot, folder))).flatMap(filesBelow);
   return [...inRoot.map((entry) => entry.name), ...inFolders].sort();
+}
+
+/** Does not enter build output, which another test may be replacing. */
+function filesBelow(folder: string): string[] {
+  return readdirSync(join(projectRoot, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    if (entry.isFile()) return [path];
+    return entry.isDirectory() && entry.name !== 'dist' ? filesBelow(path) : [];
+  });
 }
 
 export function readProjectFile(path: string): string {
