@@ -17,6 +17,7 @@ import { filesLimits } from './limits/files.js';
 import { gatewayLimits } from './limits/gateway.js';
 import { gcLimits } from './limits/gc.js';
 import { healthLimits } from './limits/health.js';
+import { historyLimits } from './limits/history.js';
 import { httpLimits } from './limits/http.js';
 import { http2Limits } from './limits/http2.js';
 import { lmofLimits } from './limits/lmof.js';
@@ -51,6 +52,7 @@ export const limits = {
   ...filesLimits,
   ...gatewayLimits,
   ...healthLimits,
+  ...historyLimits,
   ...httpLimits,
   ...http2Limits,
   ...lmofLimits,

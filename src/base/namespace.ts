@@ -19,6 +19,13 @@ export interface NamespaceSettings {
   readonly quotaBytes?: number | undefined;
 }
 
+/** The cache keys that one server has deleted since it started, to keep a namespace within its quota. */
+export interface QuotaEvictions {
+  readonly keys: number;
+  /** The median time since their writing, for the keys that it deleted last. */
+  readonly ageSeconds: number;
+}
+
 /** What the settings demand of a write to a name, whichever protocol it comes from. */
 export interface WriteRules {
   isWriteOnce(name: string): boolean;

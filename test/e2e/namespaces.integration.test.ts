@@ -289,7 +289,7 @@ describe('a quota', () => {
   });
 
   it('deletes the oldest cache keys of its own namespace', async () => {
-    const { root } = await start({}, { namespace: 'web', quotaBytes: 10_000 });
+    const { root, access, scoped } = await start({}, { namespace: 'web', quotaBytes: 10_000 });
     await root.http('PUT /cache/mobile/old', random.bytes(1000));
     const present = async () => {
       const statuses = await Promise.all([0, 1, 2, 3].map((key) => root.status(`HEAD /cache/web/${key}`)));
@@ -304,6 +304,9 @@ describe('a quota', () => {
     await root.http('PUT /cache/web/huge', random.bytes(20_000));
     await expect.poll(() => root.status('HEAD /cache/web/huge')).toBe(404);
     expect([await present(), await root.status('HEAD /cache/mobile/old')]).toEqual([[1, 2, 3], 200]);
+    expect((await access.namespaces())[0]!.evicted).toEqual({ keys: 2, ageSeconds: expect.any(Number) });
+    const inner = await (await scoped({ 'web/pr': ['read'] })).client.access();
+    expect((await inner.namespaces()).map(({ evicted }) => evicted)).toEqual([undefined]);
   });
 
   it('reserves its blobs in a cache that another team floods', async () => {

@@ -19,6 +19,7 @@ import { checkLevelFiles } from '../../src/lib/leveldb/level-files.js';
 import { nodeFileSystem as fs } from '../../src/lib/log/node-file-system.js';
 import { checkOutboards } from '../../src/server/offline/fsck/check-outboards.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
+import { historyFile } from '../../src/server/open/history-file.js';
 import { knownMetadataFile } from '../../src/server/open/known-metadata-file.js';
 import { readLeases, saveLeases } from '../../src/server/open/leases-file.js';
 import { readReachedRevision } from '../../src/server/open/metadata-progress.js';
@@ -118,6 +119,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
   { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
   { files: /^metadata-reached$/, finds: async () => readReachedRevision(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
+  { files: /^history$/, finds: () => isCorrupt(() => historyFile(fs, data).load()) },
   { files: /^promises$/, finds: async () => (await readLeases(data, leaseCellsCount)) === undefined },
   { files: /^table\.clean$/, finds: async () => (await loadTable(fs, join(data, 'table.clean'))) === undefined },
   { files: /^index\//, finds: async () => (await checkLevelFiles(join(data, 'index'), true)).length > 0 },

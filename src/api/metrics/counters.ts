@@ -5,7 +5,7 @@ import type { MetricObject } from 'prom-client';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { Call } from '../common/call-log.js';
 
-interface Value {
+export interface Value {
   readonly labels: Readonly<Record<string, string | number>>;
   readonly value: number;
   /** For histogram series, whose names add a suffix to the metric's. */
@@ -46,7 +46,7 @@ export function histogramValues(
 }
 
 /** Upper bounds in seconds. */
-const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 120];
+export const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 120];
 
 class Durations {
   /** Non-cumulative counts per bucket. The last is the overflow bucket. */

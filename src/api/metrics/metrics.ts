@@ -12,10 +12,12 @@ import {
 } from 'prom-client';
 import type { StoreUsage } from '../../base/blob-store.js';
 import { type HealthReport, healthStates } from '../../base/health.js';
+import { type Activity, sumOf } from '../../base/history.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
+import { activityIn } from './activity.js';
 import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, OperationTallies } from './counters.js';
 import { type Lookups, LookupTallies, lookupsIn, namespaceMetrics } from './namespace-metrics.js';
@@ -75,6 +77,8 @@ export interface Metrics {
   observeLookup(lookup: KeyLookup): void;
   /** The lookups of all threads, by namespace. */
   lookups(): Promise<ReadonlyMap<string, Lookups>>;
+  /** The totals of all threads. Unlike a scrape, this reads nothing but counters. */
+  activity(): Promise<Activity>;
   observeCall(call: Call): void;
   observeStore(operation: StoreOperation): void;
   readonly contentType: string;
@@ -179,6 +183,16 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     observeStore: (operation) => operations.observe(operation),
     observeLookup: ({ namespace, isHit }) => lookups.observe(namespace, isHit),
     lookups: async () => lookupsIn([lookups.metric(), ...((await once?.others?.()) ?? []).flat()]),
+    async activity() {
+      const others = ((await once?.others?.()) ?? []).flat();
+      const local = (once?.cacheReads ?? once?.upstream)?.();
+      const evicted = once?.cache?.counts;
+      return sumOf([
+        activityIn([...calls.metrics(), ...operations.metrics(), lookups.metric(), ...others]),
+        local ? { localHits: local.hits, localMisses: local.misses } : {},
+        evicted ? { evictedBytes: evicted.bytes, evictedIdle: evicted.byIdleSeconds } : {},
+      ]);
+    },
     contentType: registry.contentType,
     snapshot,
     async render() {

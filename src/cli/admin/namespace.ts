@@ -6,7 +6,7 @@ import type { NamespaceInfo } from '../../client/services/access-client.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
-import { formatBytes } from '../terminal/format.js';
+import { count, formatBytes } from '../terminal/format.js';
 
 /** `--no-…` gives false. */
 interface SetFlags {
@@ -82,11 +82,12 @@ function show({ output, json }: CommandContext, info: NamespaceInfo): void {
     output.line(JSON.stringify(info));
     return;
   }
-  const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, namedBytes, cacheBytes = 0 } = info;
+  const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, namedBytes, cacheBytes = 0, evicted } = info;
   const used =
     namedBytes === undefined ? '' : ` (${formatBytes(namedBytes)} in names, ${formatBytes(cacheBytes)} in cache keys)`;
   const settings = [
     quotaBytes && `quota ${formatBytes(quotaBytes)}${used}`,
+    evicted && `${count(evicted.keys, 'key', 'keys')} evicted (the latest after ${evicted.ageSeconds} s)`,
     fallback && `falls back to ${fallback}`,
     isWriteOnce && 'write-once',
     isPublic && 'public',

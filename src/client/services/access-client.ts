@@ -2,7 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import type { NamespaceSettings } from '../../base/namespace.js';
+import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
@@ -14,6 +14,8 @@ export interface NamespaceInfo extends NamespaceSettings {
   readonly namedBytes?: number;
   /** The same for its cache keys. */
   readonly cacheBytes?: number;
+  /** Absent if the responding server has deleted no key for the quota. */
+  readonly evicted?: QuotaEvictions;
 }
 
 /** What a link reads, or the one blob that it uploads. A link stays on the version that it was made for. */
@@ -57,9 +59,12 @@ export class AccessClient {
   /** The namespaces that have settings and concern the caller, by name. */
   async namespaces({ signal }: CallOptions = {}): Promise<NamespaceInfo[]> {
     const { namespaces } = await called(this.#service.listNamespaces({}, signal && { signal }));
-    return namespaces.map(({ settings, namedBytes, cacheBytes }) => ({
+    return namespaces.map(({ settings, namedBytes, cacheBytes, evictedKeyCount, evictedAgeSeconds }) => ({
       ...fromSettingsMessage(settings!),
       ...(namedBytes !== undefined && { namedBytes: Number(namedBytes), cacheBytes: Number(cacheBytes) }),
+      ...(evictedKeyCount > 0n && {
+        evicted: { keys: Number(evictedKeyCount), ageSeconds: Number(evictedAgeSeconds) },
+      }),
     }));
   }
 

@@ -8,7 +8,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Digest } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { covers } from '../../base/namespace.js';
+import { covers, type QuotaEvictions } from '../../base/namespace.js';
 import { HashSet } from '../../store/gc/hash-set.js';
 import type { Namespaces } from '../cache-key/namespaces.js';
 import { type LiveReference, nameOfKey } from '../cache-key/reference.js';
@@ -19,13 +19,18 @@ export interface KeyQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all'>;
   readonly names: Pick<NameQuotas, 'bytesOf' | 'estimateOf'>;
   readonly keys: Pick<Namespaces, 'find' | 'blobsOf' | 'delete'>;
-  readonly clock: Pick<Clock, 'monotonic' | 'after'>;
+  readonly clock: Pick<Clock, 'now' | 'monotonic' | 'after'>;
   /** Undefined unless the server is a cache. */
   readonly cacheBytesMax: number | undefined;
   /** Throws during maintenance. */
   refuseWrites(): void;
   onTrimmed(namespace: string, keysCount: number): void;
   onFailed(error: unknown): void;
+}
+
+export interface KeyUsage {
+  readonly bytes: number;
+  readonly evicted: QuotaEvictions | undefined;
 }
 
 /** The distinct blobs of a namespace's keys. */
@@ -52,6 +57,7 @@ class Share {
 
 export class KeyQuotas {
   #shares = new Map<string, Share>();
+  readonly #evicted = new Map<string, QuotaEvictions>();
   #passing: Promise<void> | undefined;
   /** The keys written during the pass, which its scan may miss. Undefined if there were too many. */
   #overlapping: LiveReference[] | undefined = [];
@@ -73,6 +79,8 @@ export class KeyQuotas {
   }
 
   onSettingsChanged(): void {
+    const limited = new Set(this.#quotas().map(({ namespace }) => namespace));
+    for (const namespace of this.#evicted.keys()) if (!limited.has(namespace)) this.#evicted.delete(namespace);
     if (this.#quotas().length > 0) this.#request();
     else this.#shares = new Map();
   }
@@ -84,11 +92,13 @@ export class KeyQuotas {
     return { has: (blob) => [...this.#shares.values()].some(({ reserved }) => reserved.has(blob)) };
   }
 
-  /** The bytes of the keys of each namespace with a quota. Starts a pass, unless one has just ended. */
-  async usage(): Promise<ReadonlyMap<string, number>> {
+  /** The usage of each namespace with a quota. Starts a pass, unless one has just ended. */
+  async usage(): Promise<ReadonlyMap<string, KeyUsage>> {
     if (this.#quotas().length > 0 && this.#cancelPause === undefined && this.#passing === undefined) this.#request();
     await this.#passing;
-    return new Map([...this.#shares].map(([namespace, { bytes }]) => [namespace, bytes]));
+    return new Map(
+      [...this.#shares].map(([namespace, { bytes }]) => [namespace, { bytes, evicted: this.#evicted.get(namespace) }]),
+    );
   }
 
   async close(): Promise<void> {
@@ -178,6 +188,7 @@ export class KeyQuotas {
 
   /** Returns the keys if it has deleted them. A failure must not cost any namespace its reservation. */
   async #trim(namespace: string, keys: readonly LiveReference[]): Promise<readonly LiveReference[]> {
+    if (keys.length === 0) return [];
     try {
       this.deps.refuseWrites();
       await this.deps.keys.delete(keys);
@@ -185,6 +196,9 @@ export class KeyQuotas {
       this.deps.onFailed(error);
       return [];
     }
+    // The keys are sorted by age.
+    const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - keys[keys.length >> 1]!.writtenAt) / 1000));
+    this.#evicted.set(namespace, { keys: keys.length + (this.#evicted.get(namespace)?.keys ?? 0), ageSeconds });
     this.deps.onTrimmed(namespace, keys.length);
     return keys;
   }

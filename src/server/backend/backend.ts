@@ -43,6 +43,8 @@ export interface Backend {
   readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes' | 'upstream'>;
   /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */
   hasPeers(): boolean;
+  /** While this is true, `usage` would wait, or count only some of the blobs. */
+  isUsageUnknown?(): boolean;
   /** The free space for blobs. */
   freeBytes(): Promise<number>;
   /** Opens the outboards of `nodeStore`. */

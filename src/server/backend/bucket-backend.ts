@@ -41,6 +41,7 @@ export function bucketBackend(
       cacheReads: () => store.cacheReads,
       freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
     },
+    isUsageUnknown: () => !store.hasWholeIndex,
     hasPeers: () => config.meta !== 'level',
     freeBytes: async () => limits.bucketCapacityBytes,
     openOutboards: () => sweptOutboards(store, bucketDirectory(config.data), random),

@@ -10,6 +10,7 @@ import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
+import { historyRoute } from '../../api/http/history-route.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { linkRoutes } from '../../api/http/link-routes.js';
 import { createCors } from '../../api/listener/cors.js';
@@ -30,6 +31,7 @@ import { admission } from '../../api/rpc/token-admission.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHash } from '../../base/digest.js';
+import type { History } from '../../base/history.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
@@ -50,6 +52,7 @@ import { keptUntil } from './store-stack.js';
 export interface HandlersDeps extends Foundation {
   readonly tracer: CallTracer | undefined;
   readonly metrics: Metrics;
+  readHistory(minutes: number): Promise<History>;
   readonly tokens: TransportTokens;
   /** Memory for streams. */
   readonly budget: ByteBudget;
@@ -106,6 +109,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     guardRoute: tier && ((route) => tier.guard.route(route)),
     apiRoutes: [
       ...apiRoutes,
+      historyRoute(deps.readHistory),
       ...linkRoutes({ ...blobs, links, authorizer, files, treeNames, random }),
       ...(deps.gateways?.routes ?? []),
     ],

@@ -27,6 +27,7 @@ import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
+import { composeHistory } from './history.js';
 import { composeNames } from './names.js';
 import { openNamespaces } from './namespaces.js';
 import { composeRetention } from './retention.js';
@@ -199,6 +200,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...{ ...base, metrics, tokens, budget, accounts, scrub },
     ...{ retention, retentionCalls, files, gateways, keyQuotas },
+    readHistory: await composeHistory(base, metrics),
     tiers: gateways && (await composeTierCalls(base, gateways, accounts.authorizer)),
   });
 

@@ -296,6 +296,11 @@ export class BucketStore implements BlobStore {
     return this.#current?.loadedFraction;
   }
 
+  /** False between sessions, and while the index loads. */
+  get hasWholeIndex(): boolean {
+    return this.#current !== undefined && this.loadedFraction === undefined;
+  }
+
   get cacheReads(): CacheReads {
     return this.deps.cache.reads;
   }

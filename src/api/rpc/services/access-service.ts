@@ -9,6 +9,7 @@ import { covers, isWithin, type NamespaceSettings } from '../../../base/namespac
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { AccessService, CreateLinkRequest } from '../../../gen/cairn/v1/access_service_pb.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import type { KeyUsage } from '../../../names/namespace/key-quotas.js';
 import type { NameQuotas } from '../../../names/namespace/name-quotas.js';
 import type { NamespaceCatalog } from '../../../names/namespace/namespace-catalog.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
@@ -25,7 +26,7 @@ export interface AccessServiceDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all' | 'change'>;
   readonly nameQuotas: Pick<NameQuotas, 'bytesOf'>;
   /** See `KeyQuotas.usage`. */
-  keyUsage(): Promise<ReadonlyMap<string, number> | undefined>;
+  keyUsage(): Promise<ReadonlyMap<string, KeyUsage> | undefined>;
   readonly authorizer: Pick<Authorizer, 'isOpen'>;
   readonly links: Pick<Links, 'sign'>;
   readonly store: BlobStore;
@@ -61,11 +62,13 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
         // The settings of an outer namespace apply to the caller too, but its bytes include those of others.
         if (!isReadable && !own!.some((each) => covers(namespace.replace(/\/\*$/, ''), each))) continue;
         const isCounted = isReadable && quotaBytes !== undefined;
+        const { bytes = 0, evicted } = ofKeys?.get(namespace) ?? {};
         namespaces.push({
           settings: toSettingsMessage(settings),
           ...(isCounted && {
             namedBytes: BigInt(await nameQuotas.bytesOf(namespace)),
-            cacheBytes: BigInt(ofKeys?.get(namespace) ?? 0),
+            cacheBytes: BigInt(bytes),
+            ...(evicted && { evictedKeyCount: BigInt(evicted.keys), evictedAgeSeconds: BigInt(evicted.ageSeconds) }),
           }),
         });
       }

@@ -48,7 +48,7 @@ async function whileLoading(
   await new Promise(setImmediate);
   objects.isHolding = false;
   try {
-    expect(store.loadedFraction).toBe(0);
+    expect([store.loadedFraction, store.hasWholeIndex]).toEqual([0, false]);
     await work(store, objects.reads);
   } finally {
     objects.released.resolve();

@@ -1,0 +1,28 @@
+// Serves the recent history of this server's metrics. It covers all namespaces, so a grant does not suffice.
+
+import { CairnError } from '../../base/errors.js';
+import type { History } from '../../base/history.js';
+import { limits } from '../../base/limits.js';
+import { jsonResponse } from './response.js';
+import type { Route } from './router.js';
+
+export function historyRoute(read: (minutes: number) => Promise<History>): Route {
+  return {
+    path: '/metrics/history',
+    methods: {
+      GET: {
+        need: 'read',
+        async handle({ query }) {
+          const minutes = Number(query.get('minutes') ?? limits.historyMinutesMax);
+          if (!Number.isInteger(minutes) || minutes < 1 || minutes > limits.historyMinutesMax) {
+            throw new CairnError(
+              'invalid_argument',
+              `minutes must be an integer from 1 to ${limits.historyMinutesMax}`,
+            );
+          }
+          return jsonResponse(200, await read(minutes), { 'cache-control': 'no-store' });
+        },
+      },
+    },
+  };
+}

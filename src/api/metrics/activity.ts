@@ -1,0 +1,33 @@
+// Extracts the totals that the history records from the metrics of all threads.
+
+import type { MetricObject } from 'prom-client';
+import type { Activity } from '../../base/history.js';
+import { durationBounds, type Value } from './counters.js';
+
+/** Probes, scrapes, heartbeats and an open dashboard must not make an idle server look busy. */
+const monitoringMethods =
+  /^(grpc\.health\.|cairn\.v1\.(ClusterService\/|ScrubService\/GetScrubState)|(GET|HEAD) \/($|metrics|healthz|livez|ui\/|api\/v1\/(health|\w+\/status)$))/;
+
+export function activityIn(metrics: readonly MetricObject[]): Partial<Activity> {
+  const valuesOf = (name: string) =>
+    metrics
+      .flatMap((metric) => (metric.name === name ? (metric as unknown as { values: Value[] }).values : []))
+      .filter(({ labels }) => !monitoringMethods.test(String(labels.method)));
+  const sum = (values: readonly Value[], label: string, wanted: string | number) =>
+    values.reduce((total, { labels, value }) => (labels[label] === wanted ? total + value : total), 0);
+  const bytes = valuesOf('cairn_call_bytes_total');
+  const keys = valuesOf('cairn_key_lookups_total');
+  const blobs = valuesOf('cairn_blob_lookups_total');
+  const durations = valuesOf('cairn_call_duration_seconds');
+  const cumulative = [...durationBounds, '+Inf'].map((bound) => sum(durations, 'le', bound));
+  return {
+    requests: cumulative.at(-1)!,
+    latency: cumulative.map((count, at) => count - (cumulative[at - 1] ?? 0)),
+    receivedBytes: sum(bytes, 'direction', 'in'),
+    sentBytes: sum(bytes, 'direction', 'out'),
+    keyHits: sum(keys, 'outcome', 'hit'),
+    keyMisses: sum(keys, 'outcome', 'miss'),
+    blobHits: sum(blobs, 'outcome', 'hit'),
+    blobMisses: sum(blobs, 'outcome', 'miss'),
+  };
+}
