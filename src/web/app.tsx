@@ -5,6 +5,7 @@ import { AccountsView } from './accounts/accounts-view.js';
 import { LoginView } from './accounts/login-view.js';
 import { BlobView } from './blobs/blob-view.js';
 import { BlobsView } from './blobs/blobs-view.js';
+import { CacheView } from './cache/cache-view.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { ConfirmDialog } from './components/confirm-dialog.js';
 import { Failure } from './components/failure.js';
@@ -16,10 +17,11 @@ import { FileDiffView } from './files/file-diff-view.js';
 import { FileView } from './files/file-view.js';
 import { FolderView } from './files/folder-view.js';
 import { NamedView } from './files/named-view.js';
+import { OverviewView } from './overview/overview-view.js';
 import { useCell } from './state/cell.js';
 import { useTexts } from './state/preferences.js';
 import { type Route, route } from './state/route.js';
-import type { Section } from './state/sections.js';
+import { routeFor, type Section } from './state/sections.js';
 import { openSession, sessionState } from './state/session.js';
 import { StoreView } from './store/store-view.js';
 import { ChangesView } from './trees/changes-view.js';
@@ -31,7 +33,7 @@ import { UploadPanel } from './uploads/upload-panel.js';
 export function App() {
   const texts = useTexts();
   const state = useCell(sessionState);
-  const current = useCell(route);
+  const requested = useCell(route);
   if (state.kind === 'opening') return <p class="quiet waiting">{texts.loading}</p>;
   if (state.kind === 'failed') {
     return (
@@ -40,13 +42,14 @@ export function App() {
       </main>
     );
   }
-  if (state.kind === 'closed' && current[0] === 'docs')
+  if (state.kind === 'closed' && requested[0] === 'docs')
     return (
       <main class="public">
-        <DocsView place={current.slice(1)} />
+        <DocsView place={requested.slice(1)} />
       </main>
     );
   if (state.kind === 'closed') return <LoginView hasEnded={state.hasEnded} />;
+  const current = routeFor(state.session, requested);
   return (
     <>
       <Sidebar section={sectionOf(current)} session={state.session} />
@@ -64,10 +67,11 @@ export function App() {
 /** Maps the first segment of a route to its sidebar section. */
 const sectionsOf: Readonly<Record<string, Section>> = {
   ...{ tree: 'trees', trees: 'trees', changes: 'trees', blob: 'blobs', blobs: 'blobs' },
-  ...{ store: 'store', cluster: 'cluster', accounts: 'accounts' },
+  ...{ overview: 'overview', cache: 'cache', store: 'store', cluster: 'cluster', accounts: 'accounts' },
 };
 
-function sectionOf([name = '']: Route): Section {
+function sectionOf([name = '']: Route): Section | 'docs' {
+  if (name === 'docs') return name;
   return sectionsOf[name] ?? 'files';
 }
 
@@ -92,6 +96,8 @@ function viewOf([name, first, second, ...rest]: Route): ComponentChildren {
   }
   if (name === 'blobs') return <BlobsView />;
   if (name === 'blob' && first !== undefined) return <BlobView text={first} />;
+  if (name === 'overview') return <OverviewView />;
+  if (name === 'cache') return <CacheView />;
   if (name === 'store') return <StoreView />;
   if (name === 'cluster') return <ClusterView />;
   if (name === 'accounts') return <AccountsView />;

@@ -28,6 +28,10 @@ describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
         await group.start('master-3');
         await page.getByText('All data is fully replicated').waitFor();
         await page.getByText('All nodes are healthy').waitFor();
+        await page.getByRole('link', { name: 'Overview' }).click();
+        await page.getByRole('heading', { name: 'Activity on master-1' }).waitFor();
+        await page.getByText('cover only this node').waitFor();
+        await page.getByText('per replica, estimated for the cluster').waitFor();
         expect(complaints).toEqual([]);
       } finally {
         client.close();

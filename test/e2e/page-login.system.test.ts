@@ -127,7 +127,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     const { server, url } = await serve(new MemoryStore());
     const files = new FileClient({ addresses: [url] });
     const { chunks } = await files.upload('film.webm', 'some frames');
-    const { page } = await openPage(browser, url, { locale: 'zh-CN' });
+    const { page } = await openPage(browser, `${url}/#/files`, { locale: 'zh-CN' });
     try {
       await page.getByRole('link', { name: 'film.webm' }).click();
       expect(await page.locator('video').getAttribute('src')).toMatch(/^blob:/);

@@ -2,25 +2,17 @@
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import axe from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { withDirectory } from '../support/local-store.js';
-import { browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { accessibilityViolations, browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { uploadTree } from '../support/upload-tree.js';
 
 const dayMilliseconds = 24 * 3600 * 1000;
-
-/** Returns the accessibility violations that axe finds. */
-async function accessibilityViolations(page: Page): Promise<string[]> {
-  await page.evaluate(axe.source);
-  const { violations } = (await page.evaluate('axe.run()')) as axe.AxeResults;
-  return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
-}
 
 describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
@@ -47,7 +39,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
       vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - dayMilliseconds });
       const { server, url } = await serve(undefined, { data: join(directory, 'data') });
       try {
-        const { page, complaints } = await openPage(browser, url);
+        const { page, complaints } = await openPage(browser, `${url}/#/files`);
         await page.getByText('No files yet').waitFor();
         await uploadFolder(page, folder, '2 files stored');
         vi.useRealTimers();
@@ -83,7 +75,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
         const inside = Array.from({ length: 130 }, (_, i) => `diary/${i % 2 ? 'old/' : ''}${i}.txt`);
         const beside = ['diary.txt', 'diary2/a.txt'];
         await Promise.all([...inside, ...beside].map((name) => files.upload(name, Buffer.from(name))));
-        const { page, complaints } = await openPage(browser, url);
+        const { page, complaints } = await openPage(browser, `${url}/#/files`);
         await page.getByRole('link', { name: 'diary', exact: true }).click();
         await page.getByRole('button', { name: 'Delete folder' }).click();
         await page.getByRole('dialog').getByText('130 files').waitFor();
@@ -101,7 +93,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     withDirectory(async (directory) => {
       const data = join(directory, 'data');
       const lost = await serve(undefined, { data });
-      const { page } = await openPage(browser, lost.url);
+      const { page } = await openPage(browser, `${lost.url}/#/files`);
       await page.getByText('No files yet').waitFor();
       await lost.server.close();
       await page

@@ -1,20 +1,22 @@
-// The accounts section. Admins see all accounts; other users see only their own tokens.
+// The accounts section. Admins see all accounts; other users see only their own tokens and password.
 
 import { PageHead } from '../components/page-head.js';
 import { useTexts } from '../state/preferences.js';
 import { logIn, useSession } from '../state/session.js';
 import { AccountList } from './account-list.js';
 import { NewAccountForm } from './new-account-form.js';
+import { PasswordForm } from './password-form.js';
 import { Tokens } from './tokens.js';
 
 export function AccountsView() {
   const texts = useTexts();
   const { account, may } = useSession();
   return (
-    <>
+    <div class="accounts compact">
       <PageHead title={texts.sections.accounts} />
       {account === undefined ? <FirstAccount /> : may('admin') ? <AccountList /> : <Tokens account={account} />}
-    </>
+      {account !== undefined && <PasswordForm account={account} />}
+    </div>
   );
 }
 

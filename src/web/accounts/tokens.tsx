@@ -1,8 +1,6 @@
-// The tokens of one account. A new token's secret is shown only once.
+// The tokens of one account.
 
-import { useState } from 'preact/hooks';
 import type { GrantInfo, OperationName, TokenInfo } from '../../client/services/account-client.js';
-import { submitted } from '../components/form.js';
 import { Listing } from '../components/listing.js';
 import { Time } from '../components/time.js';
 import { confirmAction } from '../state/confirmations.js';
@@ -10,8 +8,7 @@ import { useList } from '../state/list.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
-
-const daySeconds = 24 * 3600;
+import { NewTokenForm } from './new-token-form.js';
 
 export function grantsText(texts: ReturnType<typeof useTexts>, grants: readonly GrantInfo[] = []): string {
   const described = grants.map(({ namespace, operations }) =>
@@ -23,24 +20,12 @@ export function grantsText(texts: ReturnType<typeof useTexts>, grants: readonly 
 export function Tokens({ account }: { readonly account: string }) {
   const texts = useTexts();
   const { blobs } = useSession();
-  const [made, setMade] = useState<string>();
   const list = useList(
     async function* () {
       yield* (await blobs.accounts()).tokens(account);
     },
     [blobs, account],
   );
-  const make = async (event: Event) => {
-    const form = event.currentTarget as HTMLFormElement;
-    const fields = submitted(event);
-    await attempt(async () => {
-      const seconds = Number(fields.get('days') ?? 0) * daySeconds;
-      const label = fields.get('label') ?? '';
-      setMade((await (await blobs.accounts()).createToken({ account, label, seconds })).token);
-      form.reset();
-      list.reload();
-    });
-  };
   const revoke = async ({ id, label }: TokenInfo) => {
     const { revokeTitle, revokeText, revoke: action } = texts.accounts;
     if (!(await confirmAction({ title: revokeTitle(label || id), text: revokeText, action }))) return;
@@ -55,7 +40,8 @@ export function Tokens({ account }: { readonly account: string }) {
         label={texts.accounts.tokens}
         columns={[
           { name: texts.accounts.label },
-          { name: texts.accounts.may, kind: 'minor' },
+          { name: texts.accounts.may },
+          { name: texts.accounts.since, kind: 'minor' },
           { name: texts.accounts.until },
           { name: texts.accounts.revoke, kind: 'actions' },
         ]}
@@ -63,11 +49,21 @@ export function Tokens({ account }: { readonly account: string }) {
         row={(token) => (
           <>
             <td>{token.label || <code>{token.id}</code>}</td>
-            <td class="minor">
-              {texts.list(token.operations.map((each) => texts.accounts.operations[each as OperationName]))}{' '}
-              {grantsText(texts, token.grants)}
+            <td>
+              {[
+                texts.list(token.operations.map((each) => texts.accounts.operations[each as OperationName])),
+                grantsText(texts, token.grants),
+              ]
+                .filter(Boolean)
+                .join('; ')}
             </td>
-            <td>{token.expiresAt === undefined ? texts.accounts.forever : <Time at={token.expiresAt} />}</td>
+            <td class="minor">
+              <Time at={token.createdAt} />
+            </td>
+            <td>
+              {token.expiresAt === undefined ? texts.accounts.forever : <Time at={token.expiresAt} />}
+              {token.parentId !== undefined && <small>{texts.accounts.orWithParent}</small>}
+            </td>
             <td class="actions">
               <button type="button" class="link" onClick={() => attempt(() => revoke(token))}>
                 {texts.accounts.revoke}
@@ -78,23 +74,7 @@ export function Tokens({ account }: { readonly account: string }) {
         )}
         empty={<p>{texts.accounts.noTokens}</p>}
       />
-      <form class="tools" onSubmit={make}>
-        <label>
-          {texts.accounts.label}
-          <input name="label" required />
-        </label>
-        <label>
-          {texts.accounts.days}
-          <input name="days" type="number" min="1" max="3650" value="90" required />
-        </label>
-        <button type="submit">{texts.accounts.makeToken}</button>
-      </form>
-      {made && (
-        <div class="notice" role="status">
-          <p>{texts.accounts.made}</p>
-          <pre>{made}</pre>
-        </div>
-      )}
+      <NewTokenForm account={account} onCreated={list.reload} />
     </section>
   );
 }

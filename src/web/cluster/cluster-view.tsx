@@ -1,4 +1,4 @@
-// The cluster section: health, nodes, Raft status and traffic, refreshed by polling.
+// The cluster section: health, nodes and Raft status, refreshed by polling.
 
 import type { RebalanceStatus } from '../../client/files/file-shapes.js';
 import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
@@ -8,10 +8,9 @@ import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { readText, type Session, useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
-import { Conditions } from './conditions.js';
+import { HealthSummary } from './health-summary.js';
 import { NodeCard } from './node-card.js';
 import { RaftGroup, type RaftStatus } from './raft-group.js';
-import { TrafficCharts } from './traffic-charts.js';
 
 const pollMilliseconds = 1000;
 
@@ -34,10 +33,9 @@ export function ClusterView() {
     <>
       <PageHead title={texts.sections.cluster} />
       {error && <Failure error={error} onRetry={reload} />}
-      {value && <Summary {...value} />}
+      {value && !error && <Summary {...value} />}
       {value && <Zones nodes={value.nodes} coordinatorId={value.info.steward} onChanged={reload} />}
       {value && <RaftGroup status={value.raft} />}
-      <TrafficCharts />
     </>
   );
 }
@@ -56,21 +54,11 @@ async function loadClusterState(session: Session, signal: AbortSignal): Promise<
   return { info, nodes, raft, rebalance };
 }
 
-function Summary({ info, nodes, rebalance }: ClusterState) {
+function Summary({ info, rebalance }: ClusterState) {
   const texts = useTexts();
   const format = useFormat();
-  const isAlone = nodes.length <= 1;
-  const { state = 'unknown', conditions = [] } = info.health ?? {};
-  const [healthy, advice] = isAlone
-    ? [texts.cluster.alone, texts.cluster.aloneAdvice]
-    : [texts.cluster.healthy, texts.cluster.replicated];
   return (
-    <div class={info.isHealthy ? 'summary' : 'summary unhealthy'} role="status">
-      <p>
-        <strong>{texts.sentence(state === 'ok' ? healthy : texts.cluster.unhealthy[state])}</strong>
-        {state === 'ok' && advice}
-      </p>
-      <Conditions conditions={conditions} />
+    <HealthSummary info={info}>
       {rebalance.status === 'running' && (
         <p>
           {texts.labelled(
@@ -80,7 +68,7 @@ function Summary({ info, nodes, rebalance }: ClusterState) {
           <progress max={Math.max(1, rebalance.total_chunks)} value={rebalance.migrated_chunks} aria-hidden="true" />
         </p>
       )}
-    </div>
+    </HealthSummary>
   );
 }
 

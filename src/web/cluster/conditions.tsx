@@ -12,8 +12,11 @@ export function Conditions({ conditions }: { readonly conditions: readonly Condi
         <li key={`${code} ${node}`}>
           <strong>{[node, texts.cluster.states[state]].filter(Boolean).join(', ')}</strong>
           <span lang="en">{message}</span>
-          <span class="advice" lang="en">
-            {advice.split('`').map((text, index) => (index % 2 === 1 ? <code key={text}>{text}</code> : text))}
+          <span class="advice">
+            {texts.labelled(texts.cluster.remedy, '')}
+            <span lang="en">
+              {advice.split('`').map((text, index) => (index % 2 === 1 ? <code key={text}>{text}</code> : text))}
+            </span>{' '}
           </span>
         </li>
       ))}

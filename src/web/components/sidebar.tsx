@@ -4,31 +4,31 @@ import { useCell } from '../state/cell.js';
 import { attempt } from '../state/notice.js';
 import { language, languages, theme, themes, useTexts } from '../state/preferences.js';
 import { hrefTo } from '../state/route.js';
-import { type Section, sections } from '../state/sections.js';
+import { type Section, sectionsFor } from '../state/sections.js';
 import { logOut, type Session } from '../state/session.js';
 import { Choice } from './choice.js';
 
-export function Sidebar({ section, session }: { readonly section: Section; readonly session: Session }) {
+export function Sidebar({ section, session }: { readonly section: Section | 'docs'; readonly session: Session }) {
   const texts = useTexts();
   return (
     <header class="sidebar">
       <button type="button" class="skip" onClick={() => document.querySelector<HTMLElement>('main')?.focus()}>
         {texts.skip}
       </button>
-      <a class="brand" href={hrefTo('files')}>
+      <a class="brand" href={hrefTo()}>
         Cairn
       </a>
       <nav aria-label={texts.navigation}>
-        {sections
-          .filter((name) => session.may('read') || (name !== 'blobs' && name !== 'cluster'))
-          .map((name) => (
-            <a key={name} href={hrefTo(name)} aria-current={name === section ? 'page' : undefined}>
-              {texts.sections[name]}
-            </a>
-          ))}
+        {sectionsFor(session).map((name) => (
+          <a key={name} href={hrefTo(name)} aria-current={name === section ? 'page' : undefined}>
+            {texts.sections[name]}
+          </a>
+        ))}
       </nav>
       <div class="choices">
-        <a href="docs/README.md">{texts.documentation}</a>
+        <a href={hrefTo('docs')} aria-current={section === 'docs' ? 'page' : undefined}>
+          {texts.documentation}
+        </a>
         <Choice
           label={texts.languageLabel}
           value={useCell(language)}

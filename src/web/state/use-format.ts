@@ -7,6 +7,9 @@ import { language } from './preferences.js';
 export interface Format {
   bytes(bytes: number): string;
   number(value: number, digits?: number): string;
+  percent(fraction: number): string;
+  duration(seconds: number): string;
+  second(time: number): string;
   clock(time: number): string;
   day(time: number): string;
   time(time: number): string;
@@ -22,6 +25,9 @@ export function useFormat(): Format {
   const made: Format = {
     bytes: (bytes) => format.formatBytes(bytes, tag),
     number: (value, digits) => format.formatNumber(value, tag, digits),
+    percent: (fraction) => format.formatPercent(fraction, tag),
+    duration: (seconds) => format.formatDuration(seconds, tag),
+    second: (time) => format.formatSecond(time, tag),
     clock: (time) => format.formatClock(time, tag),
     day: (time) => format.formatDay(time, tag),
     time: (time) => format.formatTime(time, tag),

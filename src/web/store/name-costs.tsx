@@ -13,7 +13,7 @@ export function NameCosts() {
   const [revision, setRevision] = useState(0);
   return (
     <section>
-      <header class="page-head">
+      <header class="section-head">
         <h2>{texts.store.costs}</h2>
         <button type="button" onClick={() => setRevision(revision + 1)}>
           {texts.store.measure}

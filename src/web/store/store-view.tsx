@@ -1,16 +1,19 @@
 // The store section: totals, scrubbing status, usage by name, and pins.
 
-import { Fact, Facts } from '../components/facts.js';
 import { Failure } from '../components/failure.js';
 import { PageHead } from '../components/page-head.js';
+import { Tile } from '../components/tiles.js';
 import { Time } from '../components/time.js';
 import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
+import { hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
+import { useHistory } from '../state/use-history.js';
 import { DamagedBlobs } from './damaged-blobs.js';
 import { NameCosts } from './name-costs.js';
 import { Pins } from './pins.js';
+import { StorageTiles } from './storage-tiles.js';
 
 const pollMilliseconds = 5000;
 
@@ -18,18 +21,13 @@ export function StoreView() {
   const texts = useTexts();
   const format = useFormat();
   const { blobs, may } = useSession();
-  const { value, error, reload } = useLoaded(
-    async (signal) => {
-      if (!may('read')) return { usage: undefined, scrub: undefined };
-      // Not every server reports a scrubbing status.
-      const scrubState = (await blobs.scrub()).state({ signal }).catch(() => undefined);
-      return { usage: await blobs.usage({ signal }), scrub: await scrubState };
-    },
+  const { value: history, error, reload } = useHistory(1);
+  // Not every server reports a scrubbing status.
+  const { value: scrub } = useLoaded(
+    async (signal) => (may('read') ? (await blobs.scrub()).state({ signal }) : undefined),
     [blobs],
     pollMilliseconds,
   );
-  const { usage, scrub } = value ?? {};
-  const storedBytes = usage?.storedBytes ?? usage?.bytes;
   const checked =
     scrub &&
     (scrub.checkedSince === undefined ? (
@@ -43,17 +41,19 @@ export function StoreView() {
     <>
       <PageHead title={texts.sections.store} />
       {error && <Failure error={error} onRetry={reload} />}
-      {usage && (
-        <Facts>
-          <Fact name={texts.store.blobs}>{format.number(usage.blobs)}</Fact>
-          <Fact name={texts.store.bytes}>{usage.bytes === undefined ? undefined : format.bytes(usage.bytes)}</Fact>
-          <Fact name={texts.store.storedBytes}>
-            {storedBytes === undefined ? undefined : format.bytes(storedBytes)}
-          </Fact>
-          <Fact name={texts.store.checks}>{checked}</Fact>
-          <Fact name={texts.store.damaged}>{scrub && format.number(scrub.damaged)}</Fact>
-          <Fact name={texts.store.unreadable}>{scrub && format.number(scrub.unreadable)}</Fact>
-        </Facts>
+      {history && (
+        <StorageTiles history={history}>
+          {scrub && (
+            <Tile name={texts.store.damagedOrUnreadable} value={format.number(scrub.damaged + scrub.unreadable)}>
+              {checked}
+            </Tile>
+          )}
+        </StorageTiles>
+      )}
+      {history && (
+        <p class="caption">
+          {texts.store.sizesMeaning} <a href={hrefTo('docs', 'operating', 'space.md')}>{texts.store.aboutSavings}</a>
+        </p>
       )}
       {scrub && scrub.damaged + scrub.unreadable > 0 && <DamagedBlobs />}
       <NameCosts />

@@ -34,6 +34,24 @@ export function formatNumber(value: number, language: string, digits = 0): strin
   return cached(Intl.NumberFormat, language, { maximumFractionDigits: digits }).format(value);
 }
 
+/** `87.5%`. Rounds down, so that only all is 100%. */
+export function formatPercent(fraction: number, language: string): string {
+  return `${formatNumber(Math.floor(1000 * fraction + 1e-9) / 10, language, 1)}%`;
+}
+
+/** `10 min`, `1.5 days`. */
+export function formatDuration(seconds: number, language: string): string {
+  const sizes = Object.entries({ day: 86_400, hour: 3600, minute: 60 });
+  const [unit, size] = sizes.find(([, each]) => seconds >= each) ?? ['second', 1];
+  return new Intl.NumberFormat(language, { style: 'unit', unit, maximumFractionDigits: 1 }).format(seconds / size);
+}
+
+/** `Mon 10:12:30`. */
+export function formatSecond(time: number, language: string): string {
+  const fields = { weekday: 'short', hour: '2-digit', minute: '2-digit', second: '2-digit' } as const;
+  return new Intl.DateTimeFormat(language, fields).format(time);
+}
+
 /** `10:12`. */
 export function formatClock(time: number, language: string): string {
   return cached(Intl.DateTimeFormat, language, { hour: '2-digit', minute: '2-digit' }).format(time);

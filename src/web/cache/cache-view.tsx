@@ -1,0 +1,73 @@
+// The cache section: the namespaces of build tools, their quotas, and what was evicted. The server scans all keys to
+// measure the namespaces, so they are not polled.
+
+import { hitRate } from '../../base/history.js';
+import { limits } from '../../base/limits.js';
+import type { CacheUsage } from '../../client/services/retention-client.js';
+import { Failure } from '../components/failure.js';
+import { PageHead } from '../components/page-head.js';
+import { Tile, Tiles } from '../components/tiles.js';
+import { useLoaded } from '../state/loaded.js';
+import { useTexts } from '../state/preferences.js';
+import { useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+import { useHistory } from '../state/use-history.js';
+import { Evictions } from './evictions.js';
+import { NamespaceList } from './namespace-list.js';
+import { QuotaList } from './quota-list.js';
+
+export function CacheView() {
+  const texts = useTexts();
+  const { blobs } = useSession();
+  const history = useHistory(limits.historyMinutesMax);
+  const { value, error, reload } = useLoaded(
+    async (signal) => {
+      // This call may delete keys that exceed a quota, so it comes first.
+      const settings = await (await blobs.access()).namespaces({ signal });
+      const usage = await (await blobs.retention()).namespaces({ signal });
+      return { usage, quotas: settings.filter(({ quotaBytes }) => quotaBytes !== undefined) };
+    },
+    [blobs],
+  );
+  return (
+    <div class="compact">
+      <PageHead title={texts.sections.cache}>
+        <button type="button" onClick={reload}>
+          {texts.cache.refresh}
+        </button>
+      </PageHead>
+      {error && <Failure error={error} onRetry={reload} />}
+      {!value && !error && <p class="quiet waiting">{texts.cache.measuring}</p>}
+      {value && value.usage.namespaces.length > 0 && <Totals {...value.usage} />}
+      {value && <NamespaceList namespaces={value.usage.namespaces} quotas={value.quotas} onCleared={reload} />}
+      {value && <QuotaList quotas={value.quotas} />}
+      {history.error && !error && <Failure error={history.error} onRetry={history.reload} />}
+      {history.value && <Evictions history={history.value} />}
+    </div>
+  );
+}
+
+function Totals({ namespaces, totalBytes, limitBytes }: CacheUsage) {
+  const { cache: texts, overview, size } = useTexts();
+  const format = useFormat();
+  const sum = (field: 'keys' | 'hits' | 'misses') => namespaces.reduce((total, each) => total + each[field], 0);
+  const rate = hitRate(sum('hits'), sum('misses'));
+  return (
+    <Tiles>
+      <Tile name={overview.hitRate} value={rate === undefined ? undefined : format.percent(rate)}>
+        {texts.sinceStart}
+      </Tile>
+      <Tile name={texts.keys} value={format.number(sum('keys'))}>
+        {texts.inNamespaces(namespaces.length)}
+      </Tile>
+      <Tile name={size} value={format.bytes(totalBytes)}>
+        {texts.sizeMeaning}
+      </Tile>
+      {limitBytes !== undefined && (
+        <Tile name={texts.limit} value={format.bytes(limitBytes)}>
+          {texts.limitMeaning}
+        </Tile>
+      )}
+    </Tiles>
+  );
+}

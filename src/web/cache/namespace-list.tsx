@@ -1,0 +1,104 @@
+// The table of the namespaces of cache keys, largest first. Admins can clear one.
+
+import { useState } from 'preact/hooks';
+import { hitRate } from '../../base/history.js';
+import { covers } from '../../base/namespace.js';
+import type { NamespaceInfo } from '../../client/services/access-client.js';
+import type { CacheNamespace } from '../../client/services/retention-client.js';
+import { Listing } from '../components/listing.js';
+import { SearchField } from '../components/search-field.js';
+import { confirmAction } from '../state/confirmations.js';
+import { attempt, notice } from '../state/notice.js';
+import { useTexts } from '../state/preferences.js';
+import { hrefTo } from '../state/route.js';
+import { useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+import { useRows } from '../state/use-rows.js';
+
+export interface NamespaceListProps {
+  readonly namespaces: readonly CacheNamespace[];
+  /** Sorted by name. */
+  readonly quotas: readonly NamespaceInfo[];
+  readonly onCleared: () => void;
+}
+
+export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListProps) {
+  const { cache: texts, overview, size } = useTexts();
+  const format = useFormat();
+  const { blobs, may } = useSession();
+  const [search, setSearch] = useState('');
+  const list = useRows(
+    () => namespaces.filter(({ name }) => name.toLowerCase().includes(search.toLowerCase())),
+    [namespaces, search],
+  );
+  const clear = async ({ name, keys }: CacheNamespace) => {
+    const request = { title: texts.clearTitle(name), text: texts.clearText(keys), action: texts.clear };
+    if (!(await confirmAction(request))) return;
+    notice.value = texts.clearing(name);
+    // The focused row will vanish, and the notice is at the top.
+    document.querySelector('main')?.focus();
+    scrollTo(0, 0);
+    // A failed call may have deleted some of the keys.
+    const count = await (await blobs.retention()).clearNamespace(name).finally(onCleared);
+    notice.value = texts.cleared(name, count);
+  };
+  const row = (namespace: CacheNamespace) => {
+    const { name, keys, bytes, hits, misses } = namespace;
+    const rate = hitRate(hits, misses);
+    // Only the row that sums the remaining namespaces has no gateway.
+    const gatewayEnd = name.indexOf('/') + 1;
+    const quota = quotas.findLast((each) => gatewayEnd > 0 && covers(each.namespace, name.slice(gatewayEnd)));
+    return (
+      <>
+        <td>{name}</td>
+        <td class="number">
+          {rate !== undefined && <meter value={rate} aria-hidden="true" />}
+          <span class="gauge">{rate === undefined ? '–' : format.percent(rate)}</span>
+        </td>
+        <td class="minor number">{format.number(hits + misses)}</td>
+        <td class="minor number">{format.number(keys)}</td>
+        <td class="number">{format.bytes(bytes)}</td>
+        <td class="minor number">{quota ? texts.quotaOf(format.bytes(quota.quotaBytes!), quota.namespace) : '–'}</td>
+        {may('admin') && (
+          <td class="actions">
+            {gatewayEnd > 0 && (
+              <button type="button" class="link" onClick={() => attempt(() => clear(namespace))}>
+                {texts.clear}
+                <span class="hidden"> {name}</span>
+              </button>
+            )}
+          </td>
+        )}
+      </>
+    );
+  };
+  return (
+    <section>
+      <header class="section-head">
+        <h2>{texts.namespaces}</h2>
+        {namespaces.length > 0 && <SearchField label={texts.find} onSearch={setSearch} />}
+      </header>
+      <Listing
+        list={list}
+        label={texts.namespaces}
+        columns={[
+          { name: texts.namespace },
+          { name: overview.hitRate, kind: 'number' },
+          { name: texts.lookups, kind: 'minor number' },
+          { name: texts.keys, kind: 'minor number' },
+          { name: size, kind: 'number' },
+          { name: texts.quota, kind: 'minor number' },
+          ...(may('admin') ? [{ name: texts.clear, kind: 'actions' as const }] : []),
+        ]}
+        keyOf={({ name }) => name}
+        row={row}
+        empty={
+          <p class="caption">
+            {namespaces.length > 0 ? texts.nothingFound : texts.empty}{' '}
+            {namespaces.length === 0 && <a href={hrefTo('docs', 'guides', 'build-tools.md')}>{texts.connect}</a>}
+          </p>
+        }
+      />
+    </section>
+  );
+}

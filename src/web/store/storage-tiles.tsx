@@ -1,0 +1,44 @@
+// The logical and stored size of all blobs, and their difference, with what those mean on this backend.
+
+import type { ComponentChildren } from 'preact';
+import type { History } from '../../base/history.js';
+import { Tile, Tiles } from '../components/tiles.js';
+import { useTexts } from '../state/preferences.js';
+import { useFormat } from '../state/use-format.js';
+
+export interface StorageTilesProps {
+  readonly history: History;
+  /** Further tiles. */
+  readonly children: ComponentChildren;
+}
+
+export function StorageTiles({ history: { usage, backend, limitBytes }, children }: StorageTilesProps) {
+  const { store: texts } = useTexts();
+  const format = useFormat();
+  const { blobs = 0, bytes = 0, storedBytes = bytes } = usage ?? {};
+  // During a conversion, a blob and its chunks are both stored.
+  const savedBytes = Math.max(0, bytes - storedBytes);
+  // A node's limit is no limit for the whole cluster.
+  const hasLimit = limitBytes !== undefined && backend !== 'replicated';
+  const tile = (name: string, value: number, meaning: string) => (
+    <Tile name={name} value={usage && format.bytes(value)}>
+      {usage ? meaning : texts.unknown}
+    </Tile>
+  );
+  return (
+    <Tiles>
+      {tile(texts.bytes, bytes, texts.inBlobs(blobs))}
+      {tile(
+        texts.storedBytes,
+        storedBytes,
+        texts.storedIn[backend] + (hasLimit ? texts.limit(format.bytes(limitBytes)) : ''),
+      )}
+      {tile(
+        texts.saved,
+        savedBytes,
+        savedBytes > 0 ? texts.savedBy(format.percent(savedBytes / bytes)) : texts.notSaved,
+      )}
+      {children}
+    </Tiles>
+  );
+}
