@@ -2,7 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
-import type { NamespaceSettings } from '../../base/namespace.js';
+import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { type DigestInput, digestArgument, type HashInput, hashArgument } from '../arguments.js';
 import { called } from '../transport/called.js';
@@ -15,6 +15,8 @@ export interface NamespaceInfo extends NamespaceSettings {
   readonly namedBytes?: number;
   /** The same for its cache keys. */
   readonly cacheBytes?: number;
+  /** Absent if the responding server has deleted no key for the quota. */
+  readonly evicted?: QuotaEvictions;
 }
 
 /** What a link reads, or the one blob that it uploads. A link stays on the version that it was made for. */
@@ -58,9 +60,12 @@ export class AccessClient {
   /** The namespaces that have settings and concern the caller, by name. */
   async namespaces({ signal }: CallOptions = {}): Promise<NamespaceInfo[]> {
     const { namespaces } = await called(this.#service.listNamespaces({}, signal && { signal }));
-    return namespaces.map(({ settings, namedBytes, cacheBytes }) => ({
+    return namespaces.map(({ settings, namedBytes, cacheBytes, evictedKeyCount, evictedAgeSeconds }) => ({
       ...fromSettingsMessage(settings!),
       ...(namedBytes !== undefined && { namedBytes: Number(namedBytes), cacheBytes: Number(cacheBytes) }),
+      ...(evictedKeyCount > 0n && {
+        evicted: { keys: Number(evictedKeyCount), ageSeconds: Number(evictedAgeSeconds) },
+      }),
     }));
   }
 
