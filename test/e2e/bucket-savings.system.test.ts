@@ -66,11 +66,15 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
 
   type Start = (name: string, program?: string) => Promise<LocalProcess>;
 
+  const flagsOf = (folder: string) => [
+    ...['--store', `s3://cairn/${folder}`, '--chunking', 'fastcdc:128KiB'],
+    ...['--meta', 'etcd', '--etcd', metadata.endpoints[0]!, '--etcd-prefix', `${folder}/`],
+  ];
+
   /** Runs `work` with a deployment of its own. */
   const deploy = (folder: string, work: (start: Start, objects: ObjectStore, directory: string) => Promise<void>) =>
     withDirectory(async (directory) => {
-      const etcdFlags = ['--meta', 'etcd', '--etcd', metadata.endpoints[0]!, '--etcd-prefix', `${folder}/`];
-      const flags = ['--store', `s3://cairn/${folder}`, ...etcdFlags, '--chunking', 'fastcdc:128KiB'];
+      const flags = flagsOf(folder);
       const servers: LocalProcess[] = [];
       const objects = await bucket.open(folder);
       const start: Start = async (name, program = bundledCairn) => {
@@ -86,6 +90,14 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
         await Promise.all([objects.close(), ...servers.map((server) => server.kill())]);
       }
     });
+
+  it('refuse a second server with the id of a running one', () =>
+    deploy('twice', async (start, _objects, directory) => {
+      await ok(await start('one'), 'ls');
+      const own = ['--node-id', 'one', '--data', join(directory, 'other'), '--listen', '127.0.0.1:0'];
+      const { stderr } = await runCairn(['serve', ...flagsOf('twice'), ...own], { env: bucket.variables });
+      expect(stderr).toContain('another --node-id');
+    }));
 
   it('share chunks between folders and trees', () =>
     deploy('folders', async (start) =>

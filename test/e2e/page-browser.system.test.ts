@@ -33,7 +33,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     buildPage();
     browser = await startBrowser(program);
     directory = await mkdtemp(join(tmpdir(), 'cairn-page-'));
-    served = await serve(undefined, { data: join(directory, 'data') });
+    served = await serve(undefined, { data: join(directory, 'data'), gateways: ['http'] });
     const first = connect(served.url);
     await (await first.accounts()).addAccount({ name: login.user, roles: ['admin'], password: login.password });
     first.close();
@@ -136,7 +136,17 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     const copy = await mkdtemp(join(directory, 'copy-'));
     execFileSync('tar', ['-xf', archive.path, '-C', copy]);
     execFileSync('diff', ['-r', '-x', 'unused', folder, copy]);
-    //CACHE
+
+    const key = `${served.url}/cache/web/a`;
+    const headers = { authorization: `Basic ${btoa(`${login.user}:${login.password}`)}` };
+    expect((await fetch(key, { method: 'PUT', body: 'output', headers })).ok).toBe(true);
+    await visit('cache');
+    await button('Clear http/web').click();
+    await expectAccessible();
+    await inDialog('Clear').click();
+    await page.getByText('Cleared http/web: 1 key deleted.').waitFor();
+    expect((await fetch(key, { method: 'HEAD', headers })).status).toBe(404);
+    await expectAccessible();
   });
 
   it('sorts, searches, selects, renames and deletes', async () => {

@@ -7,9 +7,9 @@ import { histogramValues, metric } from './counters.js';
 
 export type MeteredCache = Pick<Evictor, 'bytesMax' | 'counts' | 'leasedBytes'>;
 
-export async function cacheMetrics(cache: MeteredCache): Promise<MetricObject[]> {
+export async function cacheMetrics(cache: MeteredCache, canList: boolean): Promise<MetricObject[]> {
   // A store that cannot be listed must not cost the other metrics.
-  const leasedBytes = await cache.leasedBytes().catch(() => undefined);
+  const leasedBytes = canList ? await cache.leasedBytes().catch(() => undefined) : undefined;
   const { blobs, bytes, leasedBlobs, recentBlobs, refusedWrites, byIdleSeconds, idleSecondsSum } = cache.counts;
   const only = (value: number | undefined) => (value === undefined ? [] : [{ labels: {}, value }]);
   const idle = 'cairn_cache_evicted_idle_seconds';

@@ -38,6 +38,8 @@ export interface MetricsDeps {
     readonly upstream?: (() => UpstreamCounts) | undefined;
     /** Undefined unless the server is a cache. */
     readonly cache?: MeteredCache | undefined;
+    /** True while the store loads its index, and a listing would wait. */
+    readonly isUsageUnknown?: (() => boolean) | undefined;
     /** The last measurement of the namespaces, if this server has one to report. */
     namespaces?(): NamespacesUsage | undefined;
     health(): Promise<HealthReport>;
@@ -174,7 +176,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     ...calls.metrics(),
     ...operations.metrics(),
     lookups.metric(),
-    ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache)),
+    ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache, !once.isUsageUnknown?.())),
     ...(await registry.getMetricsAsJSON()),
   ];
 

@@ -153,6 +153,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       usage: () => backend.nodeStore.usage(),
       scrub: scrub && (() => scrub.scrubber.state),
       cache: cache?.evictor,
+      isUsageUnknown: backend.isUsageUnknown,
       namespaces: () => cacheKeys?.usage(),
       health: () => health.localReport(),
       isReadOnly: () => serving.reason !== undefined,

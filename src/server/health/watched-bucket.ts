@@ -110,17 +110,22 @@ function accessFinding(access: Access, error: CairnError): Finding {
 }
 
 /** Reports a server that serves before it has loaded the whole blob index. */
-export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction'>): HealthCheck {
+export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction' | 'isReloading'>): HealthCheck {
   return {
     part: 'bucket',
     everyMilliseconds: limits.healthCheckMilliseconds,
     read() {
       const { loadedFraction } = store;
+      const advice = 'wait until the load has finished';
+      if (store.isReloading) {
+        const message = 'the load of the blob index was interrupted and starts over: requests for blobs wait meanwhile';
+        return [{ code: 'index_reloading', state: 'failing', message, advice, refusesWrites: true }];
+      }
       if (loadedFraction === undefined) return [];
       const message =
         `${Math.floor(100 * loadedFraction)} % of the blob index is loaded: on this server, lookups are slower, ` +
-        'totals are too low, and blob deletes, GC and scrubs are refused';
-      return [{ code: 'index_loading', state: 'degraded', message, advice: 'wait until the load has finished' }];
+        'totals are too low, eviction is paused, and blob deletes, GC and scrubs are refused';
+      return [{ code: 'index_loading', state: 'degraded', message, advice }];
     },
   };
 }

@@ -1,5 +1,5 @@
 // Keeps a server from starting under the id of a running node. It would otherwise record its own store in that node's
-// place, and the cluster would count the node's blobs as lost.
+// place, and the cluster would count the node's blobs as lost. On a bucket, the two would keep taking the id from each other.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';

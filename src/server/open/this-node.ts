@@ -38,6 +38,7 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
   const token = new NodeToken({ ...deps, nodeId: config.nodeId });
   const { durability, raft } = config;
   const following = { logger, kv, clock, random, durability, tracer, tls: raft.tls, token: () => token.text() };
+  if (config.meta !== 'level' && config.bucket !== undefined) await refuseDuplicateNode(following, config.nodeId);
   let generation: StoreGeneration | undefined;
   if (hasBlobs && storeId !== undefined) {
     if (await hasOtherStore(kv, config.nodeId, storeId)) await refuseDuplicateNode(following, config.nodeId);

@@ -296,6 +296,11 @@ export class BucketStore implements BlobStore {
     return this.#current?.loadedFraction;
   }
 
+  /** Whether the last session ended during its load, as after a damaged run, and the next one has yet to open. */
+  get isReloading(): boolean {
+    return this.#current === undefined && this.#latest?.loadedFraction !== undefined;
+  }
+
   /** False between sessions, and while the index loads. */
   get hasWholeIndex(): boolean {
     return this.#current !== undefined && this.loadedFraction === undefined;

@@ -79,6 +79,8 @@ export class TwoPhaseDelete {
         // Retry only while the metadata is unavailable and this session lasts.
         if (errorCode(error) !== 'unavailable' || commitLog.hasEnded) return;
       }
+      // A store that is closing fails every read immediately, so a retry without a pause would block the event loop.
+      await commitLog.until(() => false, limits.bucketRetryMilliseconds.first).catch(() => {});
     }
   }
 

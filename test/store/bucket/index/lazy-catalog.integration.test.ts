@@ -192,6 +192,24 @@ it.each([
   }),
 );
 
+it('is not ready while it starts over after a lost run', () =>
+  withTurningNodes(async (nodes) => {
+    await (await fill(nodes, seededRandom(1))).writer.close();
+    const objects = new HoldingObjects(nodes.objects);
+    const store = await nodes.start({ ...eager, objects });
+    const findings: unknown[] = [];
+    const get = objects.get.bind(objects);
+    objects.get = (name, range) => {
+      if (name.startsWith('log/')) findings.push(indexLoadCheck(store).read(false));
+      return get(name, range);
+    };
+    for (const name of runObjects(nodes)) nodes.objects.delete(name);
+    objects.released.resolve();
+    await expect.poll(() => store.hasWholeIndex).toBe(true);
+    expect(findings).toContainEqual([expect.objectContaining({ code: 'index_reloading', refusesWrites: true })]);
+    expect(await indexLoadCheck(store).read(false)).toEqual([]);
+  }));
+
 it('merges runs, and deletes those that are replaced or unfinished', () =>
   withTurningNodes(async (nodes, clock) => {
     const random = seededRandom(1);
