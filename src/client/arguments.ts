@@ -113,3 +113,10 @@ function bareHash(value: unknown, name: string): BlobHash {
     throw wrongArgument(name, `must have ${hashLength} bytes, not ${value.byteLength}`);
   return (value instanceof Uint8Array ? value : new Uint8Array(value.buffer, value.byteOffset, hashLength)) as BlobHash;
 }
+
+/** For calls that would do harm if they ignored a misspelled option, such as `dryRun`. */
+export function checkOptionNames<T extends object>(options: T, known: Readonly<Record<keyof T, true>>): void {
+  if (typeof options !== 'object' || options === null) throw wrongType('options', 'an object', options);
+  const unknown = Object.keys(options).find((name) => !Object.hasOwn(known, name));
+  if (unknown !== undefined) throw wrongArgument(unknown, `is not one of the options ${Object.keys(known).join(', ')}`);
+}

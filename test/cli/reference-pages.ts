@@ -115,6 +115,7 @@ async function renderAllMetrics(): Promise<string> {
   const condition = { part: 'server', code: 'code', state: 'failing', message: '', advice: '' } as const;
   const once: Required<NonNullable<MetricsDeps['once']>> = {
     usage: async () => ({ blobs: 0, bytes: 0 }),
+    isUsageUnknown: () => false,
     scrub: () => ({ damaged: 0, unreadable: 0, checkedSince: 0 }) as ScrubState,
     difference: () => ({ forgotten: 0, missing: 0 }),
     cacheReads: () => ({ hits: 0, misses: 0 }),

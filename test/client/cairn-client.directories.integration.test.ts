@@ -74,7 +74,7 @@ it('rejects arguments that could destroy files by mistake', async () => {
   const directory = await directoryOf({ a: 'a' });
   const { tree } = await client.sync(directory);
   await failsWith('invalid_argument', client.checkout(tree, '', { dryRun: true }));
-  for (const options of [{ delete: 'false' }, { exclude: '.git' }]) {
+  for (const options of [{ delete: 'false' }, { exclude: '.git' }, { dryrun: true }, 'name']) {
     await failsWith('invalid_argument', client.checkout(tree, directory, options as never));
   }
 });

@@ -175,6 +175,9 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
 
     await page.getByRole('searchbox').fill('_3');
     await page.getByLabel('Include subfolders').check();
+    await link('old/img_3.txt').click();
+    await heading('img_3.txt');
+    await page.goBack();
     await page.getByLabel('Select old/img_3.txt').check();
     await button('Rename').click();
     await page.getByLabel('New name').fill('trip/IMG_1.txt');
@@ -208,6 +211,17 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expect.poll(() => page.locator('del, ins').allTextContents()).toEqual(['red', 'blue']);
     await visit('tree/site/2/css');
     expect(await downloadedPaths('Download folder')).toEqual(['a.css', 'b.css']);
+    await expectAccessible();
+    await visit('tree/site/1');
+    await button('Open as files').click();
+    await inDialog('Open as files').click();
+    await inDialog('Add versions').click();
+    await button('Snapshot').waitFor();
+    expect(await files.find('site/css/a.css')).toMatchObject({ version: 3, file_size: 4 });
+    await files.upload('site/css', 'a file with the name of a folder');
+    await button('Download folder').click();
+    await page.getByRole('alert').getByText('site/css/a.css').waitFor();
+    await button('Close').click();
     await expectAccessible();
   });
 

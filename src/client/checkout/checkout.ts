@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/escape-controls.js';
-import { pathArgument, wrongType } from '../arguments.js';
+import { checkOptionNames, pathArgument, wrongType } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import { type CheckoutAction, type CheckoutContext, type CheckoutSum, checkoutInto } from './checkout-directory.js';
@@ -26,6 +26,10 @@ export async function checkout(
   options: CheckoutOptions,
 ): Promise<CheckedOutTree> {
   const path = resolve(pathArgument(directory, 'directory'));
+  checkOptionNames(options, {
+    ...{ delete: true, deleteExcluded: true, force: true, dryRun: true, onPreview: true },
+    ...{ exclude: true, signal: true, onProblem: true, onWarning: true, onProgress: true, onReused: true },
+  });
   // A value such as 'false' must not destroy files.
   for (const flag of ['delete', 'deleteExcluded', 'force', 'dryRun'] as const) {
     if (typeof (options[flag] ?? false) !== 'boolean') throw wrongType(flag, 'a boolean', options[flag]);

@@ -4,7 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
 import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
-import { type DigestInput, digestArgument, type HashInput, hashArgument } from '../arguments.js';
+import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 
@@ -78,6 +78,8 @@ export class AccessClient {
 }
 
 function targetMessage(target: LinkTarget) {
+  if (!['blob', 'file', 'tree', 'upload'].some((kind) => kind in Object(target)))
+    throw wrongType('target', 'one of { blob }, { file }, { tree } and { upload }', target);
   if ('blob' in target) return { case: 'blob', value: hashArgument(target.blob, 'blob') } as const;
   if ('file' in target)
     return { case: 'file', value: { name: target.file, version: BigInt(target.version ?? 0) } } as const;

@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { formatPath } from '../../base/escape-controls.js';
-import { type HashInput, pathArgument, stringArgument } from '../arguments.js';
+import { checkOptionNames, type HashInput, pathArgument, stringArgument } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import { syncWithName } from './named-sync.js';
 import { realDirectory } from './real-directory.js';
@@ -35,6 +35,10 @@ export async function sync(
   path: string,
   options: SyncOptions,
 ): Promise<SyncedTree> {
+  checkOptionNames(options, {
+    ...{ name: true, like: true, times: true, cache: true, copiesMin: true },
+    ...{ exclude: true, signal: true, onProblem: true, onWarning: true, onProgress: true, onReused: true },
+  });
   const { name, times, copiesMin, cache = true, onReused, onWarning } = options;
   const directory = realDirectory(pathArgument(path, 'directory'));
   const excludes = excludesArgument(options.exclude);

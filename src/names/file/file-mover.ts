@@ -50,6 +50,7 @@ export class FileMover {
       const { item, row } = await this.deps.read(fileId);
       const info = fileInfo(row, row.latest);
       when?.(info);
+      if (row.name !== newName) await this.#checkDestination(row.name, newName);
       const isDone = row.name === newName || (await this.#commit([{ item, row, newName }]));
       return isDone ? { ...info, name: newName } : undefined;
     });
@@ -82,6 +83,7 @@ export class FileMover {
     const { from, to, signal } = move;
     checkFolder('from', from);
     checkFolder('to', to);
+    if (to !== '') await this.#checkDestination(from, to);
     const isMerge = (await kv.range(prefixRange(fileKeys.byName(to)), { limit: 1, keysOnly: true })).items.length > 0;
     let [count, bytes] = [0, 0];
     for await (const items of inBatches(
@@ -96,6 +98,26 @@ export class FileMover {
     }
     if (count === 0) throw folderNotFound(from);
     await rules.checkQuota(to, bytes, from);
+  }
+
+  /**
+   * Refuses a name that would keep its folder from being downloaded or snapshotted. This catches mistakes, and is not
+   * atomic: an upload may have any name. The folders that the old name is in are not checked.
+   */
+  async #checkDestination(from: string, to: string): Promise<void> {
+    const { kv } = this.deps;
+    if (/(^|\/)(\.{0,2}\/|\.{1,2}$)/.test(to))
+      throw new CairnError('invalid_argument', `${JSON.stringify(to)} has an empty, "." or ".." component`);
+    for (const { index } of to.matchAll(/\//g)) {
+      const parent = to.slice(0, index);
+      if (!`${from}/`.startsWith(`${parent}/`) && (await kv.get(fileKeys.byName(parent))) !== undefined)
+        throw new CairnError('already_exists', `${JSON.stringify(parent)} is a file, and cannot also be a folder`);
+    }
+    if ((await kv.range(prefixRange(fileKeys.byName(`${to}/`)), { limit: 1, keysOnly: true })).items.length > 0)
+      throw new CairnError(
+        'already_exists',
+        `${JSON.stringify(to)} is a folder: end the name with "/" to move into it`,
+      );
   }
 
   /** Returns false if a file or the counters changed since they were read. */

@@ -33,7 +33,7 @@ export function GrantFields({ grants, onChange }: GrantFieldsProps) {
           {texts.cache.namespace}
           <input
             value={grant.namespace}
-            placeholder={`${namespaces[0] ?? 'web'}/main`}
+            placeholder={namespaces[0] ?? 'web/main'}
             autocapitalize="none"
             spellcheck={false}
             required

@@ -29,11 +29,21 @@ export interface FolderBrowserProps {
   readonly actions?: (selected: readonly Entry[]) => ComponentChildren;
 }
 
+interface Search {
+  readonly query: string;
+  readonly isRecursive: boolean;
+}
+
 export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBrowserProps) {
   const texts = useTexts();
   const session = useSession();
-  const [query, setQuery] = useState('');
-  const [isRecursive, setRecursive] = useState(false);
+  // The search is kept in the history entry, so that Back returns to its results.
+  const [{ query, isRecursive }, setSearch] = useState<Search>(history.state ?? { query: '', isRecursive: false });
+  const search = (next: Search) => {
+    if (next.query === query && next.isRecursive === isRecursive) return;
+    history.replaceState(next, '');
+    setSearch(next);
+  };
   const [order, setOrder] = useRemembered<Order>('order', { by: 'name', isDescending: false });
   const [isGrid, setGrid] = useRemembered('grid', false);
   const {
@@ -59,10 +69,18 @@ export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBr
   return (
     <div class="browser">
       <div class="tools">
-        <SearchField label={texts.browser.search} onSearch={(text) => setQuery(text.trim())} />
+        <SearchField
+          label={texts.browser.search}
+          initial={query}
+          onSearch={(text) => search({ query: text.trim(), isRecursive })}
+        />
         {query !== '' && (
           <label class="check">
-            <input type="checkbox" checked={isRecursive} onChange={() => setRecursive(!isRecursive)} />
+            <input
+              type="checkbox"
+              checked={isRecursive}
+              onChange={() => search({ query, isRecursive: !isRecursive })}
+            />
             {texts.browser.recursive}
           </label>
         )}
@@ -82,7 +100,7 @@ export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBr
           {isLoading && ` · ${texts.loading}`}
         </p>
         {/* Beside search results, a button for the whole folder would seem to apply to the results. */}
-        {(selected.length > 0 || query === '') && (
+        {(selected.length > 0 || (query === '' && folder.mayDownload)) && (
           <div class="actions">
             <button type="button" onClick={() => attempt(download)}>
               {selected.length === 0 ? texts.browser.downloadFolder : texts.download}

@@ -19,6 +19,8 @@ export interface Entry {
 export interface Folder {
   /** Labels the listing, and names the archive. */
   readonly name: string;
+  /** False for a folder that only leads to the account's namespaces. */
+  readonly mayDownload: boolean;
   /** Lists the direct children. */
   children(): AsyncIterable<Entry>;
   /** Lists the files at any depth. */

@@ -24,6 +24,7 @@ export function fileFolder(session: Session, prefix: string): Folder {
   });
   return {
     name: lastName(prefix) || 'files',
+    mayDownload: session.may('read', prefix),
     async *children() {
       const unlisted = new Set(foldersTowards(namespaces, prefix));
       let after: string | undefined;

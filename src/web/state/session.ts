@@ -115,6 +115,7 @@ export async function logOut({ blobs }: Session): Promise<void> {
 }
 
 const codes: Readonly<Record<number, ErrorCode>> = {
+  400: 'invalid_argument',
   401: 'unauthenticated',
   403: 'permission_denied',
   404: 'not_found',
@@ -131,7 +132,13 @@ export async function fetchFromServer(
     throw new CairnError('unavailable', 'the server cannot be reached', { cause });
   });
   if (response.ok) return response;
-  throw new CairnError(codes[response.status] ?? 'unavailable', `${path}: ${response.status} ${response.statusText}`);
+  // The response to HEAD has no body that would state the cause.
+  const failed = request.method === 'HEAD' ? await fetch(path, { headers }).catch(() => response) : response;
+  const body: { message?: string } | undefined = await (failed.ok
+    ? failed.body?.cancel()
+    : failed.json().catch(() => {}));
+  const message = body?.message ?? `${path}: ${response.status} ${response.statusText}`;
+  throw new CairnError(codes[response.status] ?? 'unavailable', message);
 }
 
 export async function readText(session: Session, path: string, signal: AbortSignal): Promise<string> {

@@ -99,7 +99,8 @@ export const chinese: Texts = {
     calculate: '计算',
     deleteManyTitle: (count) => `删除 ${number(count)} 项？`,
     rename: '重命名',
-    renameText: '修改名称中的文件夹即可移动。所有版本都会保留，也不会覆盖其他文件。',
+    renameText:
+      '修改名称中的文件夹，或输入以斜杠结尾的文件夹，即可移动。所有版本都会保留，也不会覆盖其他文件。同名文件夹会合并。',
     newName: '新名称',
     renamed: (from, to) => `${from} 已重命名为 ${to}。`,
     snapshot: '创建快照',
@@ -186,6 +187,9 @@ export const chinese: Texts = {
     open: '作为文件打开',
     openText: '把此版本的文件添加到一个文件夹，以便修改。目录树保持不变。',
     folder: '文件夹',
+    replaceTitle: '此文件夹中的部分文件与目录树不同',
+    replaceText: '可以把目录树中的内容存为这些文件的新版本，原有版本会保留。',
+    replace: '添加版本',
     opened: (count, skipped) =>
       `目录树的 ${number(count)} 个文件已在此文件夹中。${skipped === 0 ? '' : `已跳过 ${number(skipped)} 个符号链接或空文件夹。`}`,
     history: '此文件在其他版本中',

@@ -101,7 +101,8 @@ export const english = {
     calculate: 'Calculate',
     deleteManyTitle: (count: number) => `Delete ${many(count, 'entry', 'entries')}?`,
     rename: 'Rename',
-    renameText: 'To move it, change the folders in its name. All versions are kept, and nothing is overwritten.',
+    renameText:
+      'To move it, change the folders in its name, or enter a folder that ends in a slash. All versions are kept, and nothing is overwritten. Folders with the same name are merged.',
     newName: 'New name',
     renamed: (from: string, to: string) => `${from} is now ${to}.`,
     snapshot: 'Snapshot',
@@ -190,6 +191,9 @@ export const english = {
     open: 'Open as files',
     openText: 'Adds the files of this version to a folder, where you can change them. The tree stays as it is.',
     folder: 'Folder',
+    replaceTitle: 'Some files in this folder differ from the tree',
+    replaceText: 'They can get the tree’s content as a new version. Their earlier versions are kept.',
+    replace: 'Add versions',
     opened: (count: number, skipped: number) =>
       `The folder now has the tree’s ${many(count, 'file', 'files')}.${skipped === 0 ? '' : ` Left out: ${many(skipped, 'symlink or empty folder', 'symlinks or empty folders')}.`}`,
     history: 'File history',

@@ -37,6 +37,7 @@ export function treeFolder(session: Session, version: TreeVersion, path: string)
   }
   return {
     name: (path || named.name).split('/').at(-1)!,
+    mayDownload: true,
     children: () => entriesOf(tree.directory(path)),
     descendants: () => entriesOf(tree.items({ path })),
     hrefOf: ({ id }) => hrefInTree(named, id),

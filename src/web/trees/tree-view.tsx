@@ -1,5 +1,6 @@
 // A directory or file in one version of a named tree.
 
+import { errorCode } from '../../base/errors.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { FolderBrowser } from '../browser/folder-browser.js';
 import { Neighbours } from '../browser/neighbours.js';
@@ -53,7 +54,13 @@ export function TreeView({ name, version, path }: TreeViewProps) {
     goTo('trees');
   };
   const openAsFiles = async (target: string) => {
-    const { count, skipped } = await session.files.openTree(`${name}@${named.version}`, asFolder(target));
+    const open = (overwrite: boolean) =>
+      session.files.openTree(`${name}@${named.version}`, asFolder(target), { overwrite });
+    const { count, skipped } = await open(false).catch(async (error: unknown) => {
+      const request = { title: texts.trees.replaceTitle, text: texts.trees.replaceText, action: texts.trees.replace };
+      if (errorCode(error) !== 'already_exists' || !(await confirmAction(request))) throw error;
+      return open(true);
+    });
     notice.value = texts.trees.opened(count, skipped);
     goTo('files', asFolder(target));
   };

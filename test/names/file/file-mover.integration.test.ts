@@ -49,6 +49,18 @@ it('neither loses a concurrent version nor revives a deleted file', () =>
     expect(await namesIn(files)).toEqual(['c']);
   }));
 
+it.each([
+  ['folder', 'already_exists'],
+  ['folder/file/x', 'already_exists'],
+  ['folder/..', 'invalid_argument'],
+  ['folder//x', 'invalid_argument'],
+])('refuses the name %s, which is no usable path', (name, code) =>
+  withFiles(async ({ files }) => {
+    const [moved] = await put(files, 'x', 'folder/file');
+    await expect(files.mover.rename(moved!.fileId, name)).rejects.toMatchObject({ code });
+  }),
+);
+
 it('refuses a folder before it moves any file', () =>
   withFiles(async ({ files }) => {
     await put(files, ...Array.from({ length: limits.filesMovedPerTxnCountMax }, (_, i) => `a/${i}`), 'a/a/z', 'b/a/z');
@@ -59,6 +71,8 @@ it('refuses a folder before it moves any file', () =>
       ['a/', '', 'invalid_argument'],
       ['a', 'c/', 'invalid_argument'],
       ['a/', `${'x'.repeat(limits.fileNameBytesMax - 3)}/`, 'invalid_argument'],
+      ['a/', 'b/a/z/', 'already_exists'],
+      ['a/', '../c/', 'invalid_argument'],
       ['none/', 'c/', 'not_found'],
     ] as const) {
       await expect(files.mover.moveFolder({ from, to, onMoved }), to).rejects.toMatchObject({ code });

@@ -125,6 +125,10 @@ def test_move_deletes_only_what_it_has_copied(fs):
     for source, target in [("from/a", "from/"), ("from", "from/inner")]:
         with pytest.raises(OSError, match=r"same file|into itself"):
             fs.mv(f"files/mv/{source}", f"files/mv/{target}", recursive=True)
+    both = ["files/mv/from/a", "files/mv/from/deep/b"]
+    for sources, targets in [(both, ["files/mv/x"]), (both, 2 * ["files/mv/x"]), ("files/mv/from", "files/mv/x")]:
+        with pytest.raises((OSError, ValueError), match=r"as many|same file|recursive"):
+            fs.mv(sources, targets)
     fs.mv("files/mv/from", "files/mv/to/", recursive=True, maxdepth=1)
     fs.mv(["files/mv/to/a"], ["files/mv/to/c"])
     assert fs.cat(fs.find("files/mv")) == {"files/mv/from/deep/b": b"b", "files/mv/to/c": b"a"}
@@ -138,7 +142,7 @@ def test_listing_is_complete_and_has_only_paths(fs):
 
 def test_errors_do_not_look_like_missing_files(options, proxy):
     fs = fsspec.filesystem("cairn", **options | {"token": None})
-    for call, path in [(fs.exists, "files/a"), (fs.glob, "files/*")]:
+    for call, path in [(fs.exists, "files/a"), (fs.isfile, "files/a"), (fs.glob, "files/*")]:
         with pytest.raises(PermissionError):
             call(path)
 

@@ -63,12 +63,20 @@ class CairnFileSystem(AbstractFileSystem):
             return run(self._catalog.info(self._strip_protocol(path)))
 
     def exists(self, path: str, **kwargs: Any) -> bool:
-        # The inherited method would report a missing file after any error, such as a wrong token.
+        return self._type_of(path) is not None
+
+    def isfile(self, path: str) -> bool:
+        return self._type_of(path) == "file"
+
+    def isdir(self, path: str) -> bool:
+        return self._type_of(path) == "directory"
+
+    def _type_of(self, path: str) -> str | None:
+        # The inherited checks would report a missing file after any error, such as a wrong token.
         try:
-            self.info(path)
+            return str(self.info(path)["type"])
         except FileNotFoundError:
-            return False
-        return True
+            return None
 
     def ls(self, path: str, detail: bool = True, **kwargs: Any) -> list[Info] | list[str]:
         with _os_errors(path):
@@ -101,6 +109,10 @@ class CairnFileSystem(AbstractFileSystem):
             return
         if info["name"] == f"files/{name}":
             raise SameFileError(f"{path1} and {path2} are the same file")
+        if "_plan" in kwargs:
+            # `mv` checks all the pairs that `copy` resolves before it changes anything.
+            kwargs["_plan"].append((f"files/{self._writable_name(path1)}", f"files/{name}"))
+            return
         with _os_errors(path2):
             if "manifest" in info:
                 body = {key: info[key] for key in ("manifest", "content_type") if info[key] is not None}
@@ -114,13 +126,22 @@ class CairnFileSystem(AbstractFileSystem):
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
         if source == target:
             return
-        is_pairwise = isinstance(target, list)
-        if set(source) & set(target) if is_pairwise else target.startswith(f"{source}/"):
+        if isinstance(target, list):
+            if not isinstance(source, list) or len(source) != len(target):
+                raise ValueError("a list of targets needs as many sources")
+        elif target.startswith(f"{source}/"):
             raise OSError(f"cannot move {path1} into itself")
-        moved = source if is_pairwise and isinstance(source, list) else self.expand_path(path1, recursive, maxdepth)
-        self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise")
-        for path in moved:
-            self.rm_file(path)
+        if not recursive and isinstance(source, str) and self.isdir(source):
+            raise IsADirectoryError(f"{path1} is a directory: pass recursive=True")
+        plan: list[tuple[str, str]] = []
+        self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", _plan=plan)
+        sources, targets = {old for old, _ in plan}, {new for _, new in plan}
+        if len(targets) < len(plan) or sources & targets:
+            raise SameFileError(f"cannot move {path1}: two of the paths are the same file")
+        for old, new in plan:
+            self.cp_file(old, new)
+        for old in sources:
+            self.rm_file(old)
 
     def rm_file(self, path: str) -> None:
         """Deletes a file with all its versions. A directory disappears with its last file."""
