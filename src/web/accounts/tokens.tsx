@@ -55,7 +55,7 @@ export function Tokens({ account }: { readonly account: string }) {
                 grantsText(texts, token.grants),
               ]
                 .filter(Boolean)
-                .join('; ')}
+                .join('; ') || texts.accounts.scopes.all}
             </td>
             <td class="minor">
               <Time at={token.createdAt} />

@@ -55,7 +55,7 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
           {rate !== undefined && <meter value={rate} aria-hidden="true" />}
           <span class="gauge">{rate === undefined ? '–' : format.percent(rate)}</span>
         </td>
-        <td class="minor number">{format.number(hits + misses)}</td>
+        <td class="minor number">{rate === undefined ? '–' : format.number(hits + misses)}</td>
         <td class="minor number">{format.number(keys)}</td>
         <td class="number">{format.bytes(bytes)}</td>
         <td class="minor number">{quota ? texts.quotaOf(format.bytes(quota.quotaBytes!), quota.namespace) : '–'}</td>
