@@ -14,8 +14,8 @@ import { fillStore, film, letter, serveDirectory } from '../support/full-store.j
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 
-/** Only the length of `reserve` matters. LevelDB's LOG and LOG.old are diagnostics. */
-const meaningless = /(^|\/)(reserve|outboards\/.*|LOG(\.old)?)$/;
+/** Only the length of `reserve` matters. The metrics' `history`, and LevelDB's LOG and LOG.old, are diagnostics. */
+const meaningless = /(^|\/)(reserve|history|outboards\/.*|LOG(\.old)?)$/;
 
 let root: string;
 let sound: string;

@@ -54,6 +54,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
     ...['/', '/ui/{name}', '/docs/{name}', '/healthz', '/livez', '/metrics', '/api/v1/health', '/api/v1/openapi.json'],
     ...[
       '/docs/{section}/{name}',
+      '/metrics/history?minutes=60',
       '/blobs/{hash}',
       '/trees/{tree}.tar',
       '/trees/{tree}?depth=2',

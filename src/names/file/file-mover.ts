@@ -106,11 +106,14 @@ export class FileMover {
    */
   async #checkDestination(from: string, to: string): Promise<void> {
     const { kv } = this.deps;
-    if (/(^|\/)(\.{0,2}\/|\.{1,2}$)/.test(to))
-      throw new CairnError('invalid_argument', `${JSON.stringify(to)} has an empty, "." or ".." component`);
-    for (const { index } of to.matchAll(/\//g)) {
-      const parent = to.slice(0, index);
-      if (!`${from}/`.startsWith(`${parent}/`) && (await kv.get(fileKeys.byName(parent))) !== undefined)
+    for (const { 0: component, index } of to.matchAll(/[^/]*\/|[^/]+/g)) {
+      const path = to.slice(0, index + component.length);
+      const isFolder = path.endsWith('/');
+      if (isFolder && `${from}/`.startsWith(path)) continue;
+      if (/^\.{0,2}\/?$/.test(component))
+        throw new CairnError('invalid_argument', `${JSON.stringify(to)} has an empty, "." or ".." component`);
+      const parent = path.slice(0, -1);
+      if (isFolder && (await kv.get(fileKeys.byName(parent))) !== undefined)
         throw new CairnError('already_exists', `${JSON.stringify(parent)} is a file, and cannot also be a folder`);
     }
     if ((await kv.range(prefixRange(fileKeys.byName(`${to}/`)), { limit: 1, keysOnly: true })).items.length > 0)
