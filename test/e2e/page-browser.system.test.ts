@@ -65,7 +65,8 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
   const visit = (route: string) => page.goto(`${served.url}/#/${route}`);
   const listed = () => page.locator('.browser [data-index] a').allInnerTexts();
   const stored = async (prefix: string) => (await files.list({ prefix })).files.map((file) => file.file_name);
-  const expectAccessible = async () => expect(await accessibilityViolations(page)).toEqual([]);
+  // A part of the view may finish loading during a check.
+  const expectAccessible = () => expect.poll(() => accessibilityViolations(page)).toEqual([]);
   const storeTree = async (name: string, tree: TestTree) =>
     (await client.namedTrees()).set(name, (await client.tree(await uploadTree(client, tree))).hash);
 
@@ -142,10 +143,12 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     expect((await fetch(key, { method: 'PUT', body: 'output', headers })).ok).toBe(true);
     await visit('cache');
     await button('Clear http/web').click();
+    await inDialog('Clear').waitFor();
     await expectAccessible();
     await inDialog('Clear').click();
     await page.getByText('Cleared http/web: 1 key deleted.').waitFor();
     expect((await fetch(key, { method: 'HEAD', headers })).status).toBe(404);
+    await button('Clear http/web').waitFor({ state: 'detached' });
     await expectAccessible();
   });
 

@@ -111,7 +111,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await page.getByRole('heading', { name: 'Files', level: 1 }).waitFor();
 
     await page.getByRole('link', { name: 'Cache' }).click();
-    expect(await cellsOf(page, /^http\/web/)).toEqual(['http/web', '–', '0', '1', '500 B', '900 B (web)']);
+    expect(await cellsOf(page, /^http\/web/)).toEqual(['http/web', '–', '–', '1', '500 B', '900 B (web)']);
     expect(await cellsOf(page, /^web/)).toEqual(['web', '500 B', '900 B', '1', expect.stringMatching(/^\d/)]);
     expect(await page.locator('body').textContent()).not.toMatch(/mobile|Overview|Permission denied/);
     await expectUsable(page);

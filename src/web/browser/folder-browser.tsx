@@ -1,7 +1,7 @@
 // The browser that files and trees share: search, sorting, selection, and a table or a grid of thumbnails.
 
 import type { ComponentChildren } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { Failure } from '../components/failure.js';
 import { SearchField } from '../components/search-field.js';
 import { ShareLink } from '../components/share-link.js';
@@ -54,7 +54,7 @@ export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBr
     reload,
   } = useEntries(folder, { query, isRecursive, order, revision });
   const selection = useSelection(entries);
-  useEffect(() => {
+  useLayoutEffect(() => {
     lastListed.value = { folder, entries };
   }, [entries]);
   const failure = error && <Failure error={error} onRetry={reload} />;
