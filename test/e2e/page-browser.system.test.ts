@@ -11,7 +11,7 @@ import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { accessibilityViolations, browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { type Served, serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { type TestTree, uploadTree } from '../support/upload-tree.js';
@@ -65,8 +65,6 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
   const visit = (route: string) => page.goto(`${served.url}/#/${route}`);
   const listed = () => page.locator('.browser [data-index] a').allInnerTexts();
   const stored = async (prefix: string) => (await files.list({ prefix })).files.map((file) => file.file_name);
-  // A part of the view may finish loading during a check.
-  const expectAccessible = () => expect.poll(() => accessibilityViolations(page)).toEqual([]);
   const storeTree = async (name: string, tree: TestTree) =>
     (await client.namedTrees()).set(name, (await client.tree(await uploadTree(client, tree))).hash);
 
@@ -110,25 +108,25 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await page.getByText('1 empty folder was left out (garden/unused)').waitFor();
     await link('garden').click();
     await expect.poll(listed).toEqual(['照片', 'plan.txt']);
-    await expectAccessible();
+    await expectAccessible(page);
 
     const edited = 'Dig.\nPlant <b>peas</b>.\nWater.\n';
     await writeFile(plan, edited);
     await drop(plan, '1 file stored');
     await link('plan.txt').click();
     await page.getByTitle(hashHex(digestBlob(Buffer.from(edited)).hash)).waitFor();
-    await expectAccessible();
+    await expectAccessible(page);
     await link('Changes Version 2').click();
     await expect.poll(() => page.locator('del').allTextContents()).toEqual(['Plant beans.']);
     expect(await page.locator('ins').allTextContents()).toEqual(['Plant <b>peas</b>.']);
     expect(await page.locator('mark').allTextContents()).toEqual(['beans', '<b>peas</b>']);
-    await expectAccessible();
+    await expectAccessible(page);
 
     await link('plan.txt').click();
     await button('Share').click();
     const shared = await page.getByLabel('Link', { exact: true }).inputValue();
     expect(await (await fetch(shared)).text()).toBe(edited);
-    await expectAccessible();
+    await expectAccessible(page);
     await inDialog('Close').click();
 
     await link('garden').click();
@@ -144,12 +142,12 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await visit('cache');
     await button('Clear http/web').click();
     await inDialog('Clear').waitFor();
-    await expectAccessible();
+    await expectAccessible(page);
     await inDialog('Clear').click();
     await page.getByText('Cleared http/web: 1 key deleted.').waitFor();
     expect((await fetch(key, { method: 'HEAD', headers })).status).toBe(404);
     await button('Clear http/web').waitFor({ state: 'detached' });
-    await expectAccessible();
+    await expectAccessible(page);
   });
 
   it('sorts, searches, selects, renames and deletes', async () => {
@@ -186,7 +184,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await page.getByLabel('New name').fill('trip/IMG_1.txt');
     await inDialog('Rename').click();
     await page.getByRole('dialog').getByRole('alert').waitFor();
-    await expectAccessible();
+    await expectAccessible(page);
     await page.getByLabel('New name').fill('trip/new/');
     await inDialog('Rename').click();
     await expect.poll(listed).toEqual(['new/img_3.txt']);
@@ -198,6 +196,18 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await inDialog('Rename').click();
     await link('tour').waitFor();
     expect(await stored('t')).toEqual(['tour/IMG_1.txt', 'tour/IMG_10.txt', 'tour/new/img_3.txt']);
+  });
+
+  it('closes the dialog that deletes a folder when the user goes back to another folder', async () => {
+    await files.upload('outer/inner/a.txt', 'a');
+    await visit('files/outer%2F');
+    await link('inner').click();
+    await link('a.txt').waitFor();
+    await button('Delete folder').click();
+    await inDialog('Delete').waitFor();
+    await page.goBack();
+    await page.getByRole('dialog').waitFor({ state: 'hidden' });
+    await expect.poll(listed).toEqual(['inner']);
   });
 
   it('opens a tree as files, snapshots them, and compares the versions', async () => {
@@ -214,7 +224,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expect.poll(() => page.locator('del, ins').allTextContents()).toEqual(['red', 'blue']);
     await visit('tree/site/2/css');
     expect(await downloadedPaths('Download folder')).toEqual(['a.css', 'b.css']);
-    await expectAccessible();
+    await expectAccessible(page);
     await visit('tree/site/1');
     await button('Open as files').click();
     await inDialog('Open as files').click();
@@ -225,7 +235,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await button('Download folder').click();
     await page.getByRole('alert').getByText('site/css/a.css').waitFor();
     await button('Close').click();
-    await expectAccessible();
+    await expectAccessible(page);
   });
 
   it('previews Markdown, PDF, other encodings and images, and runs none of their scripts', async () => {
@@ -244,7 +254,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await visit('files/media%2F');
     await button('Thumbnails').click();
     await expect.poll(() => page.evaluate('document.querySelector(".thumbnail img")?.naturalWidth === 320')).toBe(true);
-    await expectAccessible();
+    await expectAccessible(page);
     await button('List').click();
 
     await link('README.md').click();
@@ -252,12 +262,12 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await page.getByText('<img src=x onerror=alert(1)>').waitFor();
     await expect.poll(() => page.evaluate('document.querySelector(".markdown img")?.naturalWidth === 640')).toBe(true);
     expect(await page.locator('.markdown a').allTextContents()).toEqual(['Report']);
-    await expectAccessible();
+    await expectAccessible(page);
     await link('Report').click();
     await page.getByText('First sheet').waitFor();
     await button('Next page').click();
     await page.getByText('Second sheet').waitFor();
-    await expectAccessible();
+    await expectAccessible(page);
     await link('Next').click();
     await page.getByText('姓名,Köln').waitFor();
     await link('Next').click();
@@ -280,7 +290,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
       await page.keyboard.press('Home');
       await expect.poll(focused).toBe('f1');
     }
-    await expectAccessible();
+    await expectAccessible(page);
     await page.getByRole('searchbox').fill('54321');
     await expect.poll(listed).toEqual(['f54321 → a']);
   });
@@ -292,7 +302,8 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await reader.page.getByRole('link', { name: 'named tree' }).first().click();
     await expect.poll(() => reader.page.evaluate('document.activeElement.textContent === "Named trees"')).toBe(true);
     expect(await reader.page.evaluate('document.documentElement.scrollWidth')).toBe(375);
-    expect([...(await accessibilityViolations(reader.page)), ...reader.complaints]).toEqual([]);
+    await expectAccessible(reader.page);
+    expect(reader.complaints).toEqual([]);
     await reader.page.context().close();
   });
 });

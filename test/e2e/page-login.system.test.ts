@@ -35,6 +35,26 @@ async function fillDialogs(page: Page): Promise<string[]> {
   return paths;
 }
 
+/** Records a WebM video of 64 × 48 pixels. The UI removes the player of a file that the browser cannot decode. */
+async function recordVideo(browser: Browser): Promise<Buffer> {
+  const page = await browser.newPage();
+  const bytes: number[] = await page.evaluate(`new Promise((resolve) => {
+    const canvas = Object.assign(document.createElement('canvas'), { width: 64, height: 48 });
+    setInterval(() => canvas.getContext('2d').fillText(Date.now(), 0, Date.now() % 48), 40);
+    const recorder = new MediaRecorder(canvas.captureStream(25), { mimeType: 'video/webm;codecs=vp8' });
+    const parts = [];
+    recorder.ondataavailable = ({ data }) => {
+      parts.push(data);
+      // More than the header, so the video has frames.
+      if (new Blob(parts).size > 1000 && recorder.state === 'recording') recorder.stop();
+    };
+    recorder.onstop = async () => resolve([...new Uint8Array(await new Blob(parts).arrayBuffer())]);
+    recorder.start(100);
+  })`);
+  await page.close();
+  return Buffer.from(bytes);
+}
+
 describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
   beforeAll(async () => {
@@ -126,10 +146,11 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   it('verifies a small video before playing it, and translates what references a blob into Chinese', async () => {
     const { server, url } = await serve(new MemoryStore());
     const files = new FileClient({ addresses: [url] });
-    const { chunks } = await files.upload('film.webm', 'some frames');
+    const { chunks } = await files.upload('film.webm', await recordVideo(browser));
     const { page } = await openPage(browser, `${url}/#/files`, { locale: 'zh-CN' });
     try {
       await page.getByRole('link', { name: 'film.webm' }).click();
+      await expect.poll(() => page.evaluate('document.querySelector("video")?.videoWidth === 64')).toBe(true);
       expect(await page.locator('video').getAttribute('src')).toMatch(/^blob:/);
       await page.goto(`${url}/#/blob/${chunks[0]!.digest}`);
       await page.getByText('文件 "film.webm" 的第 1 版').waitFor();

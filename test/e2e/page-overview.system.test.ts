@@ -3,7 +3,7 @@
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { formHeaders, formOf } from '../support/multipart.js';
-import { accessibilityViolations, browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { describeWith } from '../support/shared.js';
 import { everything, startTeams } from '../support/teams.js';
 import { startTestServer, testDirectory } from '../support/tiers.js';
@@ -11,15 +11,13 @@ import { startTestServer, testDirectory } from '../support/tiers.js';
 const narrowAndDark = { viewport: { width: 375, height: 700 }, colorScheme: 'dark' } as const;
 
 async function expectUsable(page: Page): Promise<void> {
-  expect(await accessibilityViolations(page)).toEqual([]);
-  expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
+  await expectAccessible(page);
+  await expect.poll(() => page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
 }
 
-const cellsOf = async (page: Page, name: RegExp) => {
-  const row = page.getByRole('row', { name });
-  await row.waitFor();
-  return row.locator('td').allTextContents();
-};
+/** Polls, because a row combines the responses to several requests. */
+const expectCells = (page: Page, name: RegExp) =>
+  expect.poll(() => page.getByRole('row', { name }).first().locator('td').allTextContents());
 
 describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
@@ -60,7 +58,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
       .locator('canvas')
       .waitFor();
     await page.getByRole('button', { name: 'Table Throughput' }).press('Enter');
-    expect(await cellsOf(page, /no data/)).toEqual(['no data', 'no data']);
+    await expectCells(page, /no data/).toEqual(['no data', 'no data']);
     await expectUsable(page);
 
     await page.setViewportSize(narrowAndDark.viewport);
@@ -75,7 +73,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     for (const name of ['web/a', 'web/b', 'mobile/a']) await server.put(`/cache/${name}`, name);
     for (const key of 'ac') await server.get(`/cache/web/${key}`);
     const page = await open(`${server.url}/#/cache`);
-    expect(await cellsOf(page, /http\/web/)).toEqual(['http/web', '50%', '2', '2', '10 B', '–', 'Clear http/web']);
+    await expectCells(page, /http\/web/).toEqual(['http/web', '50%', '2', '2', '10 B', '–', 'Clear http/web']);
     await expectUsable(page);
     await page.getByRole('button', { name: 'Clear http/mobile' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
@@ -111,8 +109,8 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await page.getByRole('heading', { name: 'Files', level: 1 }).waitFor();
 
     await page.getByRole('link', { name: 'Cache' }).click();
-    expect(await cellsOf(page, /^http\/web/)).toEqual(['http/web', '–', '–', '1', '500 B', '900 B (web)']);
-    expect(await cellsOf(page, /^web/)).toEqual(['web', '500 B', '900 B', '1', expect.stringMatching(/^\d/)]);
+    await expectCells(page, /^http\/web/).toEqual(['http/web', '–', '–', '1', '500 B', '900 B (web)']);
+    await expectCells(page, /^web/).toEqual(['web', '500 B', '900 B', '1', expect.stringMatching(/^\d/)]);
     expect(await page.locator('body').textContent()).not.toMatch(/mobile|Overview|Permission denied/);
     await expectUsable(page);
 

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { withDirectory } from '../support/local-store.js';
-import { accessibilityViolations, browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { uploadTree } from '../support/upload-tree.js';
@@ -169,7 +169,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
           await page.getByRole('heading', { name: section, level: 1 }).waitFor();
           for (const colorScheme of ['light', 'dark'] as const) {
             await page.emulateMedia({ colorScheme });
-            expect([section, colorScheme, await accessibilityViolations(page)]).toEqual([section, colorScheme, []]);
+            await expectAccessible(page);
           }
         }
         await page.getByRole('link', { name: 'Files', exact: true }).click();

@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import axe from 'axe-core';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { expect } from 'vitest';
 import { browserFlags, browserProgram } from './browser.js';
 import { projectRoot } from './project-root.js';
 
@@ -27,11 +28,15 @@ export function startBrowser(path: string): Promise<Browser> {
   return chromium.launch({ executablePath: path, args: browserFlags });
 }
 
-/** Returns the accessibility violations that axe finds. */
-export async function accessibilityViolations(page: Page): Promise<string[]> {
+async function accessibilityViolations(page: Page): Promise<string[]> {
   await page.evaluate(axe.source);
   const { violations } = (await page.evaluate('axe.run()')) as axe.AxeResults;
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
+}
+
+/** Fails if axe finds a violation that lasts. A single check would race with a view that is still loading or resizing. */
+export async function expectAccessible(page: Page): Promise<void> {
+  await expect.poll(() => accessibilityViolations(page), { message: page.url() }).toEqual([]);
 }
 
 export interface WatchedPage {
