@@ -8,6 +8,7 @@ import { createLogger } from '../../src/server/config/logger.js';
 import { openBucketBackup } from '../../src/server/offline/backup/bucket-backup.js';
 import { rebuildBucket } from '../../src/server/offline/rebuild.js';
 import { backUp, contentsOf, openOriginal, openRepositoryIn, restored } from '../support/backups.js';
+import { withTurningNodes } from '../support/bucket-nodes.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
@@ -109,4 +110,12 @@ it('is not mistaken for the bucket of a server that has lost its metadata', () =
     const rebuilding = rebuildBucket(serverConfig({ data, bucket, logLevel: 'silent' }));
     await expect(rebuilding).rejects.toMatchObject({ code: 'failed_precondition' });
     expect([...objects.keys()]).toEqual(before);
+  }));
+
+it("refuses the prefix of a server's store, without advising a rebuild", () =>
+  withTurningNodes(async (nodes) => {
+    await (await nodes.start()).close();
+    const before = [...nodes.objects.keys()];
+    await expect(openIn(nodes.objects, true)).rejects.toThrow(/server's store.*choose another prefix$/);
+    expect([...nodes.objects.keys()]).toEqual(before);
   }));

@@ -9,6 +9,7 @@ import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { openObjectStore } from '../../lib/object-store/open-object-store.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
@@ -23,6 +24,7 @@ import { watchBucket } from '../health/watched-bucket.js';
 import { closingOnFailure } from './closers.js';
 import { bucketDirectory } from './data-directory.js';
 import { knownMetadataObject } from './known-metadata-object.js';
+import { refuseNestedPrefix } from './nested-prefix.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 import type { OpenStoresDeps } from './open-stores.js';
 import { refuseBackups } from './saved-metadata.js';
@@ -52,7 +54,7 @@ export interface OpenedBucket {
 export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, adoptsBucket } = deps;
   const { data } = config;
-  const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...objectStoreEnvironment }));
+  const opened = bucket.objects ?? (await openObjects(bucket.url, deps, true));
   const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
   return closingOnFailure(async (closers) => {
@@ -99,6 +101,17 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       knownMetadata: knownMetadataObject(objects, clock),
     };
   });
+}
+
+/** Opens the objects below an `s3://` URL, with the settings of this process. */
+export async function openObjects(
+  url: string,
+  { clock, random }: Pick<OpenBucketDeps, 'clock' | 'random'>,
+  isWritable: boolean,
+): Promise<ObjectStore> {
+  const open = (location: string) => openObjectStore(location, { clock, random, ...objectStoreEnvironment });
+  if (isWritable) await refuseNestedPrefix(url, open);
+  return open(url);
 }
 
 /** The sources of the object store's credentials, region and endpoint. */

@@ -16,6 +16,7 @@ import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { nameAfter, sessionsPrefix, storeIdKey } from '../../../store/bucket/format/commit-log-rows.js';
+import { storeObject } from '../../../store/bucket/format/store-id.js';
 import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
 import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
@@ -46,12 +47,16 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     closers.add(() => kv.close());
     if (!exists) {
       if (!isWritable) throw new CairnError('not_found', 'there is no backup in the bucket');
+      if ((await objects.get(storeObject)) !== undefined) {
+        throw new CairnError(
+          'failed_precondition',
+          "this prefix holds a server's store, or a repository that has lost its folder saved/: choose another prefix",
+        );
+      }
       // Save the store id before the bucket records it. Otherwise an interruption in between would lock out every later
       // backup.
-      if ((await objects.get('CAIRN')) === undefined) {
-        await kv.txn({ success: [{ kind: 'put', key: storeIdKey, value: textKey(uniqueName(random)) }] });
-        await saved.save();
-      }
+      await kv.txn({ success: [{ kind: 'put', key: storeIdKey, value: textKey(uniqueName(random)) }] });
+      await saved.save();
     }
     // No other process uses this copy of the metadata, so any session in it belongs to an interrupted writer.
     for (const { key } of (await kv.range(prefixRange(textKey(sessionsPrefix)))).items) {

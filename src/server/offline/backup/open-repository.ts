@@ -11,7 +11,6 @@ import { ensureClusterId } from '../../../cluster/cluster-id.js';
 import { copyLevelFiles } from '../../../lib/leveldb/level-files.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import { nodeFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
-import { openObjectStore } from '../../../lib/object-store/open-object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
@@ -25,7 +24,7 @@ import { closingOnFailure } from '../../open/closers.js';
 import { isReadOnly } from '../../open/data-directory.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
 import { forgetReachedRevision } from '../../open/metadata-progress.js';
-import { objectStoreEnvironment } from '../../open/open-bucket.js';
+import { openObjects } from '../../open/open-bucket.js';
 import { openStores } from '../../open/open-stores.js';
 import { makePrivateDirectory, warnIfOpen } from '../../open/private-directory.js';
 import { openBucketBackup } from './bucket-backup.js';
@@ -42,7 +41,7 @@ export async function openRepository(location: string, isWritable: boolean): Pro
 }
 
 async function openBucket(url: string, isWritable: boolean): Promise<RepositoryStore> {
-  const objects = await openObjectStore(url, { ...machine, ...objectStoreEnvironment });
+  const objects = await openObjects(url, machine, isWritable);
   return openBucketBackup({ ...machine, objects, isWritable, logger: createLogger('warn') });
 }
 

@@ -11,7 +11,7 @@ import type { StoreReport } from '../../cas/store-report.js';
 import { commitLogPrefix, lastChangeKey, storeIdKey } from './commit-log-rows.js';
 import { logFolder, sessionOf } from './log-names.js';
 
-const storeObject = 'CAIRN';
+export const storeObject = 'CAIRN';
 const [plainFormat, encodedFormat] = ['1', '2'];
 
 export interface StoreIdDeps {
