@@ -8,7 +8,7 @@ import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
-import { bucketInventoryCheck, indexLoadCheck } from '../health/watched-bucket.js';
+import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { bucketDirectory } from '../open/data-directory.js';
 import type { OpenedBucket } from '../open/open-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
@@ -35,7 +35,12 @@ export function bucketBackend(
       listCandidates: (options) => store.list(options),
       ...{ evictable: evictableBucket(store), knownMetadata, inventory: store },
     },
-    healthChecks: [diskSpaceCheck(serving, config.data, undefined), bucketInventoryCheck(store), indexLoadCheck(store)],
+    healthChecks: [
+      diskSpaceCheck(serving, config.data, undefined),
+      bucketInventoryCheck(store),
+      indexLoadCheck(store),
+      sortedRunsCheck(store),
+    ],
     metrics: {
       difference: () => store.difference,
       cacheReads: () => store.cacheReads,

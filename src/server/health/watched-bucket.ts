@@ -130,6 +130,20 @@ export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction' | 'isRe
   };
 }
 
+/** Reports sorted runs that fall behind, which would otherwise show only when a new server starts. */
+export function sortedRunsCheck(store: Pick<BucketStore, 'runFailure'>): HealthCheck {
+  return {
+    part: 'bucket',
+    read() {
+      const failure = store.runFailure;
+      if (failure === undefined) return [];
+      const message = `the sorted runs cannot be updated, so new servers start more slowly: ${failure.message}`;
+      const advice = "check the key's permissions below index/; the server retries every minute";
+      return [{ code: 'index_writes_fail', state: 'degraded', message, advice }];
+    },
+  };
+}
+
 /** Reports the differences between the bucket and the metadata that the last inventory found. */
 export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'isSuperseded'>): HealthCheck {
   const advice = "run `cairn rebuild` with a server's flags, and a --data that no server uses";

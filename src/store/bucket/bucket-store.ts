@@ -301,6 +301,11 @@ export class BucketStore implements BlobStore {
     return this.#current === undefined && this.#latest?.loadedFraction !== undefined;
   }
 
+  /** See `SessionMaintenance.runFailure`. */
+  get runFailure(): Error | undefined {
+    return this.#current?.maintenance.runFailure;
+  }
+
   /** False between sessions, and while the index loads. */
   get hasWholeIndex(): boolean {
     return this.#current !== undefined && this.loadedFraction === undefined;

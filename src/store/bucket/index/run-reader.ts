@@ -62,6 +62,12 @@ export class RunReader {
     return blocks;
   }
 
+  /** Reads one file, and returns the bytes of its blocks. */
+  async verifyFile(file: number): Promise<number> {
+    const blocks = await readIntact(this.deps, this.row, () => this.#readBlocks(file, 0, this.row.blocksPerFile));
+    return blocks.reduce((sum, { length }) => sum + length, 0);
+  }
+
   async #readBlocks(file: number, start: number, end: number): Promise<Buffer[]> {
     const name = fileName(this.row, file);
     const offsets = await this.#offsetsOf(file);

@@ -31,6 +31,7 @@ import type { CommitLog } from '../log/commit-log.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import { isSessionOver } from './inventory.js';
+import type { Pacing } from './object-scrubber.js';
 
 export interface RunWriterDeps {
   readonly kv: Pick<KvStore, 'get'>;
@@ -103,6 +104,17 @@ export class RunWriter {
     for (const name of commitLog.runs.flatMap(objectNamesOf)) listed.delete(name);
     const orphans = [...listed].filter((name) => ended.has(sessionOf(name)));
     deadObjects.add(orphans, commitLog.applied);
+  }
+
+  /** Reads all runs, and discards the damaged ones before a new server needs them. */
+  async scrub({ pause }: Pick<Pacing, 'pause'>): Promise<void> {
+    for (const run of await RunReader.openAll({ ...this.deps, onDamaged: this.discard }, this.deps.commitLog.runs)) {
+      try {
+        for (let file = 0; file < run.row.filesCount; file++) await pause(await run.verifyFile(file));
+      } catch (error) {
+        if (errorCode(error) !== 'corrupt') throw error;
+      }
+    }
   }
 
   async #refresh(): Promise<void> {

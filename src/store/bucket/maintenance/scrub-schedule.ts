@@ -18,6 +18,7 @@ import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import type { ObjectScrubber, Pacing } from './object-scrubber.js';
+import type { RunWriter } from './run-writer.js';
 
 export interface ScrubScheduleDeps {
   readonly kv: Pick<KvStore, 'range'>;
@@ -25,6 +26,7 @@ export interface ScrubScheduleDeps {
   readonly commitLog: Pick<CommitLog, 'isCoordinator' | 'checkedSince' | 'catchUp'>;
   readonly fence: Pick<GenerationFence, 'isCurrent'>;
   readonly scrubber: Pick<ObjectScrubber, 'scrubFrom'>;
+  readonly runWriter: Pick<RunWriter, 'scrub'> | undefined;
   /** Compares the bucket's objects with the metadata. */
   readonly compareObjects: () => Promise<unknown>;
   /** Aborts when the session ends. */
@@ -55,7 +57,7 @@ export class ScrubSchedule {
   }
 
   async #runPass(): Promise<void> {
-    const { changes, commitLog, scrubber, compareObjects, clock } = this.deps;
+    const { changes, commitLog, scrubber, runWriter, compareObjects, clock } = this.deps;
     let pass = await this.#resume();
     let saved = { pass, at: clock.monotonic() };
     const save = async () => {
@@ -72,6 +74,7 @@ export class ScrubSchedule {
     } finally {
       await save();
     }
+    await runWriter?.scrub(this.#pacing(pass.began));
     await compareObjects();
     await changes.make({
       success: [

@@ -1,8 +1,9 @@
 // Runs the maintenance of one session: periodically in the background, and on an operator's request.
 
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -55,6 +56,7 @@ export class SessionMaintenance {
   #sweepAt = 0;
   /** The ended sessions that `#sweepAt` accounts for. */
   #endedCount = 0;
+  #runFailure: Error | undefined;
 
   constructor(private readonly deps: SessionMaintenanceDeps) {
     this.lost = new LostObjects(deps);
@@ -65,6 +67,11 @@ export class SessionMaintenance {
       damaged: (hash, row, error) => deps.store.damaged(hash, row, error),
       storeAgain: (source, options) => deps.store.write(source, options),
     });
+  }
+
+  /** Why the last attempt to write a sorted run failed, unless the cause was transient. */
+  get runFailure(): Error | undefined {
+    return this.#runFailure;
   }
 
   /** Runs the background tasks until the session ends. `loaded` resolves when the index is complete. Never rejects. */
@@ -105,7 +112,10 @@ export class SessionMaintenance {
       await sleep(clock, intervalMilliseconds, signal);
       try {
         while (!signal.aborted && commitLog.isCoordinator && fence.isTrusted && (await runWriter.writeSome()));
+        this.#runFailure = undefined;
       } catch (err) {
+        // Other health checks report an outage, and the next attempt replaces a damaged run.
+        if (!['unavailable', 'timeout', 'corrupt'].includes(errorCode(err))) this.#runFailure = err as Error;
         if (!signal.aborted) report('warn', 'writing a sorted run failed; new servers may start more slowly', { err });
         await sleep(clock, limits.bucketRunRetryIntervalsCount * intervalMilliseconds, signal);
       }
@@ -201,13 +211,14 @@ export class SessionMaintenance {
     done.abort();
   }
 
-  /** Verifies all blobs, and publishes the scrub's start time to all nodes. */
+  /** Verifies all blobs and sorted runs, and publishes the scrub's start time to all nodes. */
   async scrub(options: ScrubOptions): Promise<Scrubbed> {
     const { kv, clock } = this.deps;
     this.deps.fence.refuseSuperseded();
     await this.deps.rows.catalog.requireAll();
     const began = clock.now();
     const scrubbed = await this.#scrubber.scrub(options);
+    await this.deps.runWriter?.scrub({ pause: async () => throwIfCanceled(options.signal) });
     await this.lost.check();
     await this.deps.commitLog.catchUp();
     await kv.txn({ success: [{ kind: 'put', key: checkedKey, value: encodeNumber(began) }] });

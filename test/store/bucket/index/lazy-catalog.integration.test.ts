@@ -4,10 +4,11 @@ import { expect, it, vi } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { type Digest, toHash } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
-import { indexLoadCheck } from '../../../../src/server/health/watched-bucket.js';
+import { indexLoadCheck, sortedRunsCheck } from '../../../../src/server/health/watched-bucket.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { commitLogPrefix, nameAfter } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import {
@@ -191,6 +192,36 @@ it.each([
     for (const digest of digests) await readWhole(store, digest);
   }),
 );
+
+it.each(['objects', '3'])('replaces a run whose file %s a scrub finds damaged', (file) =>
+  withTurningNodes(async (nodes) => {
+    const { writer } = await fill(nodes, seededRandom(1));
+    const [run] = await registeredRuns(nodes);
+    await writer.scrub({});
+    expect(await registeredRuns(nodes)).toEqual([run]);
+    const bytes = nodes.objects.get(`${run}/${file}`)!;
+    bytes[bytes.length - 10]! ^= 1;
+    expect((await writer.scrub({})).damaged).toBe(0);
+    expect(await registeredRuns(nodes)).not.toContain(run);
+    await expect.poll(() => registeredRuns(nodes)).toHaveLength(1);
+  }),
+);
+
+it('is degraded while the bucket rejects its runs', () =>
+  withTurningNodes(async (nodes) => {
+    const objects = new MemoryObjectStore(nodes.objects);
+    const put = objects.put.bind(objects);
+    objects.put = (name, ...rest) =>
+      name.startsWith('index/') ? Promise.reject(new CairnError('storage', 'access denied')) : put(name, ...rest);
+    const store = await nodes.start({ ...eager, objects });
+    const random = seededRandom(1);
+    await Promise.all(Array.from({ length: 200 }, () => store.write(random.bytes(20))));
+    const findings = () => sortedRunsCheck(store).read(false);
+    await expect.poll(findings).toMatchObject([{ code: 'index_writes_fail', state: 'degraded' }]);
+    objects.put = put;
+    await expect.poll(findings).toEqual([]);
+    expect(await registeredRuns(nodes)).toHaveLength(1);
+  }));
 
 it('is not ready while it starts over after a lost run', () =>
   withTurningNodes(async (nodes) => {
