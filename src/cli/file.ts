@@ -26,10 +26,11 @@ import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
 import { folderHelp, folderPrefix } from './folder/folder-argument.js';
 import { getRecursively, putRecursively, type RecursiveFlags } from './folder/recursive-commands.js';
+import { type RemoveFlags, removeFolders } from './folder/remove-folders.js';
 import { nameFiles } from './terminal/file-names.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
 
-interface FileFlags extends RecursiveFlags {
+interface FileFlags extends RecursiveFlags, RemoveFlags {
   readonly recursive?: boolean;
   readonly like?: string;
   readonly range?: string;
@@ -222,10 +223,21 @@ export function addFileCommand(program: Command): void {
         }
       }),
     );
-  add('rm', { summary: 'permanently delete files with all their versions', examples: ['cairn file rm report.pdf'] })
-    .argument('<file...>', 'file names or IDs')
-    .action((ids: string[], _: object, command: Command) =>
-      run(command, async (client) => {
+  add('rm', {
+    summary: 'permanently delete files with all their versions',
+    details: [
+      'With -r, deletes all files below each folder, and prints "id<tab>name" for each. Without --yes, it only counts them. It refuses the top folder.',
+    ],
+    examples: ['cairn file rm report.pdf', 'cairn file rm -r trips/2026 --yes'],
+  })
+    .argument('<file...>', 'file names or IDs; with -r, folders')
+    .option('-r, --recursive', 'delete folders with all their files')
+    .option('--yes', 'with -r, confirm the deletion')
+    .option('--dry-run', 'with -r, print the files without deleting them')
+    .action((ids: string[], flags: FileFlags, command: Command) =>
+      run(command, async (client, context) => {
+        if (flags.recursive) return removeFolders(client, context, ids, flags);
+        if (flags.dryRun) throw new CairnError('invalid_argument', '--dry-run requires -r');
         for (const id of ids) await client.delete(await idOf(client, id));
       }),
     );

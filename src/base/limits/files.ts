@@ -78,6 +78,8 @@ export const filesLimits = {
   fileBatchBytesMax: 8 * mib,
   /** Their requests in flight, each for a batch or for one larger file. */
   folderTransfersConcurrencyMax: 4,
+  /** Requests in flight while `file rm -r` deletes a folder. */
+  fileDeletesConcurrencyMax: 12,
   /**
    * Attempts and backoff for an update of a file or tree name that conflicts with concurrent ones. The total is several
    * seconds, since other servers do not yield to a writer that keeps losing.

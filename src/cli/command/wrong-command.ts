@@ -29,7 +29,8 @@ const equivalents: Readonly<Record<string, Partial<Record<Kind, string>>>> = {
   'cairn file info': { folder: 'file ls %', tree: 'trees ls %', blob: 'stat %' },
   'cairn file versions': { tree: 'trees ls %' },
   'cairn file prune': { tree: 'trees prune %' },
-  'cairn file rm': { tree: 'trees rm %', blob: 'rm %' },
+  'cairn file rm -r': { file: 'file rm %', tree: 'trees rm %' },
+  'cairn file rm': { folder: 'file rm -r %', tree: 'trees rm %', blob: 'rm %' },
   'cairn trees ls': { file: 'file versions %' },
   'cairn trees prune': { file: 'file prune %' },
   'cairn trees rm': { file: 'file rm %' },
@@ -49,7 +50,7 @@ export async function suggestCommands(
   { urls, options }: Connection,
   canceled: AbortSignal,
 ): Promise<string[]> {
-  const path = commandPath(command) + (command.opts().recursive && command.name() === 'get' ? ' -r' : '');
+  const path = commandPath(command) + (command.opts().recursive && ['get', 'rm'].includes(command.name()) ? ' -r' : '');
   const candidates = Object.entries(equivalents[path] ?? {}) as [Kind, string][];
   const given: string[] = [command.processedArgs[0] ?? []].flat();
   const isRejected = (text: string) =>

@@ -125,3 +125,22 @@ it('moves files and folders, reads ranges, and suggests -r for a folder', async 
   expect((await cairn('file', 'get', 'moved/sub/a', '--range', '7')).code).toBe(exitCodes.usage);
   expect((await cairn('file', 'get', 'moved')).stderr).toContain('file get -r moved');
 });
+
+it('deletes only the files below a folder, and only when confirmed', async () => {
+  const kept = ['rm', 'rm.txt', 'rm2/a'];
+  await store(...kept, 'rm/sub/a', ...Array.from({ length: 100 }, (_, index) => `rm/${index}`));
+  const remove = (...args: string[]) => cairn('file', 'rm', ...args);
+  for (const top of ['', '/']) expect((await remove('-r', '--yes', 'rm', top)).code).toBe(exitCodes.usage);
+  expect((await remove('-r', '--yes', 'rm', 'rm.txt')).code).toBe(exitCodes.notFound);
+  expect((await remove('--dry-run', 'rm')).code).toBe(exitCodes.usage);
+  expect((await remove('rm2')).stderr).toContain('file rm -r rm2');
+  expect(await remove('-r', 'rm', 'rm/sub')).toMatchObject({
+    code: exitCodes.failed,
+    stderr: expect.stringContaining('101 files'),
+  });
+  const planned = await remove('-r', '--yes', '--dry-run', 'rm/');
+  expect(planned.stdout).toMatch(/^(f_\w+\trm\/.*\n){101}$/);
+  const { code, stdout } = await remove('-r', '--yes', 'rm');
+  expect([code, stdout.split('\n').sort()]).toEqual([0, planned.stdout.split('\n').sort()]);
+  expect((await files.list({ prefix: 'rm' })).files.map(({ file_name }) => file_name)).toEqual(kept);
+});
