@@ -6,7 +6,7 @@ import { limits } from '../../base/limits.js';
 import { formatBytes } from '../../base/quantities.js';
 import type { Exchange } from './exchange.js';
 import { generatedResponse } from './generated-response.js';
-import { passivePage } from './passive-page.js';
+import { escapeHtml, pageEnd, pageHeaders, pageStart } from './html-page.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 
 export interface IndexEntry {
@@ -21,41 +21,54 @@ export interface IndexEntry {
   readonly target?: string | undefined;
 }
 
-/** `path` is empty for the root, and otherwise ends in a slash. `entries` may be called twice. */
-export function htmlIndex(
-  exchange: Exchange,
-  headers: ResponseHeaders,
-  path: string,
-  entries: () => AsyncIterable<IndexEntry>,
-): Promise<HttpResponse> {
-  const own = { 'content-type': 'text/html; charset=utf-8', 'x-content-type-options': 'nosniff', ...passivePage };
-  return generatedResponse(exchange, { ...headers, ...own }, { pieces: () => page(path, entries()) });
+export interface IndexedDirectory {
+  /** What the title calls the root, such as a tree's name. */
+  readonly rootName: string;
+  /** Empty for the root, and otherwise ends in a slash. */
+  readonly path: string;
+  /** Relative to the page. */
+  readonly archiveUrl: string;
+  /** May be called twice. */
+  entries(): AsyncIterable<IndexEntry>;
 }
 
-const style = `
-:root { color-scheme: light dark; font: 15px/1.5 system-ui, sans-serif }
-body { max-width: 60rem; margin: 2rem auto; padding: 0 1rem; overflow-wrap: anywhere }
-h1 { font-size: 1.25rem }
-table { width: 100%; border-collapse: collapse }
-th, td { padding: .35rem .5rem; border-bottom: 1px solid #8884; text-align: left }
-th + th, td + td { width: 1%; text-align: right; white-space: nowrap; font-variant-numeric: tabular-nums }
-`;
+export function htmlIndex(
+  exchange: Pick<Exchange, 'supportsChunked'>,
+  headers: ResponseHeaders,
+  directory: IndexedDirectory,
+): Promise<HttpResponse> {
+  return generatedResponse(exchange, { ...headers, ...pageHeaders }, { pieces: () => page(directory) });
+}
 
-async function* page(path: string, entries: AsyncIterable<IndexEntry>): AsyncGenerator<Uint8Array> {
-  const title = `Index of /${escapeHtml(path)}`;
-  let text = `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${title}</title><style>${style}</style></head>
-<body><main><h1>${title}</h1>
+async function* page({ rootName, path, archiveUrl, entries }: IndexedDirectory): AsyncGenerator<Uint8Array> {
+  // The archive must not pass for an entry. rclone skips links that leave the directory; fsspec only finds `href="`.
+  let text = `${pageStart(`${rootName}/${path}`)}<p><a rel="nofollow" href = "${escapeHtml(archiveUrl)}">Download all (.tar)</a></p>
 <table><thead><tr><th>Name<th>Size<th>Modified</thead><tbody>
 ${path === '' ? '' : '<tr><td><a href="../" aria-label="Parent directory">../</a><td><td>\n'}`;
-  for await (const entry of entries) {
+  for await (const entry of sortedIfSmall(path, entries())) {
     text += rowOf(entry);
     if (text.length < limits.archivePieceBytes) continue;
     yield Buffer.from(text);
     text = '';
   }
-  yield Buffer.from(`${text}</tbody></table></main></body></html>\n`);
+  yield Buffer.from(`${text}</tbody></table>${pageEnd}`);
+}
+
+/** Directories come first, and numbers sort by value. Entries that are too many to buffer keep their order. */
+async function* sortedIfSmall(path: string, entries: AsyncIterable<IndexEntry>): AsyncGenerator<IndexEntry> {
+  const buffered: IndexEntry[] = [];
+  let count = 0;
+  let characters = 0;
+  for await (const entry of entries) {
+    buffered.push(entry);
+    count += 1;
+    // A name is a slice that keeps its whole path in memory.
+    characters += path.length + entry.name.length + (entry.target?.length ?? 0);
+    if (count > limits.sortedIndexCountMax || characters > limits.sortedIndexCharactersMax) yield* buffered.splice(0);
+  }
+  const { compare } = new Intl.Collator('en', { numeric: true });
+  const rank = ({ kind }: IndexEntry) => (kind === 'directory' ? 0 : 1);
+  yield* buffered.sort((a, b) => rank(a) - rank(b) || compare(a.name, b.name));
 }
 
 function rowOf({ name, kind, size, modifiedAt, target }: IndexEntry): string {
@@ -70,8 +83,4 @@ function rowOf({ name, kind, size, modifiedAt, target }: IndexEntry): string {
     modifiedAt === undefined ? '' : formatTime(modifiedAt),
   ];
   return `<tr><td>${cells.join('<td>')}\n`;
-}
-
-function escapeHtml(text: string): string {
-  return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }

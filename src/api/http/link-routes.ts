@@ -16,11 +16,13 @@ import { allows } from '../auth/grants.js';
 import { endedLink, type Links, type LinkTarget, permissionOfLink } from '../auth/links.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
+import { linkErrorPage } from './link-error-page.js';
 import { serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
 import type { HttpResponse } from './response.js';
 import type { Route, RouteHandler } from './router.js';
 import { type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
+import { isRclone, wantsHtml } from './trees/tree-index.js';
 import { downloadFile } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
@@ -37,23 +39,25 @@ export function withoutLink(path: string): string {
 }
 
 export function linkRoutes(deps: LinkRoutesDeps): Route[] {
-  type Serve = (exchange: Exchange, target: LinkTarget, path: string) => Promise<HttpResponse>;
+  type Serve = (exchange: Exchange, target: LinkTarget, token: string, path: string) => Promise<HttpResponse>;
   const linked =
     (serve: Serve): RouteHandler =>
     async (exchange, token, path) => {
+      if (exchange.method !== 'PUT' && wantsHtml(exchange) && !isRclone(exchange))
+        exchange.describeError = linkErrorPage;
       const { target, maker } = await deps.links.open(token);
       exchange.admitted(deps.authorizer, maker, permissionOfLink(target));
       if (target.kind === 'tree') await refuseDeletedTree(deps, target);
-      const { headers, ...response } = await serve(exchange, target, path === undefined ? '' : `/${path}`);
+      const { headers, ...response } = await serve(exchange, target, token, path === undefined ? '' : `/${path}`);
       // A cached response would outlive the link.
       const own = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
       return { ...response, headers: { ...headers, ...own } };
     };
   // The handlers authorize with the link.
   const reads = { need: 'public', handle: linked((exchange, ...link) => read(deps, exchange, ...link)) } as const;
-  const archive: Serve = async (exchange, target) => {
+  const archive: Serve = async (exchange, target, token) => {
     if (target.kind !== 'tree') throw new CairnError('not_found', 'this is not the link of a tree');
-    return serveTreeArchive(deps, exchange, target.hash);
+    return serveTreeArchive(deps, exchange, target.hash, { ...target, token });
   };
   const writes = { need: 'public', handle: linked((exchange, target) => write(deps, exchange, target)) } as const;
   return [
@@ -72,7 +76,13 @@ async function refuseDeletedTree(
   throw new CairnError('not_found', "the link's tree was deleted");
 }
 
-async function read(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarget, path: string): Promise<HttpResponse> {
+async function read(
+  deps: LinkRoutesDeps,
+  exchange: Exchange,
+  target: LinkTarget,
+  token: string,
+  path: string,
+): Promise<HttpResponse> {
   switch (target.kind) {
     case 'blob': {
       const view = { contentType: 'application/octet-stream', headers: {}, size: undefined };
@@ -84,8 +94,8 @@ async function read(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarget
       return downloadFile(exchange, deps.random, file);
     }
     case 'tree':
-      if (path === '') return { status: 308, headers: { location: `./${exchange.path.split('/').at(-1)}/` } };
-      return serveTree(deps, exchange, target.hash, path);
+      if (path === '') return { status: 308, headers: { location: `./${token}/` } };
+      return serveTree(deps, exchange, target.hash, path, { ...target, token });
     case 'upload':
       throw new CairnError('permission_denied', 'this link only uploads: use PUT');
   }

@@ -51,7 +51,14 @@ async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, p
     throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(name)}`);
   }
   const headers = { 'cache-control': 'private, no-cache' };
-  if (isFolder) return htmlIndex(exchange, headers, prefix, () => entriesOf(files, prefix, within));
+  if (isFolder) {
+    return htmlIndex(exchange, headers, {
+      rootName: 'Files',
+      path: prefix,
+      archiveUrl: `${'../'.repeat(path.split('/').length)}api/v1/folders/archive?prefix=${encodeURIComponent(prefix)}`,
+      entries: () => entriesOf(files, prefix, within),
+    });
+  }
   // The redirect is temporary, since a file may get this name.
   const segment = encodeURIComponent(decodePart(path.split('/').at(-1)!));
   return { status: 307, headers: { ...headers, location: `./${segment}/` } };

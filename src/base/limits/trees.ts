@@ -35,4 +35,7 @@ export const treesLimits = {
   archiveFilesAheadCountMax: 16,
   /** Small pieces of an archive are coalesced up to this size before they are sent. */
   archivePieceBytes: 64 * kib,
+  /** An HTML index is sorted in memory up to this many entries, and characters in their paths. */
+  sortedIndexCountMax: 5000,
+  sortedIndexCharactersMax: 500_000,
 } as const;

@@ -41,22 +41,33 @@ interface ServedTree {
   readonly root: BlobHash;
   /** The URL segment that names the tree. */
   readonly segment: string;
-  /** The archive's file name, without the extension. */
+  /** Names the tree in its index, and in its archive's file name. */
   readonly title: string;
   readonly headers: ResponseHeaders;
 }
 
+/** The signed link through which a tree is served. */
+interface TreeLink {
+  readonly token: string;
+  readonly name?: string;
+}
+
 /** `segment` is a digest, or `@` and a name, still percent-encoded, also its slashes. */
-async function findTree({ treeNames }: ServeTreeDeps, exchange: Exchange, segment: string): Promise<ServedTree> {
+async function findTree(
+  { treeNames }: ServeTreeDeps,
+  exchange: Exchange,
+  segment: string,
+  link: TreeLink | undefined,
+): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
     const root = parseHash(segment);
-    return { root, segment: hashHex(root), title: hashHex(root), headers: passivePage };
+    return { root, segment: link?.token ?? hashHex(root), title: link?.name ?? hashHex(root), headers: passivePage };
   }
   const text = decodePart(segment).slice(1);
   authorizeName(exchange.principal, 'read', parseTreeReference(text).name);
   const { tree } = await treeNames.find(text);
   const headers = { ...passivePage, 'cache-control': exchange.account === '' ? 'no-cache' : 'private, no-cache' };
-  return { root: tree, segment: `@${encodeURIComponent(text)}`, title: text.replaceAll('/', '-'), headers };
+  return { root: tree, segment: `@${encodeURIComponent(text)}`, title: text, headers };
 }
 
 /** `path` is the rest of the URL path after `segment`. */
@@ -65,8 +76,9 @@ export async function serveTree(
   exchange: Exchange,
   segment: string,
   path: string,
+  link?: TreeLink,
 ): Promise<HttpResponse> {
-  const tree = await findTree(deps, exchange, segment);
+  const tree = await findTree(deps, exchange, segment, link);
   const { root } = tree;
   const { names, endsInSlash } = parseTreePath(path);
   const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), root);
@@ -85,25 +97,33 @@ export async function serveTree(
   const negotiated = { ...tree, headers: { ...tree.headers, vary: 'accept, user-agent, origin' } };
   const index = isRclone(exchange) ? undefined : await resolvePath(reader, [...entry.names, 'index.html']);
   if (index?.kind === 'file') return serveFile(deps, exchange, negotiated, index, 'index.html');
-  return serveListing(exchange, negotiated, reader, entry.names.join('/'));
+  return serveListing(exchange, negotiated, reader, entry.names.join('/'), names.length);
 }
 
+/** `depth` counts the URL's segments below the root. After a symbolic link, `directory` may have more or fewer. */
 async function serveListing(
   exchange: Exchange,
   tree: ServedTree,
   reader: TreeReader,
   directory: string,
+  depth: number,
 ): Promise<HttpResponse> {
   const isHtml = wantsHtml(exchange);
-  const tag = `"${isHtml ? 'index' : 'listing'}-${listingVersion}-${hashHex(tree.root)}"`;
+  const tag = `"${isHtml ? `index-${indexVersion}` : `listing-${listingVersion}`}-${hashHex(tree.root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return unmodified;
   if (!isHtml) return jsonResponse(200, await listDirectory(reader, directory), headers);
-  return htmlIndex(exchange, headers, directory && `${directory}/`, () => indexEntries(reader, directory));
+  return htmlIndex(exchange, headers, {
+    rootName: tree.title,
+    path: directory && `${directory}/`,
+    archiveUrl: `${'../'.repeat(depth + 1)}${tree.segment}.tar?path=${encodeURIComponent(directory)}`,
+    entries: () => indexEntries(reader, directory),
+  });
 }
 
-/** Part of the ETag. Increment it when the listing format changes. */
+/** Parts of the ETags. Increment one when its format changes. */
+const indexVersion = 2;
 const listingVersion = 1;
 
 function serveFile(
@@ -134,10 +154,11 @@ export async function serveTreeArchive(
   deps: ServeTreeDeps,
   exchange: Exchange,
   segment: string,
+  link?: TreeLink,
 ): Promise<HttpResponse> {
   const { store } = deps;
   const { signal } = exchange;
-  const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment);
+  const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment, link);
   const reader = await TreeReader.open(callNodes(store, signal), root);
   const only = selectedPaths(exchange.query.getAll('only'));
   const names = (exchange.query.get('path') ?? '').split('/').filter((name) => name !== '');
@@ -153,7 +174,7 @@ export async function serveTreeArchive(
     ...immutableHeaders(exchange, tag),
     ...treeHeaders,
     'content-type': 'application/x-tar',
-    'content-disposition': dispositionOf({ name: `${entry.names.at(-1) ?? title}.tar` }),
+    'content-disposition': dispositionOf({ name: `${entry.names.at(-1) ?? title.replaceAll('/', '-')}.tar` }),
     'accept-ranges': 'none',
   };
   const unmodified = respondToCondition(exchange, tag, headers);

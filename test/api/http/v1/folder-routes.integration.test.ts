@@ -12,6 +12,7 @@ import { buildTree } from '../../../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { AccessService } from '../../../../src/gen/cairn/v1/access_service_pb.js';
 import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
+import { runCairn } from '../../../support/cairn-process.js';
 import { FileServer } from '../../../support/file-server.js';
 import { convertBothWays, sharedConversions } from '../../../support/folder-conversions.js';
 import { everything, startTeams, type TeamCaller, type Teams } from '../../../support/teams.js';
@@ -242,15 +243,51 @@ describe('URLs', () => {
   it.each(['/files/web/', '/trees/@web/'])('index %s as passive HTML', async (path) => {
     expect(linksIn((await reader.http(`GET ${path}d/`, undefined, html)).text)).toEqual([
       '../',
-      'a',
-      'a.b',
       'sub/',
       'sub2/',
+      'a',
+      'a.b',
     ]);
     const { text, headers } = await reader.http(`GET ${path}odd/`, undefined, html);
     expect(text).not.toContain('<b>');
     expect(headers['content-security-policy']).toContain('sandbox');
     expect(await reader.get(`${path}odd/${linksIn(text)[1]}`)).toBe('odd/<b>"#?:');
+  });
+
+  it('give an index a title, and a link to its archive', async () => {
+    const shared = await runCairn(['link', 'web', '--token', reader.token!], { server: reader.url });
+    for (const [caller, top, title] of [
+      [reader, '/files/web/', 'Files/web/'],
+      [reader, '/trees/@web/', 'web/'],
+      [teams.as(undefined), new URL(shared.stdout).pathname, 'web/'],
+    ] as const) {
+      for (const [path, first] of [
+        ['', 'd/a'],
+        ['d/sub/', 'x'],
+      ]) {
+        const { text } = await caller.http(`GET ${top}${path}`, undefined, html);
+        expect(text).toContain(`<title>${title}${path}</title>`);
+        const { pathname, search } = new URL(
+          /"([^"]*)">Download all/.exec(text)![1]!,
+          `${reader.url}/proxy${top}${path}`,
+        );
+        const archive = await caller.get(pathname.slice('/proxy'.length) + search);
+        expect(tar('-t', archive).split('\n')[0]).toBe(first);
+      }
+    }
+  });
+
+  it('explain a failed link in HTML, but only to browsers', async () => {
+    const open = (headers: Record<string, string>) =>
+      teams.as(undefined).http('GET /links/ended/a', undefined, headers);
+    expect(await open(html)).toMatchObject({
+      status: 403,
+      headers: { 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store' },
+      text: expect.stringContaining('Ask the sender'),
+    });
+    for (const headers of [{ accept: '*/*' }, { 'user-agent': 'rclone/v1' }]) {
+      expect(JSON.parse((await open(headers)).text).code).toBe('permission_denied');
+    }
   });
 
   it('keep JSON for the clients that do not ask for HTML', async () => {
