@@ -28,7 +28,8 @@ type CheckoutOptions struct {
 type ConflictError struct{ Paths []string }
 
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("kept %q, which differs from the tree (conflicts: %d)", e.Paths[0], len(e.Paths))
+	return fmt.Sprintf("kept %q, which differs from the tree (conflicts: %d): "+
+		"CheckoutOptions.Overwrite replaces anything but a directory with contents", e.Paths[0], len(e.Paths))
 }
 
 // Checkout writes a tree to a directory, which it creates if necessary. It validates the whole tree first, downloads

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"io"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -20,9 +21,12 @@ type Digest struct {
 	Size int64
 }
 
-// ParseHash accepts 64 hex digits, with or without the prefix "blake3:".
+var sizeSuffix = regexp.MustCompile(` [0-9]+$`)
+
+// ParseHash accepts 64 hex digits, with or without the prefix "blake3:". It ignores a size that follows
+// after a space, as in the text of TypeScript's formatDigest.
 func ParseHash(text string) (Hash, error) {
-	decoded, err := hex.DecodeString(strings.TrimPrefix(text, "blake3:"))
+	decoded, err := hex.DecodeString(strings.TrimPrefix(sizeSuffix.ReplaceAllString(text, ""), "blake3:"))
 	if err != nil || len(decoded) != len(Hash{}) {
 		return Hash{}, invalid("%q is not a BLAKE3 hash of 64 hex digits", text)
 	}

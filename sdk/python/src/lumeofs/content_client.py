@@ -98,6 +98,8 @@ class ContentClient:
         """
         if name is not None and ("@" in check_text(name, "name") or is_digest(name)):
             raise wrong_argument("name", "must not contain '@' or look like a digest")
+        if exclude is not None and not callable(exclude):
+            raise wrong_argument("exclude", "must be a function, such as `lambda path: path in ('.git', 'build')`")
         entries = await self._calls.wire.offload(lambda: scan(Path(directory), exclude, times))
         return await store_tree(self._calls, Path(directory), entries, name, like)
 

@@ -20,6 +20,7 @@ def test_blobs_and_ranges(client, size):
     digest = client.put(iter([data[:7], data[7:]]))
     assert digest == Digest.of(data) == client.stat(str(digest))
     assert client.get(str(digest)) == b"".join(client.get_stream(digest)) == data
+    assert client.get(f"{digest} {size}") == data
     for start, length in [(0, 1), (3, 0), (16383, 2), (16384, None), (size, 1), (size + 99_999, 5)]:
         assert client.get(digest, start=start, length=length) == data[start:][:length]
 

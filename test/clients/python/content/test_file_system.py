@@ -61,6 +61,8 @@ def test_trees(fs, tmp_path):
         (tmp_path / name).symlink_to(target)
     tree = fs.client.sync(tmp_path, name="fs/tree")
     assert "trees/fs%2Ftree" in fs.ls("cairn://trees", detail=False)
+    with pytest.raises(FileNotFoundError, match="%2F"):
+        fs.ls("cairn://trees/fs/tree")
     for root in ("trees/fs%2Ftree", "trees/fs%2Ftree@1", f"trees/{tree}"):
         assert fs.find(root) == sorted(f"{root}/{path}" for path in [*paths, "link"])
     assert fs.glob(f"{root}/a/**/7.txt") == [f"{root}/a/7.txt", f"{root}/a/c/7.txt"]

@@ -134,3 +134,8 @@ def test_damaged_download_keeps_the_old_file(client, proxy, tmp_path):
         with pytest.raises(lumeofs.StorageError):
             client.checkout(tree, tmp_path, force=True)
         assert snapshot(tmp_path) == before
+
+
+def test_exclude_must_be_a_function(client, tmp_path):
+    with pytest.raises(lumeofs.InvalidParameter, match="exclude"):
+        client.sync(tmp_path, exclude=[".git"])

@@ -38,14 +38,15 @@ class Digest:
 
 def is_digest(value: object) -> bool:
     if isinstance(value, str):
-        return re.fullmatch(r"(blake3:)?[0-9a-fA-F]{64}", value) is not None
+        # A size needs the prefix, since the text would otherwise be a valid name for a tree.
+        return re.fullmatch(r"[0-9a-fA-F]{64}|blake3:[0-9a-fA-F]{64}( [0-9]+)?", value) is not None
     return isinstance(value, Digest)
 
 
 def hash_of(digest: Digest | str) -> bytes:
     if not is_digest(digest):
         raise wrong_argument("digest", f"must be a Digest or blake3:<64 hex digits>, not {digest!r}")
-    return digest.hash if isinstance(digest, Digest) else bytes.fromhex(digest[-64:])
+    return digest.hash if isinstance(digest, Digest) else bytes.fromhex(digest.removeprefix("blake3:")[:64])
 
 
 def encode_digest(digest: Digest) -> bytes:

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blob
 from ..calls import Calls, path_of
-from ..errors import StorageError
+from ..errors import FileNotFound, StorageError
 from ..formats.digest import Digest, hash_of, is_digest
 from ..formats.tree_entry import TreeEntry
 from ..manifest import children_of
@@ -101,7 +101,12 @@ class Catalog:
         tree, _, inner = path.removeprefix("trees/").partition("/")
         tree, stored_at = unquote(tree), datetime.fromtimestamp(0, timezone.utc)
         if not is_digest(tree):
-            named = await get_named_tree(self._calls, tree)
+            try:
+                named = await get_named_tree(self._calls, tree)
+            except FileNotFound as error:
+                if not inner or "@" in tree:
+                    raise
+                raise FileNotFoundError(f"{path}: {error} (write a slash in a tree's name as %2F)") from error
             tree, stored_at = named.tree, named.stored_at
         reader = TreeReader(self._nodes, hash_of(tree))
         entry = await reader.resolve(inner)
