@@ -33,6 +33,8 @@ async function bundle(platform, entries) {
     external: Object.keys(dependenciesOf(manifest)),
     output: { dir: join(output, platform), comments: false },
     logLevel: 'warn',
+    // Some imports are dynamic so that the command starts faster. This package loads those modules anyway.
+    checks: { ineffectiveDynamicImport: false },
   });
   return built.output.flatMap((chunk) => chunk.moduleIds ?? []);
 }
