@@ -6,6 +6,7 @@ import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
+import { fatalTransferCodes } from '../../client/transport/error-codes.js';
 import type { CommandContext } from '../command/command-context.js';
 import { hashPaths } from '../files/hash-worker.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -25,17 +26,8 @@ export interface TransferMethods<File> {
   single(file: File): Promise<void>;
 }
 
-/** These would hit all further files too. */
-const fatalCodes: readonly ErrorCode[] = [
-  'canceled',
-  'unavailable',
-  'timeout',
-  'unauthenticated',
-  'permission_denied',
-  'no_space',
-  'no_node',
-  'too_few_replicas',
-];
+/** These would hit all further files too. `internal` is not among them, since it may be one local file's error. */
+const fatalCodes: readonly ErrorCode[] = [...fatalTransferCodes, 'no_node', 'too_few_replicas'];
 
 export class FolderTransfer {
   readonly #counts = { files: 0, bytes: 0, unchanged: 0, skipped: 0, failed: 0 };

@@ -15,7 +15,7 @@ import { checkSequence, digestArgument, isExactDigest, wrongType } from '../argu
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';
-import { failingAsSource, sourceError, toCairnError } from '../transport/error-codes.js';
+import { failingAsSource, fatalTransferCodes, sourceError, toCairnError } from '../transport/error-codes.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
 
 export interface PutItem {
@@ -72,12 +72,7 @@ export interface PutCalls {
 
 /** Errors that would affect every other blob too. */
 const fatalCodes: ReadonlySet<ErrorCode> = new Set([
-  'canceled',
-  'unavailable',
-  'timeout',
-  'unauthenticated',
-  'permission_denied',
-  'no_space',
+  ...fatalTransferCodes,
   'overloaded',
   'storage',
   'internal',

@@ -3,6 +3,16 @@
 
 import { CairnError, type ErrorCode, errorCodes } from '../../base/errors.js';
 
+/** Errors that end any bulk transfer, because its other items would fail too. */
+export const fatalTransferCodes: readonly ErrorCode[] = [
+  'canceled',
+  'unavailable',
+  'timeout',
+  'unauthenticated',
+  'permission_denied',
+  'no_space',
+];
+
 /** Indexed by gRPC status number. 0 (OK) has no code. */
 const codeOf: readonly (ErrorCode | undefined)[] = [
   undefined,
