@@ -24,6 +24,8 @@ export interface MarkdownProps {
   readonly headingOffset?: number;
   /** The heading to scroll to. */
   readonly anchor?: string | undefined;
+  /** The window's position to return to. It takes precedence over `anchor`. */
+  readonly savedScroll?: number | undefined;
 }
 
 interface Context extends Pick<MarkdownProps, 'path' | 'links'> {
@@ -33,7 +35,7 @@ interface Context extends Pick<MarkdownProps, 'path' | 'links'> {
   scrollTo(anchor: string): void;
 }
 
-export function Markdown({ text, path, links, headingOffset = 0, anchor }: MarkdownProps) {
+export function Markdown({ text, path, links, headingOffset = 0, anchor, savedScroll }: MarkdownProps) {
   const texts = useTexts();
   const root = useRef<HTMLDivElement>(null);
   const scrollTo = (wanted: string) => {
@@ -47,7 +49,8 @@ export function Markdown({ text, path, links, headingOffset = 0, anchor }: Markd
     [tokens, path],
   );
   useLayoutEffect(() => {
-    if (anchor) scrollTo(anchor);
+    if (savedScroll !== undefined) window.scrollTo(0, savedScroll);
+    else if (anchor) scrollTo(anchor);
   }, [body, anchor]);
   if (error) return <Failure error={error} onRetry={reload} />;
   return (

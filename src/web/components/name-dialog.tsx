@@ -13,7 +13,8 @@ export interface NameDialogProps {
   readonly text: string;
   readonly label: string;
   readonly suggested: string;
-  readonly onSubmit: (name: string) => Promise<void>;
+  /** Resolves to false if the user has backed out, which keeps the dialog open. */
+  readonly onSubmit: (name: string) => Promise<void> | Promise<boolean>;
 }
 
 export function NameDialog(props: NameDialogProps) {
@@ -51,7 +52,7 @@ function OpenDialog({
     setBusy(true);
     setError(undefined);
     await onSubmit(name).then(
-      () => dialog.current?.close(),
+      (isDone) => isDone !== false && dialog.current?.close(),
       (failure: unknown) => setError(toFailure(failure)),
     );
     setBusy(false);

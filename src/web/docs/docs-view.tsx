@@ -7,6 +7,7 @@ import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { hrefTo, type Route } from '../state/route.js';
 import { fetchFromServer } from '../state/session.js';
+import { useSavedScroll } from './use-saved-scroll.js';
 
 const index = 'README.md';
 
@@ -23,6 +24,7 @@ export function DocsView({ place }: { readonly place: Route }) {
     async (signal) => (await fetchFromServer({ token: undefined }, `docs/${path}`, { signal })).text(),
     [path],
   );
+  const savedScroll = useSavedScroll();
   if (error) return <Failure error={error} onRetry={reload} />;
   if (value === undefined) return <p class="quiet waiting">{texts.loading}</p>;
   const [heading = '', title = path] = /^# (.*)\n/m.exec(value) ?? [];
@@ -30,7 +32,7 @@ export function DocsView({ place }: { readonly place: Route }) {
     <>
       <PageHead title={title} above={path === index ? [] : [{ name: texts.documentation, href: hrefTo('docs') }]} />
       <article lang="en">
-        <Markdown text={value.replace(heading, '')} {...{ path, links, anchor }} />
+        <Markdown text={value.replace(heading, '')} {...{ path, links, anchor, savedScroll }} />
       </article>
     </>
   );

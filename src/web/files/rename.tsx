@@ -1,6 +1,7 @@
 // Renames or moves a file or a folder.
 
 import { NameDialog } from '../components/name-dialog.js';
+import { confirmAction } from '../state/confirmations.js';
 import { notice } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
@@ -18,10 +19,18 @@ export interface RenameProps {
 export function Rename({ name, fileId, onRenamed }: RenameProps) {
   const texts = useTexts();
   const { files } = useSession();
+  const confirmMerge = async (prefix: string) => {
+    const { entries } = await files.folder({ prefix, pageSize: 1 });
+    const { mergeTitle, mergeText, merge } = texts.files;
+    return (
+      entries.length === 0 || confirmAction({ title: mergeTitle(`${name}/`, prefix), text: mergeText, action: merge })
+    );
+  };
   const rename = async (typed: string) => {
     // As with `mv`, a trailing slash moves into that folder.
     const to = (typed.endsWith('/') ? typed + lastName(name) : typed).replace(/^\/+/, '');
-    if (to === name) return;
+    if (to === name) return true;
+    if (fileId === undefined && !(await confirmMerge(asFolder(to)))) return false;
     try {
       await (fileId === undefined ? files.moveFolder(`${name}/`, asFolder(to)) : files.rename(fileId, to));
     } finally {
@@ -29,6 +38,7 @@ export function Rename({ name, fileId, onRenamed }: RenameProps) {
     }
     notice.value = texts.files.renamed(name, to);
     onRenamed?.();
+    return true;
   };
   return (
     <NameDialog

@@ -99,9 +99,11 @@ export const chinese: Texts = {
     calculate: '计算',
     deleteManyTitle: (count) => `删除 ${number(count)} 项？`,
     rename: '重命名',
-    renameText:
-      '修改名称中的文件夹，或输入以斜杠结尾的文件夹，即可移动。所有版本都会保留，也不会覆盖其他文件。同名文件夹会合并。',
+    renameText: '修改名称中的文件夹，或输入以斜杠结尾的文件夹，即可移动。所有版本都会保留，也不会覆盖其他文件。',
     newName: '新名称',
+    merge: '合并',
+    mergeTitle: (from, to) => `将 ${from} 合并到 ${to}？`,
+    mergeText: '目标文件夹已存在。不会覆盖任何文件，但改回原名无法再将文件分开。',
     renamed: (from, to) => `${from} 已重命名为 ${to}。`,
     snapshot: '创建快照',
     snapshotText: '把这些文件的最新版本存为目录树，以便通过链接分享或检出。已有的目录树会新增一个版本。',

@@ -102,8 +102,12 @@ export const english = {
     deleteManyTitle: (count: number) => `Delete ${many(count, 'entry', 'entries')}?`,
     rename: 'Rename',
     renameText:
-      'To move it, change the folders in its name, or enter a folder that ends in a slash. All versions are kept, and nothing is overwritten. Folders with the same name are merged.',
+      'To move it, change the folders in its name, or enter a folder that ends in a slash. All versions are kept, and nothing is overwritten.',
     newName: 'New name',
+    merge: 'Merge',
+    mergeTitle: (from: string, to: string) => `Merge ${from} into ${to}?`,
+    mergeText:
+      'That folder already exists. Nothing is overwritten, but renaming it back will not separate the files again.',
     renamed: (from: string, to: string) => `${from} is now ${to}.`,
     snapshot: 'Snapshot',
     snapshotText:
