@@ -136,6 +136,28 @@ def test_move_deletes_only_what_it_has_copied(fs):
     assert fs.cat(fs.find("files/mv")) == {"files/mv/from/deep/b": b"b", "files/mv/to/c": b"a"}
 
 
+def test_move_keeps_versions_and_concurrent_writes(fs, monkeypatch):
+    for content in (b"one", b"two"):
+        fs.pipe("files/race/a", content)
+    fs.mv("files/race/a", "files/race/b")
+    assert fs.info("files/race/b")["version"] == 2
+    fs.pipe("files/race/c", b"target")
+    copy = fs.cp_file
+
+    def copy_then_write(old, new, **options):
+        copy(old, new, **options)
+        if not options:
+            fs.pipe(old, b"three")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(fs, "cp_file", copy_then_write)
+        with pytest.raises(OSError, match="race/b"):
+            fs.mv("files/race/b", "files/race/c")
+    assert fs.cat(fs.find("files/race")) == {"files/race/b": b"three", "files/race/c": b"two"}
+    fs.mv("files/race/b", "files/race/c")
+    assert fs.cat(fs.find("files/race")) == {"files/race/c": b"three"}
+
+
 def test_listing_is_complete_and_has_only_paths(fs):
     names = [f"odd/{i:03}" for i in range(101)]
     fs.client.upload_batch([(name, b"") for name in [*names, "odd/../a", "odd//b", "odd/"]])

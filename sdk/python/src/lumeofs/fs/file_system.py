@@ -122,7 +122,7 @@ class CairnFileSystem(AbstractFileSystem):
                     file.writelines(self.client.get_stream(info["digest"]))
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
-        """Copies the latest versions. The inherited method would also delete the copies, or files beyond `maxdepth`."""
+        """Moves one file at a time. The inherited method would also delete its own copies, or files beyond `maxdepth`."""
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
         if source == target:
             return
@@ -136,12 +136,26 @@ class CairnFileSystem(AbstractFileSystem):
         plan: list[tuple[str, str]] = []
         self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", _plan=plan)
         sources, targets = {old for old, _ in plan}, {new for _, new in plan}
-        if len(targets) < len(plan) or sources & targets:
+        if min(len(sources), len(targets)) < len(plan) or sources & targets:
             raise SameFileError(f"cannot move {path1}: two of the paths are the same file")
         for old, new in plan:
+            self._move_file(old, new)
+
+    def _move_file(self, old: str, new: str) -> None:
+        info = self._content(old)
+        with _os_errors(old):
+            try:
+                path, body = path_of("files", info["file_id"], "rename"), {"file_name": self._writable_name(new)}
+                run(self._calls.data("POST", path, json_body=body, is_repeatable=False))
+                return
+            except LumeoFSError as error:
+                # A rename never replaces a file, and servers before 0.3.0 have none.
+                if not isinstance(error, FileAlreadyExists) and error.status != 404:
+                    raise
             self.cp_file(old, new)
-        for old in sources:
-            self.rm_file(old)
+            # The conditions keep a source that another client has changed since it was copied.
+            path = path_of("files", info["file_id"], file_name=self._writable_name(old))
+            run(self._calls.data("DELETE", path, headers={"if-match": f'"{info["manifest"]}"'}, is_repeatable=False))
 
     def rm_file(self, path: str) -> None:
         """Deletes a file with all its versions. A directory disappears with its last file."""
