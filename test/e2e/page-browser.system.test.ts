@@ -198,6 +198,19 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     expect(await stored('t')).toEqual(['tour/IMG_1.txt', 'tour/IMG_10.txt', 'tour/new/img_3.txt']);
   });
 
+  it('does not delete a file that is moved out of the folder before the confirmation', async () => {
+    await files.upload('old/a.txt', 'a');
+    const { file_id } = await files.upload('old/b.txt', 'b');
+    await visit('files/old%2F');
+    await link('b.txt').waitFor();
+    await button('Delete folder').click();
+    await page.getByRole('dialog').getByText('2 files').waitFor();
+    await files.rename(file_id, 'old.txt');
+    await inDialog('Delete').click();
+    await heading('Files');
+    expect(await stored('old')).toEqual(['old.txt']);
+  });
+
   it('closes the dialog that deletes a folder when the user goes back to another folder', async () => {
     await files.upload('outer/inner/a.txt', 'a');
     await visit('files/outer%2F');

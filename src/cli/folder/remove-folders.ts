@@ -73,10 +73,10 @@ async function deleteFiles(
   const deleteFile = async (file: FileEntry) => {
     throwIfCanceled(signal);
     try {
-      await client.delete(file.file_id);
+      await client.delete(file.file_id, { name: file.file_name });
       onDeleted(file);
     } catch (cause) {
-      // Another client may have just deleted the file.
+      // Another client may have just deleted or moved the file.
       if (errorCode(cause) === 'not_found') return;
       throw new CairnError(errorCode(cause), `${formatPath(file.file_name)}: ${(cause as Error).message}`, { cause });
     }

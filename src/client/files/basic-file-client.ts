@@ -353,10 +353,10 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     }
   }
 
-  /** Deletes a file and all its versions. Throws `not_found` if it does not exist. */
-  async delete(fileId: string): Promise<void> {
+  /** Deletes a file and all its versions. Throws `not_found` if it does not exist, or no longer has `name`. */
+  async delete(fileId: string, { name }: { readonly name?: string | undefined } = {}): Promise<void> {
     this.#deps.onChange?.(fileId);
-    const path = filePath(fileId);
+    const path = filePath(fileId) + query({ file_name: name });
     await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: false });
   }
 }

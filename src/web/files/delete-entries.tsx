@@ -1,4 +1,5 @@
-// Deletes files and folders, after a confirmation that states the number of files. A file that arrives later stays.
+// Deletes files and folders, after a confirmation that states the number of files. A file that arrives later stays,
+// and so does one that is renamed meanwhile.
 
 import { useState } from 'preact/hooks';
 import { CairnError } from '../../client/browser.js';
@@ -15,29 +16,33 @@ const deleteConcurrency = 12;
 
 export interface DeleteEntriesProps {
   readonly label: string;
+  /** The prefix of the entries' names. */
+  readonly folder: string;
   readonly entries: readonly Entry[];
   readonly onDeleted?: () => void;
 }
 
-export function DeleteEntries({ label, entries, onDeleted }: DeleteEntriesProps) {
+export function DeleteEntries({ label, folder, entries, onDeleted }: DeleteEntriesProps) {
   const texts = useTexts();
   const { files } = useSession();
   const [progress, setProgress] = useState<string>();
   const remove = async () => {
-    const ids: string[] = [];
-    for (const { kind, id } of entries) {
-      if (kind !== 'folder') ids.push(id);
+    const listed: { readonly id: string; readonly name: string }[] = [];
+    for (const { kind, id, name } of entries) {
+      if (kind !== 'folder') listed.push({ id, name: folder + name });
       else
         for await (const page of files.listPages({ prefix: id, pageSize }))
-          ids.push(...page.map((file) => file.file_id));
+          listed.push(...page.map((file) => ({ id: file.file_id, name: file.file_name })));
     }
     const title =
       entries.length === 1 ? texts.files.deleteTitle(entries[0]!.name) : texts.files.deleteManyTitle(entries.length);
-    if (!(await confirmAction({ title, text: texts.files.deleteFolderText(ids.length), action: texts.delete }))) return;
+    if (!(await confirmAction({ title, text: texts.files.deleteFolderText(listed.length), action: texts.delete })))
+      return;
     try {
-      for (let done = 0; done < ids.length; done += deleteConcurrency) {
-        setProgress(texts.files.deleting(done, ids.length));
-        await Promise.all(ids.slice(done, done + deleteConcurrency).map((id) => files.delete(id).catch(unlessGone)));
+      for (let done = 0; done < listed.length; done += deleteConcurrency) {
+        setProgress(texts.files.deleting(done, listed.length));
+        const batch = listed.slice(done, done + deleteConcurrency);
+        await Promise.all(batch.map(({ id, name }) => files.delete(id, { name }).catch(unlessGone)));
       }
     } finally {
       filesRevision.value += 1;
@@ -58,7 +63,7 @@ export function DeleteEntries({ label, entries, onDeleted }: DeleteEntriesProps)
   );
 }
 
-/** Another client may have just deleted the file. */
+/** Another client may have just deleted or moved the file. */
 function unlessGone(error: unknown): void {
   if (!(error instanceof CairnError && error.code === 'not_found')) throw error;
 }

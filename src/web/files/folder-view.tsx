@@ -77,6 +77,7 @@ function FolderActions({ folder }: { readonly folder: string }) {
       {may('delete', folder) && (
         <DeleteEntries
           label={texts.files.deleteFolder}
+          folder=""
           entries={[{ kind: 'folder', id: folder, name }]}
           onDeleted={() => goTo('files', folderOf(name))}
         />
@@ -95,7 +96,7 @@ function SelectionActions({ folder, selected }: { readonly folder: string; reado
       {selected.length === 1 && may('write', folder + name) && (
         <Rename name={folder + name} fileId={kind === 'file' ? id : undefined} />
       )}
-      <DeleteEntries label={texts.delete} entries={selected} />
+      <DeleteEntries label={texts.delete} folder={folder} entries={selected} />
     </>
   );
 }

@@ -5,6 +5,7 @@ import { parseHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Cluster } from '../../../cluster/cluster.js';
+import { fileNotFound } from '../../../names/file/file-info.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import type { Condition } from '../../../names/file/version-adder.js';
 import { authorizeFile, openFileAs } from '../../auth/file-access.js';
@@ -146,10 +147,19 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       need: 'delete:name',
       isConditional: true,
       summary: 'Delete a file and all its versions',
+      query: Type.Object({
+        file_name: Type.Optional(Type.String({ description: 'Deletes the file only if it still has this name' })),
+      }),
       async handle(call) {
         const { fileId, when } = await accessTo(files, call, 'delete');
         if (isAudited) call.exchange.subjectName = (await files.info(fileId)).name;
-        await files.delete(fileId, { when });
+        const { file_name: name } = call.query;
+        await files.delete(fileId, {
+          when(current) {
+            when(current);
+            if (name !== undefined && name !== current?.name) throw fileNotFound(fileId);
+          },
+        });
       },
     }),
     apiRoute({
