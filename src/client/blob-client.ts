@@ -6,7 +6,7 @@ import type { Transport } from '@connectrpc/connect';
 import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
 import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-store.js';
 import { type Bytes, concatBytes, slicesOf } from '../base/bytes.js';
-import { type BlobHash, type Digest, digestKey, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
+import { type BlobHash, type Digest, digestKey, formatHash, isHashText, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
@@ -565,8 +565,7 @@ export class BlobClient {
   }
 
   protected async rootOf(reference: HashInput, signal: AbortSignal | undefined): Promise<BlobHash> {
-    if (typeof reference !== 'string') return hashArgument(reference, 'reference');
-    if (isHashText(reference)) return parseHash(reference);
+    if (typeof reference !== 'string' || isHashText(reference)) return hashArgument(reference, 'reference');
     return (await (await this.namedTrees()).find(reference, { signal })).tree;
   }
 

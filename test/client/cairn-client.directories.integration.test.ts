@@ -118,4 +118,6 @@ it('accepts digests as text', async () => {
   const tree = formatHash((await client.sync(await directoryOf({ a: 'linked' }))).tree);
   expect(await (await fetch(`${(await access.createLink({ tree }, 3600)).url}a`)).text()).toBe('linked');
   expect((await (await client.tree(tree)).changesSince(tree).next()).done).toBe(true);
+  const [stat] = await client.stat([tree]);
+  expect(formatHash((await client.tree(`${tree} ${stat!.size}`)).hash)).toBe(tree);
 });
