@@ -79,7 +79,7 @@ async function checkOpening(deps: ConversionDeps, request: TreeOpening, reader: 
   return { count: reader.itemCount - skipped, skipped, skippedPaths };
 }
 
-/** The files that the folder lacks or has with other content. Throws if one must not be written. */
+/** The files that the folder lacks, or has with other or damaged content. Throws if one must not be written. */
 async function changesOf(
   { files, rules }: ConversionDeps,
   { prefix, overwrite, signal }: TreeOpening,
@@ -89,10 +89,11 @@ async function changesOf(
     const name = nameInFolder(prefix, path);
     const old = await files.findByName(name);
     if (old === undefined) return [{ name, digest }];
-    if (old.size === digest.size && hashesEqual((await files.digests.of(old, signal)).hash, digest.hash)) return [];
+    const stored = old.size === digest.size ? await files.digests.ofIntact(old, signal) : undefined;
+    if (stored !== undefined && hashesEqual(stored.hash, digest.hash)) return [];
     if (rules.isWriteOnce(name)) throw overwriteRefusal(`the file ${JSON.stringify(name)}`);
     if (overwrite) return [{ name, digest }];
-    throw new CairnError('already_exists', `the file ${JSON.stringify(name)} exists with other content`);
+    throw new CairnError('already_exists', `the file ${JSON.stringify(name)} exists with other content, or is damaged`);
   };
   const wanted = items.filter((item) => item.kind === 'file');
   return (await concurrently(wanted, limits.fileDigestsConcurrencyMax, signal, changeOf)).flat();

@@ -22,10 +22,14 @@ export async function getFolder(
   directory: string,
   overwrite: boolean,
 ): Promise<void> {
+  // Downloads go by id, so a move of the folder after this listing does not affect them.
+  const pages: (readonly FileEntry[])[] = [];
+  for await (const page of transfer.client.listPages({ prefix })) pages.push(page);
+  if (pages.length === 0)
+    throw new CairnError('not_found', `there are no files in the folder ${JSON.stringify(prefix)}`);
   const paths = new FolderPaths(prefix);
-  let destination: Destination | undefined;
-  for await (const page of transfer.client.listPages({ prefix })) {
-    destination ??= Destination.create(directory);
+  const destination = Destination.create(directory);
+  for (const page of pages) {
     const downloads: Download[] = [];
     for (const stored of page) {
       try {
@@ -41,8 +45,6 @@ export async function getFolder(
       single: (file) => getSingle(transfer, file),
     });
   }
-  if (destination === undefined)
-    throw new CairnError('not_found', `there are no files in the folder ${JSON.stringify(prefix)}`);
 }
 
 async function neededOf(

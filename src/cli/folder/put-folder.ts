@@ -86,24 +86,30 @@ function tryReading<T>(transfer: FolderTransfer, path: string, read: () => T): T
   }
 }
 
-async function putBatch(
-  transfer: FolderTransfer,
-  files: readonly LocalFile[],
-  { ifExists }: PutOptions,
-): Promise<void> {
+async function putBatch(transfer: FolderTransfer, files: readonly LocalFile[], options: PutOptions): Promise<void> {
+  const changed: LocalFile[] = [];
   const read = files.flatMap((file) => {
     const content = tryReading(transfer, file.path, () => readSmallFile(file.path, file.stats.size));
     if (content === undefined) return [];
-    warnIfChanged(transfer, file);
-    return { ...file, content };
+    const stats = changedStats(file);
+    if (stats === undefined) return { ...file, content };
+    // The walk may have been minutes ago, and the size that it saw would cut the file short.
+    if (stats.isFile()) changed.push({ ...file, stats });
+    else transfer.skip(file.path, 'not a regular file');
+    return [];
   });
-  const results = await transfer.client.uploadBatch(read, { ifExists, signal: transfer.context.signal });
+  const results = await transfer.client.uploadBatch(read, {
+    ifExists: options.ifExists,
+    signal: transfer.context.signal,
+  });
   for (const { stored } of results) if (stored !== undefined) report(transfer, stored);
   for (const [index, { path, content }] of read.entries()) {
     transfer.progress.advance(content.length);
     const { error } = results[index]!;
     if (error !== undefined) transfer.fail(path, error);
   }
+  for (const file of changed)
+    await putSingle(transfer, file, options).catch((error) => transfer.fail(file.path, error));
 }
 
 async function putSingle(transfer: FolderTransfer, file: LocalFile, options: PutOptions): Promise<void> {
@@ -114,14 +120,15 @@ async function putSingle(transfer: FolderTransfer, file: LocalFile, options: Put
   };
   const { signal } = transfer.context;
   report(transfer, await transfer.client.uploadFile(file.name, file.path, { ...options, onProgress, signal }));
-  warnIfChanged(transfer, file);
+  if (changedStats(file) !== undefined) warnChanged(transfer.context, file.path);
 }
 
 function report(transfer: FolderTransfer, stored: FileEntry): void {
   transfer.done(stored, `${stored.file_id}\t${formatPath(stored.file_name)}`);
 }
 
-function warnIfChanged({ context }: FolderTransfer, { path, stats }: LocalFile): void {
-  const after = lstatSync(path, { throwIfNoEntry: false }) ?? stats;
-  if (after.size !== stats.size || after.mtimeMs !== stats.mtimeMs) warnChanged(context, path);
+/** Undefined if the file is unchanged or gone. */
+function changedStats({ path, stats }: LocalFile): Stats | undefined {
+  const now = lstatSync(path, { throwIfNoEntry: false }) ?? stats;
+  return now.size !== stats.size || now.mtimeMs !== stats.mtimeMs ? now : undefined;
 }

@@ -7,7 +7,7 @@ import { NameLocks } from '../../base/async/name-locks.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type Digest, emptyDigest, toDigest } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import { unchanged } from '../../meta/keys.js';
@@ -15,6 +15,7 @@ import type { KvStore } from '../../meta/kv.js';
 import { type FileInfo, fileNotFound, manifestOfFile } from './file-info.js';
 import { decodeVersionRow, encodeVersionRow, fileKeys } from './file-rows.js';
 import { listChunks } from './list-chunks.js';
+import { hasAllChunks } from './missing-chunks.js';
 import type { OpenFile } from './open-file.js';
 
 export interface FileDigestsDeps {
@@ -48,6 +49,16 @@ export class FileDigests {
       await this.save(info, digest);
       return digest;
     });
+  }
+
+  /** For callers that skip the upload of an equal file. Undefined for a damaged one, which that upload would repair. */
+  async ofIntact(info: FileInfo, signal?: AbortSignal): Promise<Digest | undefined> {
+    try {
+      return (await hasAllChunks(this.deps.store, info.manifest, signal)) ? await this.of(info, signal) : undefined;
+    } catch (error) {
+      if (errorCode(error) !== 'corrupt') throw error;
+      return undefined;
+    }
   }
 
   /** Records a digest that the server has verified. If the metadata takes no writes, a later request computes it again. */

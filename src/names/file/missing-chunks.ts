@@ -26,6 +26,16 @@ export async function refuseMissingChunks(
   }
 }
 
+/** False if a chunk or manifest node is missing, or known to be damaged. Reads no chunk. */
+export async function hasAllChunks(store: Store, root: BlobHash, signal?: AbortSignal): Promise<boolean> {
+  for await (const { node } of manifestNodes(store, root, { signal })) {
+    if (node === undefined) return false;
+    if ('chunks' in node && (await store.stat(node.chunks.map(({ digest }) => digest.hash))).includes(undefined))
+      return false;
+  }
+  return true;
+}
+
 async function storeAgain(store: Store, hash: BlobHash): Promise<void> {
   try {
     const copy = await store.open(hash);

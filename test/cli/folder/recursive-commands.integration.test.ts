@@ -2,7 +2,11 @@ import { chmod, link, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writ
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { CommandContext } from '../../../src/cli/command/command-context.js';
 import { Destination } from '../../../src/cli/folder/destination.js';
+import { FolderTransfer } from '../../../src/cli/folder/folder-transfer.js';
+import { getFolder } from '../../../src/cli/folder/get-folder.js';
+import { putFolder } from '../../../src/cli/folder/put-folder.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { runCairn } from '../../support/cairn-process.js';
@@ -37,6 +41,27 @@ async function write(name: string, content: string | Uint8Array = name): Promise
   await writeFile(path(name), content);
 }
 
+/** Runs a transfer in this process, and makes a change before it compares its first files. */
+function runInterrupted(work: (transfer: FolderTransfer) => Promise<void>, change: () => Promise<unknown>) {
+  const ignore = () => {};
+  const context = {
+    signal: new AbortController().signal,
+    output: { line: ignore, ready: ignore, flush: ignore },
+    startProgress: () => ({ expect: ignore, advance: ignore, stop: ignore }),
+    log: ignore,
+    endWith: ignore,
+  } as unknown as CommandContext;
+  return FolderTransfer.run(files, context, 'put', (transfer) => {
+    let changing: Promise<unknown> | undefined;
+    transfer.findUnchanged = async () => {
+      changing ??= change();
+      await changing;
+      return new Set();
+    };
+    return work(transfer);
+  });
+}
+
 it('copies a directory there and back, and then only what has changed', async () => {
   for (const name of ['a', 'a.b/c', 'line\nbreak', 'q"%22\\', ' 文 ', '\uFEFFmark']) await write(`trip/${name}`);
   await write('trip/empty', '');
@@ -55,6 +80,40 @@ it('copies a directory there and back, and then only what has changed', async ()
   const [tree] = /blake3:\w+/.exec((await cairn('sync', path('trip'))).stdout)!;
   expect((await cairn('file', 'snapshot', 'trip', 'album')).stdout).toBe(`album@1\t${tree}\n`);
   expect((await cairn('trees', 'open', 'album', 'again')).stdout).toBe('wrote 8 files, 0 unchanged, 0 skipped\n');
+});
+
+it('repairs a file that has lost a chunk, although its digest is known', async () => {
+  await write('lost/small');
+  await write('lost/large', seededRandom(2).bytes(1_500_000));
+  const put = () => cairn('file', 'put', '-r', path('lost'));
+  await put();
+  expect((await put()).stderr).toContain('2 unchanged');
+  for (const { file_id } of (await files.list({ prefix: 'lost/' })).files) {
+    const { data } = await server.call('GET', `/api/v1/files/${file_id}/chunks`);
+    expect((await cairn('rm', '--force', `${data!.chunks![0]!.digest}`)).code).toBe(0);
+  }
+  expect((await put()).stderr).toContain('put 2 files');
+  await cairn('file', 'get', '-r', 'lost', '-o', path('found'));
+  expect(await snapshot(path('found'))).toEqual(await snapshot(path('lost')));
+});
+
+it('stores all of a file that has grown since the directory was read', async () => {
+  await write('growing/a', 'short');
+  await runInterrupted(
+    (transfer) => putFolder(transfer, path('growing'), 'growing/', {}),
+    () => write('growing/a', 'much longer'),
+  );
+  expect((await cairn('file', 'get', 'growing/a')).stdout).toBe('much longer');
+});
+
+it('gets all pages of a folder that is moved meanwhile', async () => {
+  await store(...Array.from({ length: 1000 }, (_, index) => `leaving/${index}`));
+  await store('leaving/last');
+  await runInterrupted(
+    (transfer) => getFolder(transfer, 'leaving/', path('left'), false),
+    () => files.moveFolder('leaving/', 'left/'),
+  );
+  expect(await readdir(path('left'))).toHaveLength(1001);
 });
 
 it('reports what it does not put', async () => {

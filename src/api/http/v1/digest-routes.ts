@@ -16,10 +16,15 @@ import { count, version, versionQuery } from './schemas.js';
 const fileVersion = Type.Object({ file_id: Type.String(), ...versionQuery.properties });
 
 export function digestRoutes({ files }: Pick<FileRoutesDeps, 'files'>): ApiRoute[] {
-  async function digestOf({ principal, signal }: Exchange, wanted: Static<typeof fileVersion>) {
-    const { info } = await openFileAs(files, principal, wanted.file_id, wanted);
-    const { hash } = await files.digests.of(info, signal);
-    return { digest: formatHash(hash), file_size: info.size, version: info.version };
+  async function intactDigestOf({ principal, signal }: Exchange, wanted: Static<typeof fileVersion>) {
+    try {
+      const { info } = await openFileAs(files, principal, wanted.file_id, wanted);
+      const found = await files.digests.ofIntact(info, signal);
+      return found === undefined ? null : formatHash(found.hash);
+    } catch (error) {
+      if (errorCode(error) !== 'not_found') throw error;
+      return null;
+    }
   }
   return [
     apiRoute({
@@ -29,7 +34,11 @@ export function digestRoutes({ files }: Pick<FileRoutesDeps, 'files'>): ApiRoute
       summary: "Get the BLAKE3 digest of a file's content; the first request for a version may read all of it",
       query: Type.Object({ ...versionQuery.properties, ...keepAliveQuery }),
       data: Type.Object({ digest, file_size: count, version }),
-      handle: ({ exchange, path, query }) => digestOf(exchange, { ...query, file_id: path('file_id') }),
+      async handle({ exchange, path, query }) {
+        const { info } = await openFileAs(files, exchange.principal, path('file_id'), query);
+        const { hash } = await files.digests.of(info, exchange.signal);
+        return { digest: formatHash(hash), file_size: info.size, version: info.version };
+      },
     }),
     apiRoute({
       method: 'POST',
@@ -41,10 +50,7 @@ export function digestRoutes({ files }: Pick<FileRoutesDeps, 'files'>): ApiRoute
       data: Type.Object({ digests: Type.Array(Type.Union([digest, Type.Null()])) }),
       handle: async ({ exchange, body }) => ({
         digests: await concurrently(body.files, limits.fileDigestsConcurrencyMax, exchange.signal, (wanted) =>
-          digestOf(exchange, wanted).then(
-            (found) => found.digest,
-            (error) => (['not_found', 'corrupt'].includes(errorCode(error)) ? null : Promise.reject(error)),
-          ),
+          intactDigestOf(exchange, wanted),
         ),
       }),
     }),

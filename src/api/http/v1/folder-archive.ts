@@ -30,16 +30,16 @@ export async function folderArchive(
   checkFolder('prefix', prefix);
   const items = () => itemsOf(files, { prefix, only, signal, within: namespacesOf(principal, 'read') });
   const missing = new Set(only);
-  let isEmpty = true;
+  let count = 0;
   for await (const { path } of items()) {
     if (missing.size > 0) for (const each of [path, ...parentsOf(path)]) missing.delete(each);
-    isEmpty = false;
+    count++;
   }
   for (const name of missing) {
     authorizeName(principal, 'read', prefix + name);
     throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(prefix + name)}`);
   }
-  if (isEmpty) {
+  if (count === 0) {
     authorizeName(principal, 'read', prefix);
     throw folderNotFound(prefix);
   }
@@ -51,7 +51,8 @@ export async function folderArchive(
     'x-content-type-options': 'nosniff',
   };
   return generatedResponse(exchange, headers, {
-    pieces: () => tarArchive<FolderFile>(items(), ({ info }) => beginReading(files, info, signal), signal),
+    pieces: () =>
+      tarArchive<FolderFile>(atLeast(count, items()), ({ info }) => beginReading(files, info, signal), signal),
     measure: () => archiveBytes(items()),
   });
 }
@@ -72,6 +73,16 @@ async function* itemsOf(files: FileService, scan: FolderScan): AsyncGenerator<Fo
       };
     }
   }
+}
+
+/** Keeps the archive of a folder that is moved during the download from ending as if it were complete. */
+async function* atLeast(count: number, items: AsyncIterable<FolderFile>): AsyncGenerator<FolderFile> {
+  let left = count;
+  for await (const item of items) {
+    left--;
+    yield item;
+  }
+  if (left > 0) throw new CairnError('conflict', 'files were moved or deleted during the download: try again');
 }
 
 /** Reads the first piece now, so that the next files of an archive are fetched concurrently. */
