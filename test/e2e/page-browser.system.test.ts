@@ -223,6 +223,23 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expect.poll(listed).toEqual(['inner']);
   });
 
+  it('asks before a rename merges two folders', async () => {
+    for (const name of ['merge/from/a', 'merge/into/b']) await files.upload(name, name);
+    await visit('files/merge%2F');
+    await page.getByLabel('Select from').check();
+    await button('Rename').click();
+    await page.getByLabel('New name').fill('merge/into');
+    await inDialog('Rename').click();
+    const confirmation = page.getByRole('dialog', { name: 'Merge merge/from/ into merge/into/?' });
+    await confirmation.getByRole('button', { name: 'Cancel' }).click();
+    await inDialog('Rename').click();
+    await confirmation.waitFor();
+    expect(await stored('merge/')).toEqual(['merge/from/a', 'merge/into/b']);
+    await inDialog('Merge').click();
+    await expect.poll(listed).toEqual(['into']);
+    expect(await stored('merge/')).toEqual(['merge/into/a', 'merge/into/b']);
+  });
+
   it('opens a tree as files, snapshots them, and compares the versions', async () => {
     await storeTree('site', { 'css/a.css': 'red\n', 'css/b.css': '', latest: { link: 'css' } });
     await visit('tree/site');
@@ -306,6 +323,18 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expectAccessible(page);
     await page.getByRole('searchbox').fill('54321');
     await expect.poll(listed).toEqual(['f54321 → a']);
+  });
+
+  it('returns to the position in the manual on Back', async () => {
+    await visit('docs/guides/files.md/folders');
+    const onward = link('Signed links').first();
+    await onward.focus();
+    const position = await page.evaluate('scrollBy(0, 37), scrollY');
+    await onward.dispatchEvent('click');
+    await heading('Signed links');
+    await page.goBack();
+    await onward.waitFor();
+    expect(await page.evaluate('scrollY')).toBe(position);
   });
 
   it('renders the manual without a login', async () => {
