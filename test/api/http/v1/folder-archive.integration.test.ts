@@ -5,7 +5,7 @@ import type { BodyPieces } from '../../../../src/api/http/response.js';
 import { folderArchive } from '../../../../src/api/http/v1/folder-archive.js';
 import { withFiles } from '../../../support/file-service.js';
 
-it('breaks off if a file leaves the folder after the response has begun', () =>
+it('aborts if a file leaves the folder after the response has begun', () =>
   withFiles(async ({ files }) => {
     await files.upload('from/a', Buffer.from('a'));
     const { fileId } = await files.upload('from/b', Buffer.from('b'));
