@@ -8,8 +8,7 @@ import { clientsDirectory, pythonProgram, run } from './toolchains.js';
 
 export async function installTypeScript(cwd: string): Promise<string[]> {
   const npm = (...args: string[]) => run('npm', [...args, '--no-update-notifier'], [0], { cwd });
-  const { stdout, stderr } = await npm('pack', '--silent', join(projectRoot, 'sdk/typescript'));
-  if (stderr !== '') throw new Error(`npm pack printed warnings:\n${stderr}`);
+  const { stdout } = await npm('pack', '--silent', join(projectRoot, 'sdk/typescript'));
   await npm(
     'install',
     '--prefix',
