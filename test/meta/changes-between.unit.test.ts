@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { CairnError } from '../../src/base/errors.js';
 import { changesBetween } from '../../src/meta/changes-between.js';
 import { textKey } from '../../src/meta/keys.js';
 import type { KvEvent, KvStore } from '../../src/meta/kv.js';
@@ -44,4 +45,15 @@ it('writes a key if the last revision belongs to another application', async () 
   await expect.poll(() => clock.waiting).toBe(1);
   clock.advance(1000);
   expect((await changes).flatMap(({ events }) => events.map(nameOf))).toEqual(['a', 'retain/seen']);
+});
+
+it('fails if the store goes down before the last change has arrived', async () => {
+  const { clock, kv, put } = await begin();
+  const from = await put('a');
+  const outage = new CairnError('unavailable', 'the database is down');
+  const down = { txn: () => Promise.reject(outage), watch: kv.watch.bind(kv) };
+  const changes = all(changesBetween(down, clock, from, from + 1));
+  await expect.poll(() => clock.waiting).toBe(1);
+  clock.advance(1000);
+  await expect(changes).rejects.toBe(outage);
 });

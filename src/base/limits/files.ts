@@ -90,6 +90,10 @@ export const filesLimits = {
   rootsPerTurnCountMax: 16,
   /** A revision that a watch has not reached after this long is attributed to another user of a shared etcd. */
   foreignRevisionMilliseconds: 500,
+  /** How often a server records the revision of an external database, to notice a restore of it. */
+  reachedRevisionMilliseconds: 1000,
+  /** Changes that GC replays concurrently. On a bucket, each new root may cost a request. */
+  replayedChangesCountMax: 256,
   /** Longest tree name, and longest name of its source host, in UTF-8. */
   namedTreeNameBytesMax: 255,
   namedTreeHostBytesMax: 255,

@@ -12,7 +12,7 @@ import { limits } from '../../base/limits.js';
 import { changesBetween } from '../../meta/changes-between.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import { keyText } from '../../meta/keys.js';
-import type { KeyValue, KvStore, WatchBatch } from '../../meta/kv.js';
+import type { KeyValue, KvEvent, KvStore } from '../../meta/kv.js';
 import { MarkedGroups } from './marked-groups.js';
 import type { Root, RootKind } from './root.js';
 import { type RootRowsOptions, rootRows } from './root-rows.js';
@@ -183,24 +183,31 @@ export class Reachability {
     if (last === revision) return revision;
     try {
       let reached = last;
+      const events: KvEvent[] = [];
       for await (const batch of changesBetween(this.deps.kv, this.deps.clock, last + 1, revision)) {
-        await this.#take(batch);
+        for (const event of batch.events) {
+          if (events.push(event) === limits.replayedChangesCountMax) await this.#apply(events.splice(0));
+        }
         reached = batch.revision;
       }
+      await this.#apply(events);
       return Math.max(reached, revision);
     } catch (error) {
       if (errorCode(error) === 'out_of_range') return undefined;
-      this.#hasReplayFailed = true;
+      this.#hasReplayFailed ||= errorCode(error) !== 'unavailable';
       throw error;
     }
   }
 
-  async #take({ events }: WatchBatch): Promise<void> {
-    for (const event of events) {
-      const isPut = event.kind === 'put';
-      if (!isPut || event.item.version > 1) this.#recordLostRoot(isPut ? event.item.key : event.key);
-      if (isPut) await this.#mark(event.item);
-    }
+  /** Marks the new roots concurrently. Their groups are still created in the order of the events. */
+  async #apply(events: readonly KvEvent[]): Promise<void> {
+    await Promise.all(
+      events.map(async (event) => {
+        const isPut = event.kind === 'put';
+        if (!isPut || event.item.version > 1) this.#recordLostRoot(isPut ? event.item.key : event.key);
+        if (isPut) await this.#mark(event.item);
+      }),
+    );
   }
 
   #readAll(pause?: Pause): Promise<number | undefined> {

@@ -176,3 +176,18 @@ it.each([
   if (isNotified) reachability.forget();
   expect(await reachability.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[0]]);
 });
+
+it('marks the roots of several changes concurrently', async () => {
+  const { kinds, put, reachability } = await begin();
+  const [files] = kinds;
+  await reachability.find([]);
+  await put('file/a/1', 1);
+  await put('file/b/1', 2);
+  let begun: string[] = [];
+  files.meanwhile = async () => {
+    await new Promise(setImmediate);
+    begun = [...files.read];
+  };
+  expect(await reachability.findUnreachable(blobs.slice(1, 4))).toEqual([blobs[3]]);
+  expect(begun).toEqual(['file/a/1', 'file/b/1']);
+});
