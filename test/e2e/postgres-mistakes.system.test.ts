@@ -1,8 +1,10 @@
 // Real servers on PostgreSQL, through a switch of engines and an operator's mistakes.
 
+import { execFileSync } from 'node:child_process';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { readReachedRevision } from '../../src/server/open/metadata-progress.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
 import { describeWith } from '../support/shared.js';
@@ -18,7 +20,7 @@ async function start(...flags: string[]) {
   };
   /** The file's content is its name. */
   const put = (name: string) => cairn('file', 'put', '-', '--name', name);
-  return { cairn, put, stop: () => server.stop() };
+  return { cairn, put, url: server.url, stop: (signal?: NodeJS.Signals) => server.stop(signal) };
 }
 
 describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
@@ -47,6 +49,27 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
       expect(await server.cairn('meta', 'export')).not.toContain('lost store');
       expect(await server.cairn('file', 'get', 'first')).toBe('first');
     }
+  });
+
+  it('suspends GC on all nodes after a restore, also on those that had no writes or are new', async () => {
+    const directory = await testDirectory();
+    const node = (name: string) => start('--data', join(directory, name), '--node-id', name, ...inSchema('restored'));
+    const idle = await node('idle');
+    const input = execFileSync(join(programs, 'pg_dump'), ['--schema=restored', '--clean', postgres.url]);
+    const writer = await postgres.open({ schema: 'restored' });
+    const { revision } = await writer.txn({
+      success: [{ kind: 'put', key: Buffer.from('a'), value: Buffer.from('a') }],
+    });
+    await writer.close();
+    await expect.poll(() => readReachedRevision(join(directory, 'idle'))).toBeGreaterThanOrEqual(revision);
+    await idle.stop('SIGKILL');
+    execFileSync(join(programs, 'psql'), ['--quiet', postgres.url], { input });
+
+    const [restarted, added] = [await node('idle'), await node('added')];
+    const gc = (server: string, ...flags: string[]) => runCairn(['gc', ...flags], { server });
+    for (const { url } of [restarted, added]) expect((await gc(url)).stderr).toContain('--trust-metadata');
+    await expect.poll(async () => (await gc(restarted.url, '--trust-metadata')).code).toBe(0);
+    await expect.poll(async () => (await gc(added.url)).code).toBe(0);
   });
 
   it('refuses the id of a running node, which keeps taking writes', async () => {

@@ -73,12 +73,12 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const findReferenced = async (candidates: readonly BlobHash[]) =>
     ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
 
-  const distrust = async (isHealthCheck = false) => {
-    // On a bucket, another server may have withdrawn or restored the trust.
-    if (guard.refusal !== undefined || (isHealthCheck && gc.inventory)) await guard.verify().catch(() => {});
+  /** `rechecks` looks for a trust that another server has withdrawn. One that it has restored is always noticed. */
+  const distrust = async (rechecks = guard.isClusterWide) => {
+    if (guard.refusal !== undefined || rechecks) await guard.verify().catch(() => {});
     return guard.refusal;
   };
-  monitor.add(metadataTrustCheck(distrust));
+  monitor.add(metadataTrustCheck((isOnDemand) => distrust(isOnDemand && gc.inventory !== undefined)));
 
   const released = new Listeners<[Referrer]>();
   const onReleased = (referrer: Referrer) => released.emit(referrer);

@@ -4,15 +4,18 @@
 //
 // Each transaction overwrites the file in place before it is acknowledged, without a sync. That survives a process
 // crash and costs microseconds. After a power loss the file may be stale or torn, which can hide a rollback but never
-// report a false one.
+// report a false one. With an external database, the server also records the revisions that other servers have reached.
 
 import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { type Clock, sleep } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
 import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import type { KvStore } from '../../meta/kv.js';
 import { distrustMetadata } from '../../store/gc/known-metadata.js';
+import type { ServerConfig } from '../config/config.js';
 import { knownMetadataFile } from './known-metadata-file.js';
 import type { OpenedMetadata } from './open-metadata.js';
 
@@ -45,7 +48,7 @@ export function forgetReachedRevision(data: string): Promise<void> {
  * `onFailed` is called once if recording fails.
  */
 export async function trackProgress(
-  data: string,
+  { config: { data, meta }, clock }: { readonly config: Pick<ServerConfig, 'data' | 'meta'>; readonly clock: Clock },
   metadata: OpenedMetadata,
   onFailed: (error: unknown) => void,
 ): Promise<OpenedMetadata> {
@@ -70,7 +73,22 @@ export async function trackProgress(
     status: () => kv.status(),
     close: () => kv.close(),
   };
-  return { ...metadata, kv: tracked, close: () => metadata.close().finally(() => file.close()) };
+  const closing = new AbortController();
+  if (meta === 'etcd' || meta === 'postgres') void recordPeriodically(kv, file, clock, closing.signal);
+  const close = () => {
+    closing.abort();
+    return metadata.close().finally(() => file.close());
+  };
+  return { ...metadata, kv: tracked, close };
+}
+
+/** Lets whichever server starts first after a restore notice it, even one that had no writes of its own. Never rejects. */
+async function recordPeriodically(kv: KvStore, file: ProgressFile, clock: Clock, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    // The health checks report a database that does not respond.
+    file.record(await currentRevision(kv).catch(() => -1));
+    await sleep(clock, limits.reachedRevisionMilliseconds, signal);
+  }
 }
 
 /** Never throws: a full disk must not prevent the server from starting, nor fail a committed transaction. */

@@ -39,7 +39,7 @@ export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStor
   const opened = await openStores(deps);
   const onFailed = (err: unknown) => logger.warn({ err }, 'recording the metadata revision failed');
   try {
-    return { ...opened, metadata: await trackProgress(config.data, opened.metadata, onFailed) };
+    return { ...opened, metadata: await trackProgress(deps, opened.metadata, onFailed) };
   } catch (error) {
     await opened.metadata.close().finally(() => opened.store.close());
     throw error;

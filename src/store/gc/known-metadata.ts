@@ -24,6 +24,12 @@ export async function distrustMetadata(storage: KnownMetadataStorage): Promise<v
   await storage.write({ id: known?.id ?? 'lost', revision: Number.MAX_SAFE_INTEGER });
 }
 
+/** `what` continues the words "the metadata". */
+export function rollbackRefusal(what: string): CairnError {
+  const message = `GC and eviction are suspended: the metadata ${what}, so it may lack references to live blobs. Restore the right metadata if it exists, then run \`cairn gc --trust-metadata\``;
+  return new CairnError('failed_precondition', message);
+}
+
 export interface RollbackGuardDeps {
   readonly kv: Pick<KvStore, 'range'>;
   readonly id: string;
@@ -33,6 +39,7 @@ export interface RollbackGuardDeps {
 export class MetadataRollbackGuard {
   #refusal: CairnError | undefined;
   #isRefusalRecorded = false;
+  #isSameCluster = false;
   #trustCount = 0;
 
   constructor(private readonly deps: RollbackGuardDeps) {}
@@ -40,6 +47,11 @@ export class MetadataRollbackGuard {
   /** Why the metadata is distrusted, as of the last `check` or `verify`; undefined if it is trusted. */
   get refusal(): CairnError | undefined {
     return this.#refusal;
+  }
+
+  /** Whether the cause of `refusal` is an older revision, as opposed to a store that comes from another cluster. */
+  get isRolledBack(): boolean {
+    return this.#refusal !== undefined && this.#isSameCluster;
   }
 
   /** Like `verify`, but also records the outcome durably. Calls must not overlap. */
@@ -67,12 +79,10 @@ export class MetadataRollbackGuard {
     const revision = await currentRevision(this.deps.kv);
     if (trustCount !== this.#trustCount) return this.#compare();
     if (known !== undefined && (known.id !== this.deps.id || revision < known.revision)) {
-      const what =
-        known.id === this.deps.id
-          ? 'is older than the last one used with this store'
-          : `does not belong to ${known.id}`;
-      const message = `GC and eviction are suspended: the metadata ${what}, so it may lack references to live blobs. Restore the right metadata if it exists, then run \`cairn gc --trust-metadata\``;
-      this.#refusal = new CairnError('failed_precondition', message);
+      this.#isSameCluster = known.id === this.deps.id;
+      this.#refusal = rollbackRefusal(
+        this.#isSameCluster ? 'is older than the last one used with this store' : `does not belong to ${known.id}`,
+      );
       this.#isRefusalRecorded = known.revision === Number.MAX_SAFE_INTEGER;
     } else if (this.#isRefusalRecorded) {
       // An operator has trusted the metadata on another node that shares the record.
