@@ -8,7 +8,7 @@ import { TaskGroup } from '../base/async/task-group.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
 import { limits } from '../base/limits.js';
 import { type Chunking, createCutter, defaultChunking } from '../format/chunk/chunking.js';
@@ -126,6 +126,7 @@ export class ChunkSharing {
     const builder = new ManifestBuilder({ write });
     const written = builderReferrer(backend.chunks, builder);
     const holds = [store.hold(written)];
+    const { writer } = backend.store;
     try {
       const digest = await this.#storeChunks(source, builder, pause, async (batch) => {
         const hashes = batch.map(({ digest }) => digest.hash);
@@ -138,7 +139,9 @@ export class ChunkSharing {
       return await use(digest, manifest);
     } catch (error) {
       store.release(written);
-      throw error;
+      if (errorCode(error) !== 'corrupt' || backend.store.writer === writer) throw error;
+      // Other nodes ignore the holds of an expired session, and may have collected the chunks. That is no damage.
+      throw new CairnError('unavailable', "this node's session has ended; try again", { cause: error });
     } finally {
       for (const end of holds) end();
     }
