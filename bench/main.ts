@@ -6,6 +6,7 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { concurrently, type Effort } from './harness.js';
 import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-data/corpus.js';
 import { compare, formatRecorded, record } from './report.js';
@@ -52,10 +53,12 @@ import { closeSharedServers, shareServers } from './servers.js';
 // No process that starts from here may query a real instance metadata service.
 process.env.AWS_EC2_METADATA_DISABLED = 'true';
 
-const quick = process.argv.includes('--quick');
-const flag = (name: string) => (process.argv.includes(name) ? process.argv[process.argv.indexOf(name) + 1] : undefined);
-const only = flag('--only');
-const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: Number(flag('--runs') ?? 5) };
+const text = { type: 'string' } as const;
+const { values: flags } = parseArgs({
+  options: { quick: { type: 'boolean' }, only: text, runs: text, files: text, kept: text },
+});
+const { quick = false, only, kept } = flags;
+const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: Number(flags.runs ?? 5) };
 if (!Number.isInteger(effort.runs) || effort.runs < 1) throw new Error('--runs must be a positive integer');
 /** Relative to dist-bench/bench/. */
 const resultsPath = fileURLToPath(new URL('../../bench/RESULTS.md', import.meta.url));
@@ -94,8 +97,7 @@ async function withCorpus(directory: string, measure: (corpus: Corpus) => Promis
 }
 
 /** Store sizes for the GC scenario, in files of ten blobs each. */
-const files = flag('--files')?.split(',').map(Number) ?? [10_000, 100_000];
-const kept = flag('--kept');
+const files = flags.files?.split(',').map(Number) ?? [10_000, 100_000];
 const aFewFiles = { files: [200], seconds: 0.1, waitsForScan: false };
 const few = { blobs: 4000, messages: 4, blobsBeforeKill: 1000, settleMilliseconds: 0, digestsPerLargeRequest: 4096 };
 const tenMillion = {
