@@ -53,6 +53,21 @@ it('names a tree that lacks an entry only if the caller handles problems', async
   await failsWith('not_found', client.tree('strict'));
 });
 
+it('keeps a directory that is edited while the file that replaces it is downloaded', async () => {
+  const { tree } = await client.sync(await directoryOf({ x: 'a file' }));
+  const directory = await directoryOf({ 'x/deep/notes': 'synced' });
+  await client.sync(directory);
+  const notes = join(directory, 'x/deep/notes');
+  const readBatch = client.readBatch.bind(client);
+  const download = vi.spyOn(client, 'readBatch').mockImplementation(async (...request) => {
+    const blobs = await readBatch(...request);
+    if (blobs.some((bytes) => `${Buffer.from(bytes!)}` === 'a file')) await writeFile(notes, 'edited meanwhile');
+    return blobs;
+  });
+  await expect(client.checkout(tree, directory).finally(() => download.mockRestore())).rejects.toThrow('modified');
+  expect(await readFile(notes, 'utf8')).toBe('edited meanwhile');
+});
+
 it('keeps local edits unless forced, and what the last sync excluded', async () => {
   const { tree } = await client.sync(await directoryOf({ edited: 'new', added: 'new' }));
   const directory = await directoryOf({ '.env': 'secret', extra: '' });

@@ -6,7 +6,7 @@ import type { TreeItem } from '../../format/tree/tree-item.js';
 import { type CheckoutRecord, contentOf } from './checkout-record.js';
 import type { Named, Present } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
-import { isTemporaryName } from './place-entry.js';
+import { deepStampOf, isTemporaryName } from './place-entry.js';
 import type { EntryKind, SafeDirectory } from './safe-directory.js';
 
 export interface CheckoutFlags {
@@ -57,7 +57,9 @@ export class CheckoutGuard {
           ? await this.#isOurs(found)
           : content !== undefined &&
             ((item !== undefined && content === contentOf(item)) || (await this.record.has(found.path, content))));
-      verdicts.push({ mayReplace, stamp: found.kind === 'directory' ? undefined : stamp });
+      if (found.kind !== 'directory') verdicts.push({ mayReplace, stamp });
+      else if (removes || !mayReplace) verdicts.push({ mayReplace, stamp: undefined });
+      else verdicts.push({ mayReplace, stamp: deepStampOf(found.directory.path, found.name) });
     }
     return verdicts;
   }

@@ -2,6 +2,7 @@
 // a partial file, and an existing link, FIFO or hard link is replaced instead of written through. `directory` is always
 // the path of a `SafeDirectory`.
 
+import { createHash } from 'node:crypto';
 import {
   closeSync,
   constants,
@@ -9,6 +10,7 @@ import {
   fstatSync,
   lstatSync,
   openSync,
+  readdirSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -61,6 +63,21 @@ export function hasPermissions(mode: number, { executable, readonly }: FilePermi
 export function stampOf(directory: string, name: string): string {
   const stats = lstatSync(entryPath(directory, name), { throwIfNoEntry: false });
   return stats === undefined ? '' : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
+}
+
+/** Like `stampOf`, but that of a directory also changes with anything below it. */
+export function deepStampOf(directory: string, name: string): string {
+  const path = entryPath(directory, name);
+  const own = stampOf(directory, name);
+  try {
+    if (own === '' || !lstatSync(path).isDirectory()) return own;
+    return readdirSync(path)
+      .reduce((hash, child) => hash.update(deepStampOf(path, child)), createHash('sha256').update(own))
+      .digest('hex');
+  } catch (error) {
+    if (errorName(error) !== 'EACCES' && errorName(error) !== 'ENAMETOOLONG') throw error;
+    return own;
+  }
 }
 
 /** `replaces` is the stamp of the entry that may be replaced; undefined to replace anything. */
@@ -121,7 +138,7 @@ export function placeSymlink(directory: string, name: string, target: string, re
 export function moveInto(directory: string, temporary: string, name: string, replaces?: string): void {
   const from = entryPath(directory, temporary);
   const to = entryPath(directory, name);
-  if (replaces !== undefined && stampOf(directory, name) !== replaces) {
+  if (replaces !== undefined && deepStampOf(directory, name) !== replaces) {
     throw new CairnError('failed_precondition', 'it was modified during the checkout');
   }
   try {
